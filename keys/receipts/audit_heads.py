@@ -8,6 +8,7 @@ otherwise prove that the log was cut, rewritten or restored.
 """
 
 from collections.abc import Iterator
+from threading import RLock
 from typing import Any
 
 import msgspec
@@ -20,7 +21,7 @@ from audit import services as audit
 from audit.selectors import chain_head, log_contains
 from keys import vertex_identity
 from keys.models import PeerHead
-from keystore import JournalChanged, KeystoreUnavailable, keystore
+from keystore import JournalChanged, keystore
 from mpc.identity import encode_keygen_id
 from vertex.locks import database_lock
 from vertex.postgres.rows import execute, fetch, update
@@ -28,7 +29,8 @@ from vertex.postgres.rows import execute, fetch, update
 log = structlog.get_logger()
 FIELD = "audit_head"
 RECORD = "audit/head"
-_LOCK = 0x68656164  # number of the advisory lock for heads: "head" in ASCII
+_LOCK = 0x68656164  # number of the lock under which a worker reports a cut: "head" in ASCII
+_publishing = RLock()  # spares the threads of a worker failed attempts to publish a head
 _MAX = 2**63 - 1  # the largest value of `seq` and `number` that the database can store
 CUT, TWO_CHAINS = "cut", "two chains"
 
@@ -55,11 +57,16 @@ def publish_head() -> list[Any]:
         raise RuntimeError(
             "call publish_head outside of transactions, because a rollback would delete the event that it records"
         )
-    with database_lock(_LOCK):
-        last = _last_published()
-        if last is not None and not _log_contains(last):
-            _report_cut(last)
-        return _publish(last)
+    with _publishing:
+        while True:
+            last = _last_published()
+            try:
+                if last is None or _log_contains(last):
+                    return _publish(last)
+                if (published := _report_cut(last)) is not None:
+                    return published
+            except JournalChanged:  # another worker has published a head meanwhile
+                log.info("audit_head_published_meanwhile")
 
 
 def check_own_log() -> bool:
@@ -67,13 +74,11 @@ def check_own_log() -> bool:
 
     If not, the log was cut, rewritten or restored, and an audit event records this.
     """
-    with database_lock(_LOCK):
-        last = _last_published()
-        if last is None or _log_contains(last):
-            return True
-        _report_cut(last)
-        _publish(last)
-        return False
+    last = _last_published()
+    if last is None or _log_contains(last):
+        return True
+    _report_cut(last)
+    return False
 
 
 def head_in(body: dict[str, Any]) -> PublishedHead | None:
@@ -84,27 +89,6 @@ def head_in(body: dict[str, Any]) -> PublishedHead | None:
         return None
     fits = len(head.hash) == 32 and 0 <= head.seq <= _MAX and 1 <= head.number <= _MAX
     return head if fits else None
-
-
-def store_head(*, party: bytes, fingerprint: bytes, body: dict[str, Any], own: bool = False) -> None:
-    """Store the audit-log head that a new receipt contains. Call this in the transaction that stores the receipt.
-
-    After the commit, the head is compared with the party's other heads, to detect whether its log was cut. If this
-    vertex has just published the head (``own``), this needs no comparison.
-    """
-    head = head_in(body)
-    if head is None:
-        return
-    execute(
-        """
-            INSERT INTO keys_peerhead (receipt, party, seq, hash, number, compared, conflict, received_at)
-            VALUES (%s, %s, %s, %s, %s, %s, '', statement_timestamp()) ON CONFLICT DO NOTHING
-        """,
-        [fingerprint, party, head.seq, head.hash, head.number, own],
-    )
-    hooks: list[Any] = connection.run_on_commit
-    if not own and not any(compare_heads in hook for hook in hooks):
-        transaction.on_commit(compare_heads, robust=True)
 
 
 def countersign_heads(party: bytes) -> Iterator[str]:
@@ -150,10 +134,9 @@ _NEAR_HEADS = """
 
 @transaction.atomic
 def compare_heads() -> int:
-    """Compare each new audit-log head with the party's other heads. Return the number of new heads.
+    """Compare each new audit-log head with the party's other heads, to detect whether its log was cut.
 
-    The periodic sweep calls this too, for heads that a crash has left.
-    """
+    Return the number of new heads. The periodic sweep calls this."""
     heads: dict[int, tuple[PeerHead, list[PeerHead]]] = {}
     for head, near in fetch(_NEAR_HEADS, head=PeerHead, near=PeerHead):
         heads.setdefault(head.id, (head, []))[1].extend([near] if near is not None else [])
@@ -201,17 +184,17 @@ def _last_published() -> PublishedHead | None:
 def _publish(last: PublishedHead | None) -> list[Any]:
     """Write the audit log's head to the keystore's journal, which a database restore doesn't change. Return the head.
 
-    Raises KeystoreUnavailable if another worker has published a head meanwhile. This is possible if this worker was
-    suspended and has lost its lock.
+    Raises JournalChanged if ``last`` is no longer the last published head. Two workers can publish the same head with
+    the same number, which is no contradiction.
     """
     seq, digest = chain_head()
     head = PublishedHead(seq, digest, last.number + 1 if last is not None else 1)
     journal, before, now = keystore().journal, msgspec.msgpack.encode(last), msgspec.msgpack.encode(head)
     try:
         journal.swap(RECORD, before if last is not None else None, now)
-    except JournalChanged as error:
+    except JournalChanged:
         if journal.read(RECORD) != now:  # an earlier try of this write may have succeeded
-            raise KeystoreUnavailable("another worker has published a newer audit-log head meanwhile") from error
+            raise
     return [head.seq, head.hash, head.number]
 
 
@@ -219,11 +202,19 @@ def _log_contains(last: PublishedHead) -> bool:
     return last.seq == 0 or log_contains(last.seq, last.hash)
 
 
-def _report_cut(last: PublishedHead) -> None:
-    seq, digest = chain_head()
-    shared = {"seq": last.seq, "hash": last.hash.hex(), "number": last.number}
-    found = {"seq": seq, "hash": digest.hex()}
-    log.error("audit_log_cut", shared=shared, found=found)
-    with transaction.atomic():
-        data = {"shared": shared, "found": found}
-        audit.record(action="audit.cut", actor="system", subject=settings.VERTEX_NAME, data=data)
+def _report_cut(last: PublishedHead) -> list[Any] | None:
+    """Record that the audit log lacks the head ``last``. Then publish a new one, so that nobody reports this again.
+
+    Return the new head, or None if another worker has reported the cut.
+    """
+    with database_lock(_LOCK):
+        if _last_published() != last:
+            return None
+        seq, digest = chain_head()
+        shared = {"seq": last.seq, "hash": last.hash.hex(), "number": last.number}
+        found = {"seq": seq, "hash": digest.hex()}
+        log.error("audit_log_cut", shared=shared, found=found)
+        with transaction.atomic():
+            data = {"shared": shared, "found": found}
+            audit.record(action="audit.cut", actor="system", subject=settings.VERTEX_NAME, data=data)
+        return _publish(last)

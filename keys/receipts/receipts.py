@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from keys.receipts.audit_heads import store_head
+from keys.receipts.audit_heads import head_in
 from mpc.hashing import TH
 from mpc.identity import Identity, verify
 from mpc.wire import MAX_K
@@ -107,26 +107,33 @@ def fingerprint(encoded: bytes) -> bytes:
     return TH("receipt-id", encoded)
 
 
-# Store a receipt, unless its signer has reached the limit.
+# Store a receipt and the audit-log head in it, unless the receipt's signer has reached the limit.
 _STORE = """
-    INSERT INTO keys_receipt (subject, kind, party, fingerprint, gid, encoded, received_at)
-    SELECT %s, %s, %s, %s, %s, %s, statement_timestamp()
-     WHERE (SELECT count(*) FROM keys_receipt WHERE subject = %s AND kind = %s AND party = %s) < %s
-    ON CONFLICT DO NOTHING
+    WITH stored AS (
+        INSERT INTO keys_receipt (subject, kind, party, fingerprint, gid, encoded, received_at)
+        SELECT %s, %s, %s, %s, %s, %s, statement_timestamp()
+         WHERE (SELECT count(*) FROM keys_receipt WHERE subject = %s AND kind = %s AND party = %s) < %s
+        ON CONFLICT DO NOTHING RETURNING fingerprint, party),
+    head AS (
+        INSERT INTO keys_peerhead (receipt, party, seq, hash, number, compared, conflict, received_at)
+        SELECT fingerprint, party, seq, hash, number, %s, '', statement_timestamp()
+          FROM stored, (SELECT %s::bigint, %s::bytea, %s::bigint) AS head (seq, hash, number) WHERE seq IS NOT NULL
+        ON CONFLICT DO NOTHING)
+    SELECT FROM stored
 """
 
 
 def store(encoded: bytes, receipt: Receipt, *, own: bool = False) -> bool:
     """Store a verified receipt, in the caller's transaction. Return whether the receipt was stored.
 
-    False means that it was stored before, or that its signer has reached `MAX_PER_SIGNER`. Set ``own`` if this vertex
-    has just signed the receipt.
+    False means that it was stored before, or that its signer has reached `MAX_PER_SIGNER`. The periodic sweep compares
+    the audit-log head in the receipt with the signer's other heads. Set ``own`` if this vertex has just signed the
+    receipt, so that this is not necessary.
     """
-    name, signed = fingerprint(encoded), [receipt.subject, receipt.kind, receipt.party]
-    if not execute(_STORE, [*signed, name, receipt.gid, encoded, *signed, MAX_PER_SIGNER]):
-        return False
-    store_head(party=receipt.party, fingerprint=name, body=receipt.body, own=own)
-    return True
+    signed, head = [receipt.subject, receipt.kind, receipt.party], head_in(receipt.body)
+    published = [head.seq, head.hash, head.number] if head is not None else [None] * 3
+    row = [*signed, fingerprint(encoded), receipt.gid, encoded]
+    return bool(execute(_STORE, [*row, *signed, MAX_PER_SIGNER, own, *published]))
 
 
 def find(subject: bytes) -> list[tuple[bytes, Receipt]]:

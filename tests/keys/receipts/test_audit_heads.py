@@ -21,7 +21,7 @@ from keys import vertex_identity
 from keys.models import PeerHead, Receipt
 from keys.receipts import audit_heads, receipts
 from keys.sessions.sweep import sweep
-from keystore import KeystoreUnavailable, keystore
+from keystore import keystore
 from mpc.identity import encode_keygen_id
 from tests.audit.logged import as_owner, rechain
 from tests.life import Vertex, in_parallel
@@ -49,13 +49,12 @@ Receive = Callable[..., None]
 
 
 @pytest.fixture
-def receive(db: None, django_capture_on_commit_callbacks: Any) -> Receive:
-    """Return a function that stores receipts and runs their `on_commit` callbacks, which Django skips in tests."""
+def receive(db: None) -> Receive:
+    """Return a function that stores receipts and compares the heads in them, as the periodic sweep does."""
 
     def kept(*encoded: bytes) -> None:
-        connection.run_on_commit.clear()  # callbacks of earlier calls, which a real commit would have removed
-        with django_capture_on_commit_callbacks(execute=True):
-            keep(*encoded)
+        keep(*encoded)
+        audit_heads.compare_heads()
 
     return kept
 
@@ -160,25 +159,19 @@ def test_receipt_with_a_malformed_head_is_kept(receive: Receive) -> None:
     assert (Receipt.objects.count(), PeerHead.objects.count()) == (1, 0)
 
 
-def test_sweep_compares_heads_that_a_crashed_process_left(receive: Receive, monkeypatch: pytest.MonkeyPatch) -> None:
-    with monkeypatch.context() as dead:
-        dead.setattr(audit_heads, "compare_heads", lambda: 0)
-        receive(receipt_with_head([9, A, 1]))
-        receive(receipt_with_head([5, B, 2]))
-    assert alarms() == []
-    sweep()
-    assert len(alarms()) == 1
-    sweep()
-    assert len(alarms()) == 1
+def test_sweep_compares_new_heads_once(vertex: Vertex) -> None:
+    keep(receipt_with_head([9, A, 1]), receipt_with_head([5, B, 2]))
+    for _ in range(2):
+        sweep()
+        assert len(alarms()) == 1
 
 
 def test_alarm_that_could_not_be_recorded_is_raised_later(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
-    keep(receipt_with_head([9, A, 1]))
-    with monkeypatch.context() as failing:
+    keep(receipt_with_head([9, A, 1]), receipt_with_head([5, B, 2]))
+    with monkeypatch.context() as failing, pytest.raises(OSError, match="no space left"):
         failing.setattr("audit.services.record", Mock(side_effect=OSError("no space left")))
-        keep(receipt_with_head([5, B, 2]))
-    assert Receipt.objects.count() == 2, "the receipt itself is kept"
-    assert PeerHead.objects.filter(compared=False).count() == 1
+        audit_heads.compare_heads()
+    assert PeerHead.objects.filter(compared=False).count() == 2
     audit_heads.compare_heads()
     assert len(alarms()) == 1
 
@@ -233,8 +226,6 @@ def test_suspended_worker_cannot_reset_the_number_of_shared_heads(
         return old_head
 
     monkeypatch.setattr(audit_heads, "chain_head", suspend)
-    with pytest.raises(KeystoreUnavailable, match="another worker"):
-        audit_heads.publish_head()
     assert audit_heads.publish_head()[2] == 4
     assert recorded_cuts() == []
 
@@ -295,10 +286,10 @@ def test_no_head_is_shared_while_a_cut_cannot_be_recorded(vertex: Vertex, monkey
 
 
 def test_peers_detect_a_cut_by_the_next_shared_head(vertex: Vertex) -> None:
-    record_events(9)
-    keep(receipt_with_head(audit_heads.publish_head()))
-    cut_log(2)
-    keep(receipt_with_head(audit_heads.publish_head()))
+    for change in (lambda: record_events(9), lambda: cut_log(2)):
+        change()
+        keep(receipt_with_head(audit_heads.publish_head()))
+        audit_heads.compare_heads()
     assert alarms() == [("cut", 1, 2)]
 
 
