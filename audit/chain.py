@@ -9,6 +9,7 @@ hash of the last event (`audit.heads`).
 
 import hashlib
 import json
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -17,6 +18,8 @@ from typing import Any, Self
 # Value of `previous` in the first event, which has no event before it.
 EMPTY = hashlib.sha256(b"vertex/audit/genesis/1").digest()
 _MAX_DEPTH = 16
+_UNSTORABLE = re.compile(r"[\0\ud800-\udfff]")
+_CANONICAL = json.JSONEncoder(sort_keys=True, separators=(",", ":"), ensure_ascii=True)
 
 
 class Broken(Exception):
@@ -147,7 +150,7 @@ def canonical(value: Any) -> str:
     Raise ValueError for values that the database might alter: floats, NUL, lone surrogates, keys that are not text.
     """
     _check(value, _MAX_DEPTH)
-    return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=True)
+    return _CANONICAL.encode(value)
 
 
 def digest(purpose: str, *parts: bytes) -> bytes:
@@ -179,7 +182,7 @@ def _check(value: Any, depth: int) -> None:
     if depth == 0:
         raise ValueError("the data of an event are nested too deeply; use fewer levels")
     if isinstance(value, str):
-        if "\0" in value or any("\ud800" <= character <= "\udfff" for character in value):
+        if _UNSTORABLE.search(value):
             raise ValueError("text must not contain NUL or a lone surrogate")
     elif isinstance(value, Mapping):
         for key, item in value.items():

@@ -10,6 +10,7 @@ import stat
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 from keystore.base import InvalidName, KeystoreClosed, KeystoreUnavailable
@@ -53,8 +54,10 @@ class Directory:
             except FileNotFoundError:
                 self._check_present()
                 return None
-            with os.fdopen(fd, "rb") as file:
-                return file.read()
+            try:
+                return b"".join(iter(partial(os.read, fd, 65_536), b""))
+            finally:
+                os.close(fd)
 
     def create(self, name: str, data: bytes) -> bool:
         """Write a new file. Return False if a file of that name exists. Readers never see a partial file."""

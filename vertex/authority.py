@@ -5,6 +5,7 @@ tests/vertex/test_authority.py fails for a route that isn't listed here.
 
 import re
 from enum import StrEnum
+from functools import cache
 
 
 class Decider(StrEnum):
@@ -111,6 +112,7 @@ PROTECTING = frozenset(
 )
 
 
+@cache
 def allows(scope: str, route: str) -> bool:
     """Return whether an operator's token with this scope can call a route.
 

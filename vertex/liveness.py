@@ -9,7 +9,7 @@ from django.conf import settings
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from vertex import probe
+from vertex import probe, redis_commands
 
 BEAT_EVERY = 5.0  # seconds between two heartbeats
 ALIVE_FOR = 15  # seconds without a heartbeat after which a process counts as dead
@@ -37,7 +37,7 @@ def alive(process: str) -> bool:
 
 def reconciled() -> bool:
     """Return whether the database has been brought up to date with the keystore since `listen` started."""
-    return bool(connection().exists(_name("reconciled")))
+    return bool(redis_commands.send(("EXISTS", _name("reconciled"))))
 
 
 def set_reconciled(done: bool) -> None:

@@ -1,14 +1,22 @@
 """Middleware for every request: request ids, limits, the Host check and log lines."""
 
+import logging
 import re
-import uuid
+import secrets
+import time
 from collections.abc import Callable
+from typing import Any
 
 import structlog
 from django.conf import settings
+from django.contrib.auth.middleware import AuthenticationMiddleware
+from django.contrib.messages.middleware import MessageMiddleware
+from django.contrib.sessions.middleware import SessionMiddleware
 from django.http import HttpRequest, HttpResponse, HttpResponsePermanentRedirect
 from django.middleware.common import CommonMiddleware
-from django_structlog.middlewares import RequestMiddleware
+from django.middleware.csrf import CsrfViewMiddleware
+from django.utils.deprecation import MiddlewareMixin
+from prometheus_client import Histogram
 
 from vertex.errors import CONSOLE, ApiError, json_error
 from vertex.throttles import address_of
@@ -20,31 +28,46 @@ CONSOLE_POLICY = (
 )
 PROBES = frozenset({"/health/live", "/health/ready", "/metrics"})
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
+_DURATIONS = Histogram("vertex_request_seconds", "Time in which requests were answered", ["route", "status"])
+log = structlog.get_logger(__name__)
 
 
 class ContractMiddleware:
     """Middleware that sets request ids and the console's security policy, limits bodies and removes trailing slashes.
 
-    It forbids caching of all answers, because some GET requests create objects."""
+    It logs each request. It forbids caching of all answers, because some GET requests create objects."""
 
     def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
         self.get_response = get_response
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
-        request_id = request.headers.get("X-Request-Id", "")
+        request_id = request.META.get("HTTP_X_REQUEST_ID", "")
         if not _REQUEST_ID.fullmatch(request_id):
-            request_id = uuid.uuid4().hex
-        # django-structlog reads this header and adds the id to every log line of the request.
-        request.META["HTTP_X_REQUEST_ID"] = request_id
-        request.__dict__.pop("headers", None)  # remove Django's cached copy of the old headers
+            request_id = secrets.token_hex(16)
         if not request.path_info.startswith(CONSOLE):
             request.path_info = request.path_info.rstrip("/") or "/"
-        response = _refused(request) or self.get_response(request)
+        begun = time.monotonic()
+        structlog.contextvars.bind_contextvars(request_id=request_id, ip=address_of(request))
+        try:
+            response = _refused(request) or self.get_response(request)
+            _report(request, response.status_code, time.monotonic() - begun)
+        finally:
+            structlog.contextvars.clear_contextvars()
         response.headers["Cache-Control"] = "no-store"
         response.headers["X-Request-Id"] = request_id
         if request.path_info.startswith(CONSOLE):
             response.headers["Content-Security-Policy"] = CONSOLE_POLICY
         return response
+
+
+def _report(request: HttpRequest, status: int, seconds: float) -> None:
+    """Log and count an answered request. Leave out its query, because clients may put tokens there."""
+    # Don't read `request.user` of the console, because that queries the database, which may be down.
+    user = vars(request).get("_cached_user" if request.path_info.startswith(CONSOLE) else "user")
+    level = logging.INFO if status < 400 else logging.WARNING if status < 500 else logging.ERROR
+    line = f"{request.method} {request.path}"
+    log.log(level, "request_finished", code=status, request=line, user_id=getattr(user, "pk", None))
+    _DURATIONS.labels(f"/{request.resolver_match.route}" if request.resolver_match else "", status).observe(seconds)
 
 
 def _refused(request: HttpRequest) -> HttpResponse | None:
@@ -69,9 +92,24 @@ class HostMiddleware(CommonMiddleware):
         return None if request.path_info in PROBES else super().process_request(request)
 
 
-class LogMiddleware(RequestMiddleware):
-    """Log lines for requests. The caller's IP address comes from `address_of`, because callers can forge headers."""
+class ConsoleOnly(MiddlewareMixin):
+    """A mixin for middleware that calls of the API skip, because they use no cookies."""
 
-    @classmethod
-    def bind_ip(cls, request: HttpRequest) -> None:
-        structlog.contextvars.bind_contextvars(ip=address_of(request))
+    def __call__(self, request: HttpRequest) -> Any:
+        return super().__call__(request) if request.path_info.startswith(CONSOLE) else self.get_response(request)
+
+
+class ConsoleSessions(ConsoleOnly, SessionMiddleware):
+    """Django's sessions."""
+
+
+class ConsoleCsrf(ConsoleOnly, CsrfViewMiddleware):  # type: ignore[misc]
+    """Django's protection against forged forms."""
+
+
+class ConsoleAuthentication(ConsoleOnly, AuthenticationMiddleware):
+    """Django's `request.user`."""
+
+
+class ConsoleMessages(ConsoleOnly, MessageMiddleware):
+    """Django's messages for the next page."""

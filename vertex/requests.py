@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import structlog
 
-_NAME = "request_id"  # django-structlog binds the id under this name during a request
+_NAME = "request_id"  # `ContractMiddleware` binds the id under this name during a request
 
 
 def request_id() -> str:

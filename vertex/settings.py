@@ -1,6 +1,5 @@
 """All settings of a vertex, each with its environment variable. No other module reads the environment."""
 
-import logging
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
@@ -148,27 +147,22 @@ INSTALLED_APPS = [
     "rest_framework",
     "drf_spectacular",
     "drf_spectacular_sidecar",
-    "django_prometheus",
-    "django_structlog",
     "audit",
     "keys",
     "reshare",
 ]
 
 MIDDLEWARE = [
-    "django_prometheus.middleware.PrometheusBeforeMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "whitenoise.middleware.WhiteNoiseMiddleware",
     "vertex.middleware.ContractMiddleware",
-    "django.contrib.sessions.middleware.SessionMiddleware",
+    "vertex.middleware.ConsoleSessions",
     "vertex.middleware.HostMiddleware",
-    "django.middleware.csrf.CsrfViewMiddleware",
-    "django.contrib.auth.middleware.AuthenticationMiddleware",
+    "vertex.middleware.ConsoleCsrf",
+    "vertex.middleware.ConsoleAuthentication",
     "keys.accounts.sessions.SessionMiddleware",
-    "django.contrib.messages.middleware.MessageMiddleware",
+    "vertex.middleware.ConsoleMessages",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
-    "vertex.middleware.LogMiddleware",
-    "django_prometheus.middleware.PrometheusAfterMiddleware",
 ]
 
 ROOT_URLCONF = "vertex.urls"
@@ -305,6 +299,3 @@ UNFOLD = {
 
 LOG_LEVEL: str = env.str("VERTEX_LOG_LEVEL", default="INFO")
 LOGGING = logs.configure(LOG_LEVEL)
-# The request id can be trusted, because ContractMiddleware has checked or created it.
-DJANGO_STRUCTLOG_TRUST_UPSTREAM_REQUEST_ID = True
-DJANGO_STRUCTLOG_STATUS_START_LOG_LEVEL = logging.DEBUG  # one line for each request suffices

@@ -13,18 +13,17 @@ import redis
 import structlog
 from django.conf import settings
 from django.http import HttpRequest
-from redis.backoff import NoBackoff
-from redis.retry import Retry
 from rest_framework.request import Request
 from rest_framework.throttling import BaseThrottle
 
+from vertex import redis_commands
 from vertex.rates import Rate
 
 logger = structlog.get_logger(__name__)
 # Name of the cookie that says which operator last signed in with this browser.
 KNOWN = f"vertex_known_{settings.VERTEX_NAME}"
 KNOWN_FOR = 365 * 86_400
-TIMEOUT = 0.25  # maximum number of seconds to wait for Redis
+TIMEOUT = 0.25  # maximum number of seconds to wait for Redis, because throttles must not delay calls
 # A Lua script that takes calls from a bucket and returns 0. If the bucket has too few calls, the script takes none and
 # returns the microseconds to wait.
 # KEYS: the bucket. ARGV: microseconds to refill one call, calls in a full bucket, calls to take (0: only check).
@@ -41,15 +40,6 @@ return math.ceil(wait)
 """
 
 
-@lru_cache(maxsize=1)
-def _take_script() -> Any:
-    # This Redis client has a short time-out, because throttles must not delay calls.
-    client = redis.Redis.from_url(
-        settings.REDIS_URL, socket_timeout=TIMEOUT, socket_connect_timeout=TIMEOUT, retry=Retry(NoBackoff(), 0)
-    )
-    return client.register_script(_TAKE)
-
-
 def take_calls(bucket: str, rate: Rate, *, calls: int = 1) -> float:
     """Count calls against the limit `rate` and return 0. If they exceed it, count none and return the seconds to wait.
 
@@ -59,7 +49,7 @@ def take_calls(bucket: str, rate: Rate, *, calls: int = 1) -> float:
     # The rate is part of the name, so that a changed rate applies at once.
     name = f"{settings.VERTEX_NAME}:rate:{rate.count}/{rate.seconds}:{bucket}"
     try:
-        return int(_take_script()(keys=[name], args=arguments)) / 1e6
+        return int(redis_commands.send(("EVAL", _TAKE, 1, name, *arguments), timeout=TIMEOUT)) / 1e6
     except redis.RedisError as error:
         logger.warning("throttle_unavailable", error=type(error).__name__)
         return 0.0
@@ -139,8 +129,13 @@ def address_of(request: Request | HttpRequest) -> str:
     proxies: int = settings.VERTEX_PROXIES
     hops = [hop.strip() for hop in request.META.get("HTTP_X_FORWARDED_FOR", "").split(",")]
     seen = (hops[-min(proxies, len(hops))] if proxies else "") or request.META.get("REMOTE_ADDR", "")
+    return _network(seen[:64])
+
+
+@lru_cache(maxsize=1024)
+def _network(seen: str) -> str:
     try:
         address = ip_address(seen)
     except ValueError:
-        return str(seen)[:64]
+        return seen
     return address.exploded[:19] if isinstance(address, IPv6Address) else str(address)

@@ -12,6 +12,8 @@ handler404 = "vertex.errors.not_found"
 handler500 = "vertex.errors.server_error"
 
 urlpatterns = [
+    path("", include("keys.urls")),
+    path("", include("reshare.urls")),
     path("console/", include("keys.console.urls")),
     path("console/", admin.site.urls),
     path("health/live", Live.as_view()),
@@ -20,6 +22,4 @@ urlpatterns = [
     path("metrics", Metrics.as_view()),
     path("schema", Schema.as_view(), name="schema"),
     path("docs", Docs.as_view()),
-    path("", include("keys.urls")),
-    path("", include("reshare.urls")),
 ]

@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from audit import chain, heads, selectors
 from audit.models import AuditHead
-from vertex.postgres.rows import execute
+from vertex.postgres.rows import execute_later
 from vertex.requests import request_id
 
 _ACTION = re.compile(r"[a-z_]+(\.[a-z_]+)+\Z")
@@ -46,7 +46,7 @@ def record_each(*, action: str, actor: str, subject: str, data: Sequence[dict[st
 
 def append(action: str, actor: str, subject: str, data: list[str]) -> None:
     """Write events to the log. The database locks the log, and computes the hashes (migration `0005_append`)."""
-    execute("SELECT audit_append(%s, %s, %s, %s::text[])", [action, actor, subject, data])
+    execute_later("SELECT audit_append(%s, %s, %s, %s::text[])", [action, actor, subject, data])
 
 
 def head_sign(*, vertex: str, sign: Callable[[bytes], bytes]) -> AuditHead:

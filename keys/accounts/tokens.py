@@ -65,7 +65,7 @@ class TokenPrincipal:
 
     @property
     def pk(self) -> str:
-        """The name of the caller in log lines. django-structlog reads it from this attribute."""
+        """The name of the caller in log lines. `ContractMiddleware` reads it from this attribute."""
         return self.actor
 
     def in_groups(self, names: frozenset[str]) -> bool:
@@ -105,7 +105,7 @@ class TokenAuthentication(BaseAuthentication):
     """
 
     def authenticate(self, request: Request) -> tuple[TokenPrincipal, None]:
-        given = request.headers.get("Authorization", "")
+        given = request.META.get("HTTP_AUTHORIZATION", "")
         token = (given[7:] if given[:7].lower() == "bearer " else given).strip()
         if token and (principal := principal_of(token)) is not None:
             return principal, None

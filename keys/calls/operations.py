@@ -4,12 +4,12 @@ Each operation has a row in the database. A view that waits for a worker blocks 
 connection.
 """
 
+import json
 import time
 from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from functools import lru_cache
 from typing import Any
 from uuid import UUID
 
@@ -18,9 +18,6 @@ import redis
 from django.conf import settings
 from django.db import connection, transaction
 from django.db.models.functions import Now
-from psycopg.types.json import Jsonb
-from redis.backoff import ExponentialBackoff
-from redis.retry import Retry
 from rest_framework.request import Request
 from rest_framework.response import Response
 
@@ -32,9 +29,9 @@ from keys.calls.waiting_places import WaitingPlaces
 from keys.models import Operation
 from keys.webhooks.events import operation_finished
 from mpc.hashing import TH
-from vertex import liveness
+from vertex import redis_commands
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import fetch, insert_if_new
 from vertex.requests import request_id
 
 State = Operation.State
@@ -60,7 +57,7 @@ def preference(request: Request) -> Preference:
 
     Other preferences are ignored. Raises ApiError `bad_request_params` if `wait` is not a positive whole number.
     """
-    parts = [part.strip().lower() for part in request.headers.get("Prefer", "").split(",")]
+    parts = [part.strip().lower() for part in request.META.get("HTTP_PREFER", "").split(",")]
     respond_async = "respond-async" in parts
     limit: float = settings.VERTEX_ASYNC_TIMEOUT if respond_async else settings.VERTEX_SYNC_TIMEOUT
     for part in parts:
@@ -94,7 +91,7 @@ def perform(
         raise ApiError("bad_request_params", "this call can't be async, because its answer contains a secret")
     # An async call doesn't wait, so it doesn't count towards the limit of waiting calls.
     with nullcontext() if wanted.respond_async else waiting_places.take(principal_in(request).actor):
-        liveness.connection().ping()  # fail now if Redis is down, because no worker would get the call
+        redis_commands.check_running()  # fail now if Redis is down, because no worker would get the call
         deadline = principal_in(request).time + timedelta(seconds=wanted.seconds)
         operation, fresh = begin(request, action=action, deadline=deadline)
         if fresh:
@@ -132,7 +129,7 @@ def begin(request: Request, *, action: str, deadline: datetime) -> tuple[Operati
     row is not stored yet. `abandoned.require_pending` stores it later.
     """
     principal = principal_in(request)
-    name = request.headers.get("Idempotency-Key")
+    name = request.META.get("HTTP_IDEMPOTENCY_KEY")
     if name is not None and not (0 < len(name) <= MAX_KEY and name.isascii() and name.isprintable()):
         raise ApiError("bad_request_params", f"an Idempotency-Key must have 1 to {MAX_KEY} printable ASCII characters")
     operation = Operation(
@@ -149,12 +146,12 @@ def begin(request: Request, *, action: str, deadline: datetime) -> tuple[Operati
         return operation, True  # nobody else can ask for this row, so it is stored together with the work
     found = None
     while found is None:  # repeat if the earlier call's row is deleted between the two queries
-        # If another transaction is inserting the same Idempotency-Key, this waits until that transaction has ended.
-        Operation.objects.bulk_create([operation], ignore_conflicts=True)
+        if insert_if_new(operation):
+            return operation, True
         found = Operation.objects.filter(caller=principal.actor, idempotency_key=name).first()
     if bytes(found.request_digest or b"") != operation.request_digest:
         raise ApiError("bad_request_params", "this Idempotency-Key was used for another request; choose a new one")
-    return found, found.id == operation.id
+    return found, False
 
 
 def _digest(request: Request, action: str) -> bytes:
@@ -302,7 +299,7 @@ def _end(
          WHERE id = %s AND state = 'pending' RETURNING parent_id
     """
     state, status = (State.FAILED, error.status) if error else (State.DONE, 200)
-    answer = Jsonb(error.body if error else result or {})
+    answer = json.dumps(error.body if error else result or {})
     return fetch(statement, [state.value, status, answer, freed, operation_id])
 
 
@@ -341,38 +338,20 @@ def find_lost_calls(**which: Any) -> list[Operation]:
     return list(pending.filter(**which).order_by("created_at")[:MAX_AGAIN])
 
 
-@lru_cache(maxsize=1)
-def _blocking_client() -> redis.Redis:
-    """Return the Redis client that views use to wait for answers.
-
-    Its read timeout is a little longer than the longest wait, so that no thread waits for ever if Redis vanishes.
-    Lost connections are retried, but time-outs are not, because each retry would wait for the full timeout again.
-    """
-    longest = max(settings.VERTEX_SYNC_TIMEOUT, settings.VERTEX_RULE_TIMEOUT)
-    return redis.Redis.from_url(
-        settings.REDIS_URL,
-        socket_timeout=longest + _LATE,
-        socket_connect_timeout=5,
-        socket_keepalive=True,
-        retry=Retry(ExponentialBackoff(), 3, supported_errors=(redis.ConnectionError,)),
-    )
-
-
 def _wake_list(operation_id: UUID) -> str:
     return f"{settings.VERTEX_NAME}:operation:{operation_id}"
 
 
 def wake(operation_id: UUID) -> None:
     """Wake all views that wait for this id, which names an operation or a question to a rule server."""
-    with liveness.connection().pipeline(transaction=False) as pipeline:
-        pipeline.rpush(_wake_list(operation_id), b"1")
-        pipeline.expire(_wake_list(operation_id), _WAKE_TTL)
-        pipeline.execute()
+    name = _wake_list(operation_id)
+    redis_commands.send(("RPUSH", name, 1), ("EXPIRE", name, _WAKE_TTL))
 
 
 def wait_for(operation_id: UUID, *, seconds: float) -> None:
     """Close the database connection, then wait until `wake` is called for this id or `seconds` are over."""
     connection.close()
     name = _wake_list(operation_id)
-    # Keep the element in the Redis list, so that it also wakes the next waiting view.
-    _blocking_client().blmove(name, name, seconds, "LEFT", "RIGHT")  # type: ignore[arg-type]
+    longest = max(_READ_AGAIN, settings.VERTEX_RULE_TIMEOUT)
+    # Keep the element in the Redis list, so that it also wakes the next waiting view. 0 seconds would mean no limit.
+    redis_commands.send(("BLMOVE", name, name, "LEFT", "RIGHT", max(seconds, 0.01)), timeout=longest + _LATE)

@@ -254,9 +254,8 @@ def pair_check(key: KeyShare, check: PairCheck) -> Any:
 
 def _pairs(key: KeyShare, peers: list[bytes], *, lock: bool = False) -> list[PairState]:
     """Return the rows of these counterparties without their secrets. With ``lock``, lock them until the commit."""
-    query = "SELECT id, peer, data_key, banned_at FROM keys_pairstate WHERE share_id = %s AND peer = ANY(%s) "
-    found = fetch(query + "FOR UPDATE" * lock, [key.id, peers])
-    return [PairState(id=row, share=key, peer=peer, data_key=ref, banned_at=at) for row, peer, ref, at in found]
+    query = "SELECT {pair:-sealed} FROM keys_pairstate AS pair WHERE share_id = %s AND peer = ANY(%s) "
+    return [row for (row,) in fetch(query + "FOR UPDATE" * lock, [key.id, peers], pair=PairState)]
 
 
 def _needs_servers(item: dict[str, Any]) -> bool:

@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from threading import BoundedSemaphore, Event, Thread
-from typing import cast
 from uuid import UUID
 
 import redis
@@ -16,10 +15,10 @@ import structlog
 from django.conf import settings
 from django.db import connections
 
-from vertex.liveness import connection
+from vertex import redis_commands
 
 NAMES = ("sign", "protocol")
-WAIT = 1.0  # seconds for which a worker waits for an entry; less than the time-out of `vertex.liveness.connection`
+WAIT = 1.0  # seconds for which a worker waits for an entry; less than `redis_commands.TIMEOUT`
 log = structlog.get_logger()
 
 
@@ -29,7 +28,7 @@ def _list(queue: str) -> str:
 
 def push(queue: str, session_id: UUID) -> None:
     """Have a worker run this session."""
-    connection().rpush(_list(queue), session_id.bytes)
+    redis_commands.send(("RPUSH", _list(queue), session_id.bytes))
 
 
 class Runners:
@@ -52,9 +51,9 @@ class Runners:
         while not self._ending.is_set():
             self._free.acquire()  # wait until a thread is free, and leave the entries to other workers until then
             try:
-                entry = connection().blpop([_list(self._queue)], WAIT)
+                entry = redis_commands.send(("BLPOP", _list(self._queue), WAIT))
                 if entry is not None:
-                    self._threads.submit(self._turn, UUID(bytes=cast("bytes", entry[1])))
+                    self._threads.submit(self._turn, UUID(bytes=entry[1]))
                     continue
             except redis.RedisError:
                 time.sleep(WAIT)

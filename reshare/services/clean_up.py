@@ -26,15 +26,16 @@ DISCARDED_FOR = timedelta(days=1)  # a discarded key is still shown for this tim
 State = KeyShare.State
 
 
-def request_clean_up() -> None:
-    """Discard keys that were not used in time, and have a worker delete old rows if there are any.
+def request_clean_up() -> bool:
+    """Discard keys that were not used in time, and have a worker delete old rows. Return whether there are any.
 
     The periodic sweep calls this. It needs a worker for the old rows, because only workers can open the keystore.
     """
     for key_id in list(_unused().values_list("id", flat=True)[:BATCH]):
         _discard(key_id)
-    if any(rows.exists() for rows in (*_ended_sessions(), _discarded())):
+    if found := any(rows.exists() for rows in (*_ended_sessions(), _discarded())):
         app.send_task("reshare.clean_up", queue="life")
+    return found
 
 
 @shared_task(name="reshare.clean_up")

@@ -1,10 +1,12 @@
 """Django's database backend for PostgreSQL, with the connection pool of `vertex.postgres.pool`."""
 
 from functools import cache
+from typing import Any
 
 from django.db.backends.base.base import NO_DB_ALIAS
 from django.db.backends.postgresql import base
 
+from vertex.postgres import prepared
 from vertex.postgres.pool import Connection, Pool
 
 pool_of = cache(Pool)  # returns the same pool for the same size
@@ -21,6 +23,17 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def _pool(self) -> Pool | None:
         size = self.settings_dict["OPTIONS"].get("pool")
         return pool_of(size) if size and self.alias != NO_DB_ALIAS else None
+
+    def get_new_connection(self, conn_params: dict[str, Any]) -> Connection:
+        return prepared.Connection.connect(**conn_params)
+
+    def ensure_connection(self) -> None:
+        if self.connection is None:  # Django would first look for an event loop, before each statement
+            super().ensure_connection()
+
+    def _savepoint_rollback(self, sid: str) -> None:
+        self.connection.unsent.clear()  # all unsent statements came after the savepoint
+        super()._savepoint_rollback(sid)  # type: ignore[misc]
 
     def connect(self) -> None:
         """Take a connection from the pool. Django's own `connect` runs only if the pool opens a new connection."""
@@ -52,4 +65,5 @@ class DatabaseWrapper(base.DatabaseWrapper):
             super()._close()  # type: ignore[misc]
         elif self.connection is not None:
             given, self.connection = self.connection, None
+            given.unsent.clear()
             self._pool.give_back(given)

@@ -47,7 +47,7 @@ class Pool:
 
     def give_back(self, connection: Connection) -> None:
         """Keep the connection for the next caller, or close it if it is broken or in a transaction."""
-        if connection.info.transaction_status == TransactionStatus.IDLE:
+        if connection.pgconn.transaction_status == TransactionStatus.IDLE:
             self._kept.append(connection)
         else:
             connection.close()

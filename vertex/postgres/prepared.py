@@ -1,84 +1,158 @@
-"""Prepared statements, which run on libpq directly. psycopg's cursors need three times as much CPU time.
+"""A connection that runs prepared statements on libpq directly, and can send several of them in one packet.
 
-psycopg must not prepare statements itself on the same connection, because it sometimes deletes all prepared ones.
+psycopg's cursors need three times as much CPU time. psycopg must not prepare statements itself on the same connection,
+because it sometimes deletes all prepared ones.
 """
 
 import re
+import select
+import struct
 from collections.abc import Sequence
-from functools import lru_cache
+from functools import cached_property
 from itertools import count
-from typing import Any
-from weakref import WeakKeyDictionary, ref
+from typing import Any, NamedTuple
 
+import msgspec
 import psycopg
-from psycopg.adapt import AdaptersMap, PyFormat, Transformer
+from psycopg.adapt import PyFormat, Transformer
 from psycopg.errors import error_from_result
-from psycopg.pq import ConnStatus, ExecStatus, TransactionStatus
+from psycopg.pq import ConnStatus, ExecStatus, Format, TransactionStatus
 from psycopg.pq.abc import PGresult
-from psycopg.types.datetime import TimestamptzLoader
+from psycopg.types.json import set_json_loads
 
-Connection = psycopg.Connection[Any]
-
-MAX_STATEMENTS = 200  # maximum number of prepared statements of a connection; further ones are not prepared
-_TEXT = 0  # format of the results
-
-
-class _Statements:
-    """The prepared statements of a connection, and the converters of its values."""
-
-    def __init__(self, connection: Connection) -> None:
-        self._connection = ref(connection)
-        self.adapters = AdaptersMap(connection.adapters)
-        # psycopg's loader is compiled. Django's does the same for UTC, but in Python.
-        self.adapters.register_loader("timestamptz", TimestamptzLoader)
-        self.names: dict[tuple[bytes, tuple[int, ...]], bytes] = {}  # by the statement and its parameters' types
-
-    @property
-    def connection(self) -> Connection | None:
-        """The connection, which psycopg reads to know the encoding."""
-        return self._connection()
+MAX_STATEMENTS = 300  # maximum number of prepared statements of a connection; further ones are not prepared
+_ARRAYS = {bytes: psycopg.postgres.types["bytea"], str: psycopg.postgres.types["text"]}
+_SUCCESS = (ExecStatus.COMMAND_OK, ExecStatus.TUPLES_OK)
+_AUTO, _BINARY, _IDLE = PyFormat.AUTO, Format.BINARY, TransactionStatus.IDLE
 
 
-_of_connection: WeakKeyDictionary[Connection, _Statements] = WeakKeyDictionary()
+class _Statement(NamedTuple):
+    """A prepared statement with its encoded parameters, as libpq takes them."""
+
+    name: bytes
+    values: Any
+    formats: Any
 
 
-def run(connection: Connection, sql: str, parameters: Sequence[Any] = ()) -> tuple[int, list[tuple[Any, ...]]]:
-    """Run a statement with the parameters for its ``%s``. Return the number of found or changed rows, and the rows.
+class Connection(psycopg.Connection[Any]):
+    """psycopg's connection with `run` and `run_later`. Only one thread may use it at a time."""
 
-    Begin a transaction if the connection needs one, as a cursor does. Raise psycopg's errors.
-    """
-    server, known = connection.pgconn, _of_connection.get(connection)
-    if known is None:
-        known = _of_connection[connection] = _Statements(connection)
-    if not connection.autocommit and server.transaction_status == TransactionStatus.IDLE:
-        _checked(connection, server.exec_(b"BEGIN"))
-    adapter = Transformer(known)
-    values = adapter.dump_sequence(parameters, [PyFormat.AUTO] * len(parameters))
-    types, formats, statement = adapter.types or (), adapter.formats, _numbered(sql)
-    name = known.names.get((statement, types))
-    if name is None and len(known.names) < MAX_STATEMENTS:
-        name = f"vertex_{len(known.names)}".encode()
-        _checked(connection, server.prepare(name, statement, types))
-        known.names[statement, types] = name
-    if name is None:
-        result = server.exec_params(statement, values, types, formats, _TEXT)
-    else:
-        result = server.exec_prepared(name, values, formats, _TEXT)  # type: ignore[arg-type] # NULL is allowed
-    adapter.set_pgresult(_checked(connection, result))
-    return result.command_tuples or 0, adapter.load_rows(0, result.ntuples, tuple)
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._names: dict[tuple[Any, ...], bytes] = {}  # by the statement and its parameters' types
+        self.unsent: list[_Statement] = []
+
+    def run(self, sql: str, parameters: Sequence[Any] = ()) -> tuple[int, list[tuple[Any, ...]]]:
+        """Run a statement with the parameters for its ``%s``. Return the number of found or changed rows, and the rows.
+
+        Begin a transaction if the connection needs one, as a cursor does. Raise psycopg's errors.
+        """
+        self._add(sql, parameters)
+        result = self._send()
+        if not result.ntuples:
+            return result.command_tuples or 0, []
+        self._adapter.set_pgresult(result)
+        return result.ntuples, self._adapter.load_rows(0, result.ntuples, tuple)
+
+    def run_later(self, sql: str, parameters: Sequence[Any] = ()) -> None:
+        """Run a statement together with the transaction's next statement or its commit, which also raises its error.
+
+        Outside a transaction, run it now.
+        """
+        self._add(sql, parameters)
+        if self.autocommit or not self.unsent[-1].name:
+            self._send()
+
+    def cursor(self, *args: Any, **kwargs: Any) -> Any:
+        if self.unsent:
+            self._send()
+        return super().cursor(*args, **kwargs)
+
+    def commit(self) -> None:
+        if self.unsent or self.pgconn.transaction_status != _IDLE:
+            self.run("COMMIT")
+
+    def rollback(self) -> None:
+        self.unsent.clear()
+        if self.pgconn.transaction_status != _IDLE:
+            self._checked(self.pgconn.exec_(b"ROLLBACK"))
+
+    @cached_property
+    def _adapter(self) -> Transformer:
+        context = super().cursor()  # a cursor has its own copy of the adapters, so Django's stay as they are
+        set_json_loads(msgspec.json.decode, context)
+        return Transformer(context)
+
+    def _add(self, sql: str, parameters: Sequence[Any]) -> None:
+        """Add a statement to the unsent ones."""
+        if not (self.autocommit or self.unsent) and self.pgconn.transaction_status == _IDLE:
+            self.unsent.append(_Statement(self._prepare("BEGIN", ()), None, None))
+        given, arrays = list(parameters), {}
+        for index, value in enumerate(parameters):
+            if type(value) is list and value and (kind := _ARRAYS.get(type(value[0]))):
+                given[index], arrays[index] = _array(value, kind.oid), kind.array_oid
+        adapter = self._adapter
+        values = adapter.dump_sequence(given, [_AUTO] * len(given))
+        types = adapter.types or ()
+        if arrays:
+            types = tuple([arrays.get(index, oid) for index, oid in enumerate(types)])
+        self.unsent.append(_Statement(self._prepare(sql, types), values, adapter.formats))
+
+    def _prepare(self, sql: str, types: tuple[int, ...]) -> bytes:
+        """Return the name of the prepared statement. An empty name is valid until the next statement is prepared."""
+        name = self._names.get((sql, types))
+        if name is None:
+            numbers = count(1)
+            name = b"vertex_%d" % len(self._names) if len(self._names) < MAX_STATEMENTS or sql == "BEGIN" else b""
+            self._checked(self.pgconn.prepare(name, re.sub("%s", lambda _: f"${next(numbers)}", sql).encode(), types))
+            if name:
+                self._names[sql, types] = name
+        return name
+
+    def _send(self) -> PGresult:
+        """Run the unsent statements, and return the last result. The server skips all statements after a failed one."""
+        statements, self.unsent = self.unsent, []
+        if len(statements) == 1:
+            return self._checked(self.pgconn.exec_prepared(*statements[0], _BINARY))
+        try:
+            results = self._send_together(statements)
+        except BaseException:  # unread results would be taken for those of later statements
+            self.pgconn.finish()
+            raise
+        return [self._checked(result) for result in results][-1]
+
+    def _send_together(self, statements: list[_Statement]) -> list[PGresult]:
+        """Send statements in one packet, and return their results (libpq's manual, "Pipeline Mode")."""
+        server, socket, results = self.pgconn, select.poll(), list[PGresult]()
+        server.enter_pipeline_mode()
+        for statement in statements:
+            server.send_query_prepared(*statement, _BINARY)
+        server.pipeline_sync()
+        while len(results) <= len(statements):  # one more result marks the end
+            while server.is_busy():
+                socket.register(server.socket, select.POLLIN | select.POLLOUT * server.flush())
+                socket.poll()
+                server.consume_input()
+            if (result := server.get_result()) is not None:
+                results.append(result)
+            elif server.status == ConnStatus.BAD:
+                raise psycopg.OperationalError(server.get_error_message())
+        server.exit_pipeline_mode()
+        return results[:-1]
+
+    def _checked(self, result: PGresult) -> PGresult:
+        """Return the result of a statement. Raise its error if it failed."""
+        if result.status in _SUCCESS:
+            return result
+        if self.pgconn.status == ConnStatus.BAD:
+            raise psycopg.OperationalError(result.get_error_message())
+        raise error_from_result(result)
 
 
-@lru_cache(maxsize=1024)
-def _numbered(sql: str) -> bytes:
-    """Replace each ``%s`` by ``$1``, ``$2`` and so on."""
-    numbers = count(1)
-    return re.sub("%s", lambda _: f"${next(numbers)}", sql).encode()
-
-
-def _checked(connection: Connection, result: PGresult) -> PGresult:
-    """Return the result of a statement. Raise its error if it failed."""
-    if result.status in (ExecStatus.COMMAND_OK, ExecStatus.TUPLES_OK):
-        return result
-    if connection.pgconn.status == ConnStatus.BAD:
-        raise psycopg.OperationalError(result.get_error_message())
-    raise error_from_result(result)
+def _array(items: list[Any], oid: int) -> bytes:
+    """Return bytes or texts in PostgreSQL's binary format of arrays. psycopg would escape each item as text."""
+    parts = [struct.pack("!5i", 1, 0, oid, len(items), 1)]  # one dimension, no NULL, type, length, first index
+    for item in items:
+        encoded = item.encode() if isinstance(item, str) else item
+        parts += (len(encoded).to_bytes(4), encoded)
+    return b"".join(parts)

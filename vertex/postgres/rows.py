@@ -1,16 +1,20 @@
-"""Queries and changes of rows in plain SQL, for the steps of every signature.
+"""Queries and changes of rows in plain SQL, for the steps of every signature and reshare.
 
-Django builds the SQL of each query anew, which takes several times as long as the query itself.
+Django builds the SQL of each query anew, which takes several times as long as the query itself. All names and
+expressions in the SQL come from this project's code.
 """
 
-from collections.abc import Sequence
-from functools import lru_cache
+import json
+import re
+from collections.abc import Callable, Sequence
+from functools import cache, lru_cache
 from typing import Any
 
-from django.db import DEFAULT_DB_ALIAS, connection, connections
-from django.db.models import Model
-
-from vertex.postgres import prepared
+import psycopg
+from django.db import DEFAULT_DB_ALIAS, connections
+from django.db.models import JSONField, Model
+from django.db.models.base import ModelState
+from django.utils import timezone
 
 
 class Sql(str):
@@ -29,12 +33,23 @@ def execute(sql: str, parameters: Sequence[Any] = ()) -> int:
     return _run(sql, parameters)[0]
 
 
-def _run(sql: str, parameters: Sequence[Any]) -> tuple[int, list[tuple[Any, ...]]]:
+def execute_later(sql: str, parameters: Sequence[Any] = ()) -> None:
+    """Run a statement together with the transaction's next statement or its commit, which also raises its error.
+
+    This saves a round trip. Outside a transaction, run the statement now.
+    """
+    _run(sql, parameters, later=True)
+
+
+def _run(sql: str, parameters: Sequence[Any], *, later: bool = False) -> Any:
     """Run a statement. Return the number of found or changed rows, and the rows. Raise Django's errors."""
     database: Any = connections[DEFAULT_DB_ALIAS]
     database.ensure_connection()
-    with database.wrap_database_errors:
-        return prepared.run(database.connection, sql, parameters)
+    try:
+        return (database.connection.run_later if later else database.connection.run)(sql, parameters)
+    except psycopg.Error:
+        with database.wrap_database_errors:
+            raise
 
 
 def fetch(sql: str, parameters: Sequence[Any] = (), **models: type[Model]) -> list[tuple[Any, ...]]:
@@ -42,67 +57,95 @@ def fetch(sql: str, parameters: Sequence[Any] = (), **models: type[Model]) -> li
 
     ``{name}`` in the query stands for all columns of a table or alias. ``name=Model`` says which model they become. A
     row has these models first, and then the query's other columns. Models of an outer join can be None.
+    ``{name:-a-b}`` leaves out the columns `a` and `b`, as Django's `defer` does.
     """
-    _, found = _run(_with_columns(sql, tuple(models.items())), parameters)
-    return [_with_models(row, models.values()) for row in found] if models else found
+    if not models:
+        return _run(sql, parameters)[1]
+    query, convert = _reader(sql, *models.items())
+    return list(map(convert, _run(query, parameters)[1]))
 
 
 def insert(row: Model, **computed: Sql) -> None:
-    """Insert a new row, like `row.save(force_insert=True)` but without signals.
+    """Insert a new row as `execute_later` does. Django's signals are not sent.
 
     The database computes the fields in ``computed``. The model gets no value for them.
     """
-    fields = [field for field in row._meta.concrete_fields if field.name not in computed]
-    values = [field.get_db_prep_save(field.pre_save(row, add=True), connection) for field in fields]
-    columns = ", ".join(f'"{name}"' for name in [*(field.column for field in fields), *computed])
-    places = ", ".join([*["%s"] * len(fields), *computed.values()])
-    # All names and expressions in the SQL come from this project's code.
-    execute(f'INSERT INTO "{row._meta.db_table}" ({columns}) VALUES ({places})', values)  # noqa: S608
+    execute_later(*_insertion(row, computed))
     row._state.adding, row._state.db = False, DEFAULT_DB_ALIAS
+
+
+def insert_if_new(row: Model) -> bool:
+    """Insert a row unless that violates a unique constraint. Return whether it was inserted.
+
+    If another transaction is inserting such a row, wait until that transaction has ended.
+    """
+    statement, values = _insertion(row, {})
+    row._state.adding, row._state.db = not execute(f"{statement} ON CONFLICT DO NOTHING", values), DEFAULT_DB_ALIAS
+    return not row._state.adding
 
 
 def update(model: type[Model], condition: str, parameters: Sequence[Any], fields: dict[str, Any]) -> int:
     """Set fields of all rows that meet a condition in SQL. Return the number of these rows."""
-    settings, values = [], []
-    for name, value in fields.items():
-        field: Any = model._meta.get_field(name)
-        settings.append(f'"{field.column}" = {value if isinstance(value, Sql) else "%s"}')
-        if not isinstance(value, Sql):
-            values.append(field.get_db_prep_save(value, connection))
-    changes = ", ".join(settings)
-    statement = f'UPDATE "{model._meta.db_table}" SET {changes} WHERE {condition}'  # noqa: S608 - as in `insert`
-    return execute(statement, [*values, *parameters])
+    table = _table(model)
+    places, values = table.encode(fields)
+    changes = ", ".join(map('"{}" = {}'.format, fields, places))
+    return execute(f'UPDATE "{table.name}" SET {changes} WHERE {condition}', [*values, *parameters])  # noqa: S608
+
+
+class _Table:
+    """The columns of a model. Each must have the name of its attribute, and a type that psycopg converts."""
+
+    def __init__(self, model: type[Model]) -> None:
+        fields = model._meta.concrete_fields
+        self._model, self.name = model, model._meta.db_table
+        self.columns = [field.attname for field in fields]
+        self.creation_times = [field.attname for field in fields if getattr(field, "auto_now_add", False)]
+        self._primary_key = model._meta.pk.attname
+        self._json = {field.attname for field in fields if isinstance(field, JSONField)}
+
+    def encode(self, fields: dict[str, Any]) -> tuple[list[str], list[Any]]:
+        """Return the SQL for the value of each field, and the parameters of this SQL."""
+        places, values = list[str](), []
+        for name, value in fields.items():
+            if type(value) is Sql:
+                places.append(value)
+                continue
+            places.append("%s")
+            if name in self._json and value is not None:
+                values.append(json.dumps(value))
+            else:
+                values.append(str(value) if isinstance(value, str) else value)  # psycopg would send an enum's name
+        return places, values
+
+    def decode(self, columns: list[str], values: tuple[Any, ...]) -> Model | None:
+        """Return the model with these values, as unpickling would. `Model.from_db` takes ten times as long."""
+        row, state = object.__new__(self._model), ModelState()
+        state.adding, state.db = False, DEFAULT_DB_ALIAS
+        row.__dict__ = fields = dict(zip(columns, values, strict=True), _state=state)
+        return None if fields[self._primary_key] is None else row
+
+
+_table: Callable[[Any], _Table] = cache(_Table)
+
+
+def _insertion(row: Model, computed: dict[str, Sql]) -> tuple[str, list[Any]]:
+    table, known = _table(type(row)), vars(row)
+    for name in table.creation_times:
+        known[name] = timezone.now()
+    fields = {name: known[name] for name in table.columns} | computed
+    places, values = table.encode(fields)
+    columns = '", "'.join(fields)
+    return f'INSERT INTO "{table.name}" ("{columns}") VALUES ({", ".join(places)})', values  # noqa: S608
 
 
 @lru_cache(maxsize=256)
-def _with_columns(sql: str, models: tuple[tuple[str, type[Model]], ...]) -> str:
-    columns = {
-        name: ", ".join(f'"{name}"."{field.column}"' for field in model._meta.concrete_fields) for name, model in models
-    }
-    return sql.format(**columns) if columns else sql
-
-
-@lru_cache(maxsize=64)
-def _layout(model: type[Model]) -> tuple[list[str], int, list[tuple[int, Any]]]:
-    """Return the names of a model's fields, the position of its primary key, and the fields to convert."""
-    fields = model._meta.concrete_fields
-    converters = [
-        (index, convert) for index, field in enumerate(fields) for convert in field.get_db_converters(connection)
-    ]
-    return [field.attname for field in fields], fields.index(model._meta.pk), converters
-
-
-def _with_models(row: tuple[Any, ...], models: Any) -> tuple[Any, ...]:
-    made: list[Any] = []
-    start = 0
-    for model in models:
-        names, primary_key, converters = _layout(model)
-        values = list(row[start : start + len(names)])
-        start += len(names)
-        if values[primary_key] is None:
-            made.append(None)
-            continue
-        for index, convert in converters:
-            values[index] = convert(values[index], None, connection)
-        made.append(model.from_db(DEFAULT_DB_ALIAS, names, values))
-    return (*made, *row[start:])
+def _reader(sql: str, *models: tuple[str, type[Model]]) -> tuple[str, Callable[[Any], tuple[Any, ...]]]:
+    """Return a query with the columns of its models, and the function that converts one of its rows."""
+    parts, end = [], 0
+    for name, model in models:
+        [(place, left_out)] = re.findall(rf"(\{{{name}(?::(.*?))?\}})", sql)
+        table = _table(model)
+        columns = [column for column in table.columns if column not in left_out.split("-")]
+        sql = sql.replace(place, ", ".join(f'"{name}"."{column}"' for column in columns))
+        parts.append((table, columns, slice(end, end := end + len(columns))))
+    return sql, lambda row: (*[table.decode(columns, row[part]) for table, columns, part in parts], *row[end:])

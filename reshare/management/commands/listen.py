@@ -8,6 +8,7 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
+from itertools import count
 from threading import Event, Thread
 from typing import Any
 
@@ -39,6 +40,7 @@ log = structlog.get_logger()
 LISTEN_LOCK = 0x7665_7274  # number of the database lock that only one `listen` can hold; the others wait
 INBOX_WAIT = 10_000  # milliseconds that the relay may wait for news before it answers
 RETRY_IN = 1.0  # seconds until the next call to a relay that did not answer
+CLEAN_EVERY = 15  # number of sweeps after which old rows are deleted
 PAUSE = 0.05  # seconds to wait after each answer, so that the next one has all news of that time
 
 
@@ -90,12 +92,14 @@ def listen(urls: list[str], address: str, lock: psycopg.Connection[Any]) -> None
     Return if the lock is lost because its connection broke. Another `listen` may then be active, so the caller must get
     the lock again before it goes on.
     """
-    stop = Event()
+    stop, backlog = Event(), False
     for url in urls:
         Thread(target=follow_relay, args=[url, address, stop], name="listen", daemon=True).start()
     try:
-        while True:
+        for number in count():
             call_safely(sweep_once)
+            if backlog or number % CLEAN_EVERY == 0:
+                backlog = bool(call_safely(clean_once))
             lock.execute("SELECT 1")
             time.sleep(settings.VERTEX_SWEEP)
     except psycopg.Error as error:
@@ -157,27 +161,33 @@ def sweep_once() -> None:
         app.send_task("reshare.reconcile", queue="life")
         return
     worker_calls.requeue_lost_calls()
-    restore_backup.requeue_lost_agreements()
-    sealed_secrets.request_renewal()
     host_changes.schedule_rules_check()
-    delete_old_questions()
     sweep_sessions()
     wake.sweep()
     webhooks.schedule_due_deliveries()
-    retention.delete_expired()
-    clean_up.request_clean_up()
+
+
+def clean_once() -> bool:
+    """Do the periodic work that is not urgent, such as deleting old rows. Return whether work may be left."""
+    if not reconciled():
+        return True
+    restore_backup.requeue_lost_agreements()
+    sealed_secrets.request_renewal()
+    delete_old_questions()
     decisions_expire()
     audit.record_counted_refusals()
+    return clean_up.request_clean_up() | (max(retention.delete_expired().values()) >= retention.BATCH)
 
 
-def call_safely(call: Callable[[], object]) -> None:
-    """Call a function that uses the database. Log its errors, so that they don't stop `listen`."""
+def call_safely(call: Callable[[], object]) -> object:
+    """Call a function that uses the database. Log its errors and return None, so that they don't stop `listen`."""
     try:
-        call()
+        return call()
     except Exception as error:
         if is_backend_down(error):
             log.warning("listen_failed", error=str(error))
         else:
             log.exception("listen_failed")
+        return None
     finally:
         connections.close_all()

@@ -168,9 +168,10 @@ def test_sweep_compares_new_heads_once(vertex: Vertex) -> None:
 
 def test_alarm_that_could_not_be_recorded_is_raised_later(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
     keep(receipt_with_head([9, A, 1]), receipt_with_head([5, B, 2]))
-    with monkeypatch.context() as failing, pytest.raises(OSError, match="no space left"):
+    with monkeypatch.context() as failing:
         failing.setattr("audit.services.record", Mock(side_effect=OSError("no space left")))
-        audit_heads.compare_heads()
+        with pytest.raises(OSError, match="no space left"):
+            audit_heads.compare_heads()
     assert PeerHead.objects.filter(compared=False).count() == 2
     audit_heads.compare_heads()
     assert len(alarms()) == 1

@@ -1,0 +1,58 @@
+"""Redis commands for the steps of every call, on redis-py's connections. Its client takes three times the CPU time."""
+
+import time
+from functools import lru_cache
+from typing import Any
+
+import hiredis
+import redis
+from django.conf import settings
+
+TIMEOUT = 2.0  # seconds in which Redis must answer
+RECENT = 0.02  # seconds for which an answer of Redis counts as proof that it runs
+Command = tuple[str | bytes | int | float, ...]
+_answered_at = 0.0
+
+
+def send(*commands: Command, timeout: float = TIMEOUT) -> Any:
+    """Send commands in one packet, and return the answer to the last. Raise RedisError if one fails.
+
+    If Redis has closed a kept connection, send the commands again on a new one.
+    """
+    global _answered_at  # noqa: PLW0603
+    pool, idle = _connections(settings.REDIS_URL, timeout)
+    try:
+        connection = idle.pop()
+    except IndexError:
+        connection = pool.connection_class(**pool.connection_kwargs)
+    try:
+        try:
+            answer = _exchange(connection, commands)
+        except redis.ConnectionError:
+            answer = _exchange(connection, commands)
+    finally:
+        idle.append(connection)
+    _answered_at = time.monotonic()
+    return answer
+
+
+def check_running() -> None:
+    """Raise RedisError if Redis does not answer."""
+    if time.monotonic() - _answered_at > RECENT:
+        send(("PING",))
+
+
+def _exchange(connection: Any, commands: tuple[Command, ...]) -> Any:
+    try:
+        connection.send_packed_command([b"".join(map(hiredis.pack_command, commands))], check_health=False)
+        return [connection.read_response() for _ in commands][-1]
+    except BaseException:  # unread answers would be taken for those of later commands
+        connection.disconnect()
+        raise
+
+
+@lru_cache(maxsize=8)
+def _connections(url: str, timeout: float) -> tuple[redis.ConnectionPool, list[Any]]:
+    """Return the options for new connections, and the list of unused ones."""
+    options: dict[str, Any] = {"socket_timeout": timeout, "socket_connect_timeout": min(timeout, TIMEOUT)}
+    return redis.ConnectionPool.from_url(url, protocol=2, **options), []
