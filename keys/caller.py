@@ -4,7 +4,7 @@ from keys.accounts.tokens import VALID
 from keys.models import Operation
 from keys.stopping import check_running
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute
+from vertex.postgres.rows import execute_later
 
 
 def check_caller(operation: Operation | None) -> None:
@@ -14,11 +14,12 @@ def check_caller(operation: Operation | None) -> None:
 
 
 def check_api_key(operation: Operation | None) -> None:
-    """Raise ApiError if the API key that made the call is no longer valid.
+    """Let the transaction's next statement raise ApiError if the API key that made the call is no longer valid.
 
     The API key's row stays locked until the commit, so that nobody can revoke the key meanwhile.
     """
     if operation is None or not operation.token:
         return
-    if not execute(f"SELECT FROM keys_apikey WHERE public_id = %s AND {VALID} FOR NO KEY UPDATE", [operation.token]):
-        raise ApiError("access_denied", "the API key that made this call was revoked, or has expired")
+    revoked = ApiError("access_denied", "the API key that made this call was revoked, or has expired")
+    query = f"SELECT FROM keys_apikey WHERE public_id = %s AND {VALID} FOR NO KEY UPDATE"
+    execute_later(query, [operation.token], if_no_row=revoked)

@@ -15,7 +15,6 @@ from keys.services.party_lists import party_list_task
 from keys.sessions import session_queue
 from keys.sessions.worker import run_next_session
 from keys.webhooks.sending import send_task
-from vertex.liveness import reconciled
 from vertex.postgres.rows import execute
 
 __all__ = [
@@ -31,12 +30,8 @@ __all__ = [
 
 
 def run_session(queue: str, session_id: UUID) -> bool:
-    """Run a session of this queue. Return False if it must wait, because its user has too many running.
-
-    Do nothing if the vertex has just started and still compares its database with the keystore. The periodic sweep
-    queues the session again.
-    """
-    if not reconciled() or run_next_session(queue, session_id):
+    """Run a session of this queue. Return False if it must wait, because its user has too many running."""
+    if run_next_session(queue, session_id):
         return True
     return not execute("SELECT FROM keys_protocolsession WHERE id = %s AND woken AND finished_at IS NULL", [session_id])
 

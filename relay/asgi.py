@@ -9,21 +9,19 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from types import FrameType
 
-from redis.asyncio import BlockingConnectionPool, Redis
-from redis.asyncio.retry import Retry
-from redis.backoff import NoBackoff
+from redis.asyncio import Redis
 from redis.exceptions import OutOfMemoryError, RedisError
 
 from relay import logs
 from relay.errors import Refusal
 from relay.http import ClientDisconnected, Receive, Scope, Send, answer, answer_refusal, authorise
 from relay.routes import Request, find
+from relay.scripts import Scripts
 from relay.settings import Settings, SettingsError
 from relay.store import Store
 from relay.wakes import Wakes
+from server.tuning import tune_process
 
-REDIS_TIMEOUT = 5.0  # seconds after which a Redis command fails; don't use commands that wait longer for data
-REDIS_CONNECTIONS = 64
 READY_TIMEOUT = 2.0
 SIGTERM_DELAY = 0.3  # seconds that uvicorn needs to mark its connections as closing
 
@@ -35,20 +33,11 @@ class Service:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self.redis = Redis.from_pool(
-            BlockingConnectionPool.from_url(
-                settings.redis_url,
-                max_connections=REDIS_CONNECTIONS,
-                timeout=REDIS_TIMEOUT,
-                socket_timeout=REDIS_TIMEOUT,
-                socket_connect_timeout=REDIS_TIMEOUT,
-                retry=Retry(NoBackoff(), 1),  # commands can be repeated, because all scripts are idempotent
-            )
-        )
+        self.scripts = Scripts(settings.redis_url)
         # Without a time-out, because redis-py 8 closes a silent subscription after five seconds by default.
-        self.subscriber = Redis.from_url(settings.redis_url, socket_timeout=None, socket_keepalive=True)
-        self.wakes = Wakes(self.subscriber, settings.max_waiters)
-        self.store = Store(self.redis, settings, self.wakes)
+        self.redis = Redis.from_url(settings.redis_url, socket_timeout=None, socket_keepalive=True)
+        self.wakes = Wakes(self.redis, settings.max_waiters)
+        self.store = Store(self.scripts, settings, self.wakes)
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
@@ -60,7 +49,7 @@ class Service:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
             await self.redis.aclose()
-            await self.subscriber.aclose()
+            await self.scripts.close()
 
     async def ready(self) -> bool:
         """Return whether Redis answers and notifies this process of new messages."""
@@ -91,6 +80,7 @@ class Application:
         except (SettingsError, ValueError) as error:  # redis-py raises ValueError for an invalid URL
             await send({"type": "lifespan.startup.failed", "message": str(error)})
             return
+        tune_process()
         _call_after_sigterm(self._service.wakes.end)
         async with self._service.running():
             await send({"type": "lifespan.startup.complete"})

@@ -8,6 +8,7 @@ import logging
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import cached_property
 from http import HTTPStatus
 from typing import Any, TypeVar
 
@@ -18,7 +19,7 @@ from relay.wire import INBOX, MAX_WAIT, ROOM, Error, Exchanged, Inbox, Joined, M
 
 __all__ = ["Exchanged", "Inbox", "Joined", "Message", "News", "Relay", "RelayRefused", "RelayUnavailable"]
 
-TIMEOUT = 5.0  # seconds without any data after which a call fails, not counting the wait for messages
+TIMEOUT = 5.0  # seconds after which a stalled call fails, not counting the wait for messages
 MAX_ERR_MSG = 500  # characters of an error message that are kept
 REPEAT_FOR = 2.0  # seconds for which a failed call is repeated; a relay restarts in about one second
 REPEAT_EVERY = 0.1
@@ -80,13 +81,13 @@ class Relay:
         self._logged_failure = ""  # the last failure, to log it only once; empty while the relay answers
         self._api_key = api_key
 
-    @property
-    def _headers(self) -> dict[str, str]:
+    @cached_property
+    def _headers(self) -> list[str]:
         if not (self._api_key.isascii() and self._api_key.isprintable()):
             text = "can't call the relay: VERTEX_RELAY_API_KEY contains a character that HTTP headers don't allow"
             raise RelayUnavailable(text)
         # Without compression, so that the limit on the answer's size also limits memory.
-        return {"Authorization": self._api_key, "Accept-Encoding": "identity"}
+        return [f"Authorization: {self._api_key}", "Accept-Encoding: identity", "Accept:", "User-Agent: vertex"]
 
     def create_room(self, room_size: int) -> str:
         """Create a room for this number of parties and return its uuid."""
@@ -196,7 +197,7 @@ class Relay:
         """
         begun, first_failure, remaining = time.monotonic(), None, 0
         with self._log_failure():
-            headers = [f"{name}: {value}" for name, value in (self._headers | {"Content-Type": kind}).items()]
+            headers = [*self._headers, f"Content-Type: {kind}"]
             while True:
                 target = path
                 if wait is not None:

@@ -1,6 +1,7 @@
 """HTTP requests and answers over ASGI: API keys, bodies and queries within limits, error answers."""
 
 import hmac
+import re
 from collections.abc import Awaitable, Callable, Iterable, MutableMapping
 from typing import Any, TypeVar
 from urllib.parse import parse_qsl
@@ -18,6 +19,7 @@ T = TypeVar("T")
 
 JSON, MSGPACK = b"application/json", b"application/msgpack"
 MAX_QUERY = 1024
+_QUERY, _PAIR = re.compile(rb"(\w+=[\w%:.-]*(&(?!\Z)|\Z))*"), re.compile(r"(\w+)=([^&]*)")
 
 
 class ClientDisconnected(Exception):
@@ -65,12 +67,10 @@ async def read_body(scope: Scope, receive: Receive, limit: int) -> bytes:
 def read_query(scope: Scope, kind: type[T]) -> T:
     """Parse the query. Refuse repeated parameters."""
     raw = scope["query_string"]
-    try:
-        if len(raw) > MAX_QUERY:
-            raise ValueError
-        pairs = parse_qsl(raw.decode("ascii"), keep_blank_values=True, strict_parsing=bool(raw), max_num_fields=16)
-    except ValueError:
-        raise Refusal("bad_request_params", "the query is malformed") from None
+    if len(raw) > MAX_QUERY or not _QUERY.fullmatch(raw):
+        raise Refusal("bad_request_params", "the query is malformed")
+    text = raw.decode()
+    pairs = parse_qsl(text, keep_blank_values=True) if "%" in text else _PAIR.findall(text)
     if len(dict(pairs)) != len(pairs):
         raise Refusal("bad_request_params", "the query contains a parameter twice")
     try:

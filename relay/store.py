@@ -3,49 +3,38 @@
 Only the messages of signatures are not in Redis: see `relay.signatures`.
 """
 
-import asyncio
 import math
 import secrets
 from collections.abc import Sequence
-from pathlib import Path
+from time import monotonic
 from typing import Any
 from uuid import uuid4
 
 import msgspec
 from msgspec.structs import replace
-from redis.asyncio import Redis
 
 from relay import settings as lives
 from relay.errors import Refusal
+from relay.scripts import Scripts
 from relay.settings import Settings, full_life
 from relay.signatures import Signatures
 from relay.wakes import Waiter, Wakes
 from relay.wire import MAX_NEWS, Exchanged, ExchangeQuery, Inbox, InboxQuery, Join, Joined, Message, News, Refuse
 
-_LUA = Path(__file__).with_name("lua")
+UNWATCHED = 0.5  # seconds in which most exchanges end; only longer ones notice that their client has disconnected
 _SLOT = msgspec.msgpack.Decoder(tuple[str, int, str, str])
-_CONSTANTS = (
-    f"local INBOX_LIFE, INBOX_NEWS, UNJOINED_LIFE = {lives.INBOX_LIFE}, {lives.INBOX_NEWS}, {lives.UNJOINED_LIFE}\n"
-)
 
 
 class Store:
     """The operations on rooms and inboxes. They raise Refusal, and RedisError if Redis fails."""
 
-    def __init__(self, redis: Redis, settings: Settings, wakes: Wakes) -> None:
-        self._settings, self._wakes = settings, wakes
+    def __init__(self, scripts: Scripts, settings: Settings, wakes: Wakes) -> None:
+        self._scripts, self._settings, self._wakes = scripts, settings, wakes
         self.signatures = Signatures(settings, wakes)
-        self._scripts = {
-            name: redis.register_script(_CONSTANTS + "".join((_LUA / f"{part}.lua").read_text() for part in parts))
-            for name, parts in {
-                **{name: ("common", "room", name) for name in ("make", "join", "exchange", "refuse", "done")},
-                "inbox": ("common", "inbox"),
-            }.items()
-        }
 
     async def _run(self, script: str, api_key: str, *args: str | int | bytes) -> list[Any]:
         answer: list[Any]
-        refused, *answer = await self._scripts[script](keys=[f"relay:used:{api_key}"], args=args)
+        refused, *answer = await self._scripts.run(script, f"relay:used:{api_key}", *args)
         if refused:
             raise Refusal(refused.decode())
         return answer
@@ -66,11 +55,11 @@ class Store:
         """Join a room. Return when the room is full or a party has refused, or after `wait` ms.
 
         If the room is full by then, post the request's messages, and return those of the other parties."""
-        deadline = _now() + wait / 1000
+        deadline = monotonic() + wait / 1000
         joined = await self._join_until(deadline, api_key, uuid, join, waiter)
         if not (joined.full and join.messages) or waiter.disconnected:
             return joined
-        left = max(0, int(1000 * (deadline - _now())))
+        left = max(0, int(1000 * (deadline - monotonic())))
         query = ExchangeQuery(party=join.party, wait=left, want=joined.room_size - 1 or 1)
         return replace(joined, exchanged=await self.exchange(api_key, uuid, query, join.messages, waiter))
 
@@ -78,11 +67,11 @@ class Store:
         with self._wakes.waiting(api_key, f"join:{uuid}", waiter):
             while True:
                 waiter.reset()
-                last = _now() >= deadline or waiter.disconnected or self._wakes.ending
+                last = monotonic() >= deadline or waiter.disconnected or self._wakes.ending
                 joined = await self.join(api_key, uuid, join, waits=not last)
                 if last or joined.full or joined.refused:
                     return joined
-                await waiter.sleep(deadline - _now())
+                await waiter.sleep(deadline - monotonic())
                 if waiter.joined:
                     return waiter.joined
 
@@ -129,16 +118,16 @@ class Store:
         """Store `messages`, then return at least `query.want` messages of other parties.
 
         Return fewer if `query.wait` ms are over or a party has refused."""
-        deadline = _now() + query.wait / 1000
+        deadline = monotonic() + query.wait / 1000
         with self._wakes.waiting(api_key, f"room:{uuid}:{query.party}", waiter):
             while True:
                 waiter.reset()
-                last = _now() >= deadline or waiter.disconnected or self._wakes.ending
+                last = monotonic() >= deadline or waiter.disconnected or self._wakes.ending
                 answer = await self._exchange(api_key, uuid, query, 0 if last else query.want, messages)
                 if last or answer.messages or answer.refused:
                     return answer
                 messages = ()
-                await waiter.sleep(deadline - _now())
+                await waiter.sleep(deadline - monotonic(), unwatched=UNWATCHED)
 
     async def _exchange(
         self, api_key: str, uuid: str, query: ExchangeQuery, want: int, messages: Sequence[Message]
@@ -193,11 +182,11 @@ class Store:
 
     async def inbox(self, api_key: str, inbox: str, query: InboxQuery, waiter: Waiter) -> Inbox:
         """Return the inbox's events after the cursor. If there are none, wait for one up to `query.wait` ms."""
-        deadline = _now() + query.wait / 1000
+        deadline = monotonic() + query.wait / 1000
         with self._wakes.waiting(api_key, f"inbox:{inbox}", waiter):
             while True:
                 waiter.reset()
-                last = _now() >= deadline or waiter.disconnected or self._wakes.ending
+                last = monotonic() >= deadline or waiter.disconnected or self._wakes.ending
                 epoch, position, *news = await self._run(
                     "inbox", api_key, inbox, *_split(query.after), _new_epoch(), MAX_NEWS
                 )
@@ -207,11 +196,7 @@ class Store:
                         cursor=f"{epoch.decode()}:{position.decode()}",
                         epoch=epoch.decode(),
                     )
-                await waiter.sleep(deadline - _now())
-
-
-def _now() -> float:
-    return asyncio.get_running_loop().time()
+                await waiter.sleep(deadline - monotonic())
 
 
 def _split(cursor: str) -> tuple[str, str]:

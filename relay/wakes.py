@@ -45,12 +45,20 @@ class Waiter:
         if not self.disconnected:
             self._event.clear()
 
-    async def sleep(self, seconds: float) -> None:
-        if self._watcher is None:
-            self._watcher = asyncio.create_task(self._watch_connection())
-        timer = asyncio.get_running_loop().call_later(seconds, self.wake)
-        await self._event.wait()
-        timer.cancel()
+    async def sleep(self, seconds: float, *, unwatched: float = 0.0) -> None:
+        """Sleep until a signal comes or `seconds` are over. Watch the client's connection after `unwatched` seconds."""
+        loop = asyncio.get_running_loop()
+
+        def watch() -> None:
+            nonlocal timer
+            self._watcher = self._watcher or loop.create_task(self._watch_connection())
+            timer = loop.call_later(seconds - unwatched, self.wake)
+
+        timer = loop.call_later(min(seconds, unwatched), watch)
+        try:
+            await self._event.wait()
+        finally:
+            timer.cancel()
 
     def close(self) -> None:
         if self._watcher is not None:

@@ -38,6 +38,9 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
     status, headers, pieces = await asyncio.get_running_loop().run_in_executor(_threads, _answer, environ)
     try:
         await send({"type": "http.response.start", "status": status, "headers": headers})
+        if isinstance(pieces, bytes):
+            await send({"type": "http.response.body", "body": pieces})
+            return
         for piece in pieces:
             await send({"type": "http.response.body", "body": piece, "more_body": True})
         await send({"type": "http.response.body"})
@@ -79,8 +82,8 @@ class _File(FileWrapper):
         super().__init__(file, PIECE)
 
 
-def _answer(environ: dict[str, Any]) -> tuple[int, list[tuple[bytes, bytes]], Iterable[bytes]]:
-    """Let Django answer a request. Return the status, the headers and the pieces of the body."""
+def _answer(environ: dict[str, Any]) -> tuple[int, list[tuple[bytes, bytes]], bytes | Iterable[bytes]]:
+    """Let Django answer a request. Return the status, the headers and the body, in pieces if it is long."""
     begun: list[tuple[int, list[tuple[bytes, bytes]]]] = []
 
     def start_response(status: str, headers: list[tuple[str, str]], error: Any = None) -> Any:
@@ -92,4 +95,6 @@ def _answer(environ: dict[str, Any]) -> tuple[int, list[tuple[bytes, bytes]], It
         return *begun[0], response
     body = b"".join(response)
     response.close()
+    if len(body) <= PIECE:
+        return *begun[0], body
     return *begun[0], [body[start : start + PIECE] for start in range(0, len(body), PIECE)]

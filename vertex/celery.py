@@ -1,6 +1,5 @@
 """The Celery application, which the workers run."""
 
-import gc
 import os
 from typing import Any
 
@@ -10,6 +9,8 @@ from celery import Celery
 from celery.app.amqp import AMQP
 from celery.signals import worker_init, worker_ready
 from django.conf import settings
+
+from server.tuning import tune_process
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
 
@@ -41,6 +42,7 @@ def _worker_init(**kwargs: Any) -> None:
     from keystore import KeystoreError, keystore
     from vertex.postgres.pool import Pool
 
+    tune_process()
     Pool.patience = 10.0
     try:
         ensure_node()
@@ -58,6 +60,4 @@ def _worker_init(**kwargs: Any) -> None:
 def _worker_ready(**kwargs: Any) -> None:
     from vertex.liveness import start_heartbeat
 
-    # Exclude all loaded modules from garbage collection, which would take 0.1 s in the middle of a signature.
-    gc.freeze()
     start_heartbeat("worker")

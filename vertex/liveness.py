@@ -35,9 +35,14 @@ def alive(process: str) -> bool:
     return bool(connection().exists(_name(f"heartbeat:{process}")))
 
 
+def reconciled_command() -> redis_commands.Command:
+    """Return the command whose answer `reconciled` returns."""
+    return "EXISTS", _name("reconciled")
+
+
 def reconciled() -> bool:
     """Return whether the database has been brought up to date with the keystore since `listen` started."""
-    return bool(redis_commands.send(("EXISTS", _name("reconciled"))))
+    return bool(redis_commands.send(reconciled_command())[0])
 
 
 def set_reconciled(done: bool) -> None:

@@ -29,13 +29,6 @@ def _redact(logger: Any, method: str, event: MutableMapping[str, Any]) -> Mutabl
     return event
 
 
-def _path_only(logger: Any, method: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
-    """Remove the query from request lines, because clients may put tokens there."""
-    if isinstance(event.get("request"), str):
-        event["request"] = event["request"].partition("?")[0]
-    return event
-
-
 def _one_line(logger: Any, method: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
     """Drop the traceback of a refused Host header. Anybody could fill the log with these useless tracebacks."""
     if event.get("logger") == "django.security.DisallowedHost":
@@ -52,7 +45,6 @@ _SHARED: list[Any] = [
     _one_line,
     structlog.processors.format_exc_info,
     _redact,
-    _path_only,
 ]
 
 

@@ -14,8 +14,8 @@ Command = tuple[str | bytes | int | float, ...]
 _answered_at = 0.0
 
 
-def send(*commands: Command, timeout: float = TIMEOUT) -> Any:
-    """Send commands in one packet, and return the answer to the last. Raise RedisError if one fails.
+def send(*commands: Command, timeout: float = TIMEOUT) -> list[Any]:
+    """Send commands in one packet, and return their answers. Raise RedisError if one fails.
 
     If Redis has closed a kept connection, send the commands again on a new one.
     """
@@ -27,13 +27,13 @@ def send(*commands: Command, timeout: float = TIMEOUT) -> Any:
         connection = pool.connection_class(**pool.connection_kwargs)
     try:
         try:
-            answer = _exchange(connection, commands)
+            answers = _exchange(connection, commands)
         except redis.ConnectionError:
-            answer = _exchange(connection, commands)
+            answers = _exchange(connection, commands)
     finally:
         idle.append(connection)
     _answered_at = time.monotonic()
-    return answer
+    return answers
 
 
 def check_running() -> None:
@@ -42,10 +42,10 @@ def check_running() -> None:
         send(("PING",))
 
 
-def _exchange(connection: Any, commands: tuple[Command, ...]) -> Any:
+def _exchange(connection: Any, commands: tuple[Command, ...]) -> list[Any]:
     try:
         connection.send_packed_command([b"".join(map(hiredis.pack_command, commands))], check_health=False)
-        return [connection.read_response() for _ in commands][-1]
+        return [connection.read_response() for _ in commands]
     except BaseException:  # unread answers would be taken for those of later commands
         connection.disconnect()
         raise

@@ -49,7 +49,7 @@ def take_calls(bucket: str, rate: Rate, *, calls: int = 1) -> float:
     # The rate is part of the name, so that a changed rate applies at once.
     name = f"{settings.VERTEX_NAME}:rate:{rate.count}/{rate.seconds}:{bucket}"
     try:
-        return int(redis_commands.send(("EVAL", _TAKE, 1, name, *arguments), timeout=TIMEOUT)) / 1e6
+        return int(redis_commands.send(("EVAL", _TAKE, 1, name, *arguments), timeout=TIMEOUT)[0]) / 1e6
     except redis.RedisError as error:
         logger.warning("throttle_unavailable", error=type(error).__name__)
         return 0.0

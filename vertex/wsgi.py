@@ -1,11 +1,13 @@
 """Django's WSGI application. `vertex.asgi` runs it in threads."""
 
-import gc
 import os
 
 from django.core.wsgi import get_wsgi_application
+from django.urls import get_resolver
+
+from server.tuning import tune_process
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
 application = get_wsgi_application()
-# Exclude all loaded modules from garbage collection, which would take 0.1 s in the middle of a request.
-gc.freeze()
+get_resolver().url_patterns  # noqa: B018 - loads all views
+tune_process()

@@ -211,13 +211,12 @@ def _wait_for_end(operation: Operation, seconds: float) -> Operation:
 
 
 def _again(operation: Operation) -> Operation:
-    """Return the present row of an operation. Raise ApiError `not_ready` if it was deleted."""
-    found = fetch("SELECT {row} FROM keys_operation AS row WHERE id = %s", [operation.id], row=Operation)
+    """Read an operation's state and answer again, and return it. Raise ApiError `not_ready` if it was deleted."""
+    found = fetch("SELECT state, status, result FROM keys_operation WHERE id = %s", [operation.id])
     if not found:
         raise ApiError("not_ready", "the same call, made at the same time, was refused: repeat it", retry_after=1)
-    row: Operation
-    [(row,)] = found
-    return row
+    [(operation.state, operation.status, operation.result)] = found
+    return operation
 
 
 def answer(operation: Operation, answer_key: AnswerKey | None = None) -> Response:

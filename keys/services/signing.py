@@ -52,7 +52,8 @@ from vertex.postgres.rows import execute, fetch
 
 RELEASED = 4  # value of a session's `round` once its signature share may have been sent
 _LOCKED_SHARE = """
-    SELECT {share}, {user} FROM keys_keyshare AS share JOIN keys_apiuser AS "user" ON "user".id = user_id
+    SELECT {share:-sealed_share-parties-erasure}, {user} FROM keys_keyshare AS share
+      JOIN keys_apiuser AS "user" ON "user".id = user_id
      WHERE share.id = %s FOR NO KEY UPDATE OF share
 """
 
@@ -127,7 +128,7 @@ class SignHandler(SessionHandler):
                 if not is_batch(session):
                     raise
                 item |= {"error": error.body}
-        return bool(asked)  # otherwise nothing must be stored now, because `_use_sid` stores the new state later
+        return bool(asked)  # otherwise nothing must be stored now, because `begin` stores the new state later
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[Any]:
         key = session.share
@@ -166,6 +167,7 @@ class SignHandler(SessionHandler):
         signed = [index for index in range(len(results)) if index not in missed]
         with transaction.atomic():
             lease.update(
+                later=session.operation_id is not None,
                 state=ProtocolSession.State.DONE,
                 finished_at=timezone.now(),
                 lease_until=None,
@@ -204,29 +206,22 @@ def signing_cancel(*operation_ids: UUID) -> None:
         )
 
 
-def _use_sid(session: ProtocolSession, lease: Lease, condition: str, *, sid: bytes, **fields: Any) -> None:
-    """Update a session's row, and store its session id (sid) in it. Raise Abort if this share has used the id before.
+def begin(session: ProtocolSession, lease: Lease, sid: bytes) -> None:
+    """Record the session id (sid) of a signature. Raise Abort if this share has used the id before.
 
-    Two signatures with one sid could reveal the key (cryptography.md, section 2).
+    Two signatures with one sid could reveal the key (cryptography.md, section 2). This also fails if the session
+    already has an id. So two workers can't both sign in one session.
     """
     reason = "this share was used with this session id (sid) before"
     try:
-        lease.update(condition, **running_fields(session), sid=sid, **fields)
+        lease.update("sid IS NULL", **running_fields(session), sid=sid)
     except IntegrityError as error:
         raise Abort(reason) from error
     # Read `UsedSid` only after the update. `keys/retention.py` moves the ids of old sessions to that table. If it is
     # moving the same id now, the update waits until the move is committed.
     used = "SELECT FROM keys_usedsid WHERE share_id = %s AND sid = %s"
-    if session.sid != sid and execute(used, [session.share_id, sid]):
+    if execute(used, [session.share_id, sid]):
         raise Abort(reason)
-
-
-def begin(session: ProtocolSession, lease: Lease, sid: bytes) -> None:
-    """Record the session id (sid) of a signature, before the share's state for oblivious transfers is used.
-
-    This fails if the session already has an id. So two workers can't both sign in one session.
-    """
-    _use_sid(session, lease, "sid IS NULL", sid=sid)
     session.sid = sid
 
 
@@ -280,7 +275,9 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
         use_permits([Permit.from_data(key, asked[index]["permit"]) for index in checkpoint.items])
         if checkpoint.peers and any(map(is_banned, _pairs(key, list(checkpoint.peers)))):
             raise Abort("a signer was banned by another session meanwhile")
-        _use_sid(session, lease, f"round <> {RELEASED}", sid=checkpoint.sid, round=RELEASED)
+        if session.sid != checkpoint.sid:  # only ECDSA has recorded it before
+            begin(session, lease, checkpoint.sid)
+        lease.update(f"round <> {RELEASED}", later=True, round=RELEASED)
         event_data = digests_for_log(session, checkpoint.items)
         audit.record_each(action="sign.released", actor="system", subject=str(key.id), data=event_data)
         check_running()

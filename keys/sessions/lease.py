@@ -15,7 +15,7 @@ from django.db.models import Model
 from django.db.models.functions import Now
 
 from keys.models import KeyShare, Operation, PartyIdentity, ProtocolSession
-from vertex.postgres.rows import execute, fetch, now_plus, update
+from vertex.postgres.rows import execute, execute_later, fetch, now_plus, update, update_statement
 
 MAX_AT_ONCE = 32  # maximum number of one user's sessions that run at one time: half of a worker's threads
 
@@ -32,13 +32,17 @@ class Lease:
     fence: int
     renewed: float = field(default_factory=time.monotonic)
 
-    def update(self, condition: str = "TRUE", **fields: Any) -> None:
+    def update(self, condition: str = "TRUE", *, later: bool = False, **fields: Any) -> None:
         """Update the session's row.
 
         Raises LeaseLost if the session has ended, another worker has claimed it, or ``condition`` (SQL) is false.
+        With ``later``, the transaction's next statement raises it (`execute_later`).
         """
         own = f"id = %s AND fence = %s AND finished_at IS NULL AND {condition}"
-        if not update(ProtocolSession, own, [self.session_id, self.fence], fields):
+        statement = update_statement(ProtocolSession, own, [self.session_id, self.fence], fields)
+        if later:
+            execute_later(*statement, if_no_row=LeaseLost(self.session_id))
+        elif not execute(*statement):
             raise LeaseLost(str(self.session_id))
 
     def extend(self) -> None:
@@ -91,25 +95,25 @@ _LOADED = """
       JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
       LEFT JOIN keys_operation AS operation ON operation.id = session.operation_id
 """
-_CLAIM = """
-    WITH busy AS MATERIALIZED (
-        SELECT user_id FROM keys_protocolsession AS session JOIN keys_keyshare AS share ON share.id = share_id
-         WHERE kind = ANY(%s) AND finished_at IS NULL AND lease_until > now()
-         GROUP BY user_id HAVING count(*) >= %s),
-    claimed AS (
-        UPDATE keys_protocolsession AS session
-           SET fence = session.fence + 1, woken = false, lease_until = now() + %s * interval '1 second'
-         WHERE id = (SELECT next.id
-                       FROM keys_protocolsession AS next JOIN keys_keyshare AS share ON share.id = share_id
-                      WHERE kind = ANY(%s) AND finished_at IS NULL AND woken AND {wanted}
-                        AND (next.state IN ('ready', 'running', 'settling')
-                             OR next.state = 'joining' AND deadline > now())
-                        AND (lease_until IS NULL OR lease_until < now())
-                        AND user_id NOT IN (SELECT user_id FROM busy)
-                      ORDER BY filled NULLS LAST, next.created_at
-                      LIMIT 1 FOR UPDATE OF next SKIP LOCKED)
-     RETURNING *)
+_CLAIMABLE = """
+    kind = ANY(%s) AND finished_at IS NULL AND woken AND (lease_until IS NULL OR lease_until < now())
+    AND (state IN ('ready', 'running', 'settling') OR state = 'joining' AND deadline > now())
+    AND %s > (SELECT count(*) FROM keys_protocolsession AS other
+               WHERE kind = ANY(%s) AND finished_at IS NULL AND lease_until > now()
+                 AND (other.share_id = session.share_id
+                      OR (SELECT user_id FROM keys_keyshare WHERE id = other.share_id)
+                       = (SELECT user_id FROM keys_keyshare WHERE id = session.share_id)))
 """
+_CLAIM = """
+    WITH claimed AS (
+        UPDATE keys_protocolsession AS session
+           SET fence = fence + 1, woken = false, lease_until = now() + %s * interval '1 second' WHERE {} RETURNING *)
+"""
+_CLAIM_THIS = _CLAIM.format(f"{_CLAIMABLE} AND id = %s")
+_CLAIM_NEXT = _CLAIM.format(f"""
+    id = (SELECT id FROM keys_protocolsession AS session WHERE {_CLAIMABLE}
+           ORDER BY filled NULLS LAST, created_at LIMIT 1 FOR UPDATE SKIP LOCKED)
+""")  # noqa: S608 - both parts are constants
 
 
 def claim(kinds: list[str], session_id: UUID | None = None) -> tuple[ProtocolSession, Lease] | None:
@@ -120,9 +124,8 @@ def claim(kinds: list[str], session_id: UUID | None = None) -> tuple[ProtocolSes
     Sessions are claimed in the order in which their rooms were filled. A user with `MAX_AT_ONCE` claimed sessions must
     wait. Otherwise a user whose counterparties stay silent could keep all threads of the workers waiting.
     """
-    # With `next.id = %s` PostgreSQL finds the row at once.
-    claim = _CLAIM.replace("{wanted}", "%s::uuid IS NULL" if session_id is None else "next.id = %s")
-    session = _load(claim, [kinds, MAX_AT_ONCE, settings.VERTEX_LEASE, kinds, session_id])
+    given = [settings.VERTEX_LEASE, kinds, MAX_AT_ONCE, kinds]
+    session = _load(_CLAIM_NEXT, given) if session_id is None else _load(_CLAIM_THIS, [*given, session_id])
     return (session, Lease(session.id, session.fence)) if session else None
 
 

@@ -80,9 +80,9 @@ def session_open(
     """
     if room.size is not None and not min_size <= room.size <= max_size:
         raise RoomRefused("bad_request_params", f"room_size must be {size_range(min_size, max_size)} for this call")
+    check_running()
     try:
         with transaction.atomic():
-            check_running()
             if operation is not None:
                 abandoned.require_pending(operation)
             session = ProtocolSession(

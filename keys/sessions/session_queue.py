@@ -16,6 +16,7 @@ from django.conf import settings
 from django.db import connections
 
 from vertex import redis_commands
+from vertex.liveness import reconciled_command
 
 NAMES = ("sign", "protocol")
 WAIT = 1.0  # seconds for which a worker waits for an entry; less than `redis_commands.TIMEOUT`
@@ -35,6 +36,8 @@ class Runners:
     """The threads of a worker that run the sessions of one queue.
 
     `run` runs a session. It returns False if the session must wait, because too many sessions of its user are running.
+
+    No session runs while the vertex compares its database with the keystore. The periodic sweep queues it again.
     """
 
     def __init__(self, queue: str, run: Callable[[str, UUID], bool], *, threads: int) -> None:
@@ -51,8 +54,8 @@ class Runners:
         while not self._ending.is_set():
             self._free.acquire()  # wait until a thread is free, and leave the entries to other workers until then
             try:
-                entry = redis_commands.send(("BLPOP", _list(self._queue), WAIT))
-                if entry is not None:
+                entry, reconciled = redis_commands.send(("BLPOP", _list(self._queue), WAIT), reconciled_command())
+                if entry is not None and reconciled:
                     self._threads.submit(self._turn, UUID(bytes=entry[1]))
                     continue
             except redis.RedisError:

@@ -207,7 +207,7 @@ def test_session_id_of_a_deleted_session_cannot_be_used_again(alice: Api) -> Non
     begin(session, b"t" * 32)
     ProtocolSession.objects.filter(room="r").delete()  # its row has the id too, and would refuse it
     with pytest.raises(Abort, match="before"):
-        signing._use_sid(session, Lease(session.id, 0), "TRUE", sid=b"s" * 32)
+        signing.begin(session, Lease(session.id, 0), sid=b"s" * 32)
 
 
 @pytest.mark.parametrize(

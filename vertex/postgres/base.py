@@ -1,14 +1,20 @@
 """Django's database backend for PostgreSQL, with the connection pool of `vertex.postgres.pool`."""
 
-from functools import cache
+import threading
+from functools import cache, cached_property
+from inspect import unwrap
 from typing import Any
 
+from django.db import connections
 from django.db.backends.base.base import NO_DB_ALIAS
 from django.db.backends.postgresql import base
 
 from vertex.postgres import prepared
 from vertex.postgres.pool import Connection, Pool
 
+# Django finds a thread's connection some 70 times in a signature. Its own storage for this also serves event loops,
+# and is five times as slow.
+connections._connections = threading.local()  # type: ignore[attr-defined]
 pool_of = cache(Pool)  # returns the same pool for the same size
 
 
@@ -19,7 +25,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     pool = None  # disables Django's own pool
 
-    @property
+    @cached_property
     def _pool(self) -> Pool | None:
         size = self.settings_dict["OPTIONS"].get("pool")
         return pool_of(size) if size and self.alias != NO_DB_ALIAS else None
@@ -27,9 +33,11 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def get_new_connection(self, conn_params: dict[str, Any]) -> Connection:
         return prepared.Connection.connect(**conn_params)
 
-    def ensure_connection(self) -> None:
-        if self.connection is None:  # Django would first look for an event loop, before each statement
-            super().ensure_connection()
+    # Django checks before each of these calls that the thread runs no event loop. No such thread uses the database.
+    ensure_connection = unwrap(base.DatabaseWrapper.ensure_connection)
+    commit = unwrap(base.DatabaseWrapper.commit)
+    rollback = unwrap(base.DatabaseWrapper.rollback)
+    close = unwrap(base.DatabaseWrapper.close)
 
     def _savepoint_rollback(self, sid: str) -> None:
         self.connection.unsent.clear()  # all unsent statements came after the savepoint

@@ -8,7 +8,7 @@ import select
 import time
 from collections import deque
 from collections.abc import Callable
-from threading import BoundedSemaphore
+from queue import Empty, SimpleQueue
 from typing import Any
 
 import psycopg
@@ -28,21 +28,25 @@ class Pool:
     running protocol should survive a short failure."""
 
     def __init__(self, size: int) -> None:
-        self._places = BoundedSemaphore(size)
+        self._places: SimpleQueue[None] = SimpleQueue()  # a semaphore; that of `threading` is not compiled
+        for _ in range(size):
+            self._places.put(None)
         self._kept: deque[Connection] = deque()
         self._failure, self._failed_at = "", 0.0
 
     def take(self, connect: Callable[[], Connection]) -> Connection:
         """Return a connection. Raise OperationalError if all stay in use for `BUSY` seconds or connecting fails."""
         begun = time.monotonic()
-        if not self._places.acquire(timeout=BUSY):
+        try:
+            self._places.get(timeout=BUSY)
+        except Empty:
             raise psycopg.OperationalError(
                 f"all connections of this process were in use for {BUSY:.0f} s: increase VERTEX_DB_POOL"
-            )
+            ) from None
         try:
             return self._take_kept() or self._connect(connect, begun)
         except BaseException:
-            self._places.release()
+            self._places.put(None)
             raise
 
     def give_back(self, connection: Connection) -> None:
@@ -51,7 +55,7 @@ class Pool:
             self._kept.append(connection)
         else:
             connection.close()
-        self._places.release()
+        self._places.put(None)
 
     def close(self) -> None:
         """Close the unused connections."""

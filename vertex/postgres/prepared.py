@@ -27,11 +27,12 @@ _AUTO, _BINARY, _IDLE = PyFormat.AUTO, Format.BINARY, TransactionStatus.IDLE
 
 
 class _Statement(NamedTuple):
-    """A prepared statement with its encoded parameters, as libpq takes them."""
+    """A prepared statement with its encoded parameters, as libpq takes them, and its error if it finds no row."""
 
     name: bytes
     values: Any
     formats: Any
+    if_no_row: Exception | None = None
 
 
 class Connection(psycopg.Connection[Any]):
@@ -54,12 +55,12 @@ class Connection(psycopg.Connection[Any]):
         self._adapter.set_pgresult(result)
         return result.ntuples, self._adapter.load_rows(0, result.ntuples, tuple)
 
-    def run_later(self, sql: str, parameters: Sequence[Any] = ()) -> None:
+    def run_later(self, sql: str, parameters: Sequence[Any] = (), if_no_row: Exception | None = None) -> None:
         """Run a statement together with the transaction's next statement or its commit, which also raises its error.
 
-        Outside a transaction, run it now.
+        Outside a transaction, run it now. `if_no_row` is its error if it finds or changes no row.
         """
-        self._add(sql, parameters)
+        self._add(sql, parameters, if_no_row)
         if self.autocommit or not self.unsent[-1].name:
             self._send()
 
@@ -68,7 +69,15 @@ class Connection(psycopg.Connection[Any]):
             self._send()
         return super().cursor(*args, **kwargs)
 
+    def set_autocommit(self, value: bool) -> None:
+        if self.pgconn.transaction_status == _IDLE:  # Django calls this twice in each transaction
+            self._autocommit = value
+        else:
+            super().set_autocommit(value)
+
     def commit(self) -> None:
+        if any(statement.if_no_row for statement in self.unsent):
+            raise psycopg.ProgrammingError("run another statement after one with if_no_row, before the commit")
         if self.unsent or self.pgconn.transaction_status != _IDLE:
             self.run("COMMIT")
 
@@ -83,7 +92,7 @@ class Connection(psycopg.Connection[Any]):
         set_json_loads(msgspec.json.decode, context)
         return Transformer(context)
 
-    def _add(self, sql: str, parameters: Sequence[Any]) -> None:
+    def _add(self, sql: str, parameters: Sequence[Any], if_no_row: Exception | None = None) -> None:
         """Add a statement to the unsent ones."""
         if not (self.autocommit or self.unsent) and self.pgconn.transaction_status == _IDLE:
             self.unsent.append(_Statement(self._prepare("BEGIN", ()), None, None))
@@ -96,7 +105,7 @@ class Connection(psycopg.Connection[Any]):
         types = adapter.types or ()
         if arrays:
             types = tuple([arrays.get(index, oid) for index, oid in enumerate(types)])
-        self.unsent.append(_Statement(self._prepare(sql, types), values, adapter.formats))
+        self.unsent.append(_Statement(self._prepare(sql, types), values, adapter.formats, if_no_row))
 
     def _prepare(self, sql: str, types: tuple[int, ...]) -> bytes:
         """Return the name of the prepared statement. An empty name is valid until the next statement is prepared."""
@@ -112,21 +121,25 @@ class Connection(psycopg.Connection[Any]):
     def _send(self) -> PGresult:
         """Run the unsent statements, and return the last result. The server skips all statements after a failed one."""
         statements, self.unsent = self.unsent, []
-        if len(statements) == 1:
-            return self._checked(self.pgconn.exec_prepared(*statements[0], _BINARY))
         try:
-            results = self._send_together(statements)
+            results = self._results(statements)
         except BaseException:  # unread results would be taken for those of later statements
             self.pgconn.finish()
             raise
-        return [self._checked(result) for result in results][-1]
+        for statement, result in zip(statements, results, strict=True):
+            self._checked(result)
+            if statement.if_no_row and not result.command_tuples:
+                raise statement.if_no_row
+        return results[-1]
 
-    def _send_together(self, statements: list[_Statement]) -> list[PGresult]:
+    def _results(self, statements: list[_Statement]) -> list[PGresult]:
         """Send statements in one packet, and return their results (libpq's manual, "Pipeline Mode")."""
+        if len(statements) == 1:
+            return [self.pgconn.exec_prepared(*statements[0][:3], _BINARY)]
         server, socket, results = self.pgconn, select.poll(), list[PGresult]()
         server.enter_pipeline_mode()
         for statement in statements:
-            server.send_query_prepared(*statement, _BINARY)
+            server.send_query_prepared(*statement[:3], _BINARY)
         server.pipeline_sync()
         while len(results) <= len(statements):  # one more result marks the end
             while server.is_busy():

@@ -33,20 +33,23 @@ def execute(sql: str, parameters: Sequence[Any] = ()) -> int:
     return _run(sql, parameters)[0]
 
 
-def execute_later(sql: str, parameters: Sequence[Any] = ()) -> None:
+def execute_later(sql: str, parameters: Sequence[Any] = (), *, if_no_row: Exception | None = None) -> None:
     """Run a statement together with the transaction's next statement or its commit, which also raises its error.
 
     This saves a round trip. Outside a transaction, run the statement now.
+
+    `if_no_row` is the statement's error if it finds or changes no row. Another statement must then follow before the
+    commit. That one runs in any case, so the error must end the transaction.
     """
-    _run(sql, parameters, later=True)
+    _run(sql, parameters, later=True, if_no_row=if_no_row)
 
 
-def _run(sql: str, parameters: Sequence[Any], *, later: bool = False) -> Any:
+def _run(sql: str, parameters: Sequence[Any], *, later: bool = False, **options: Any) -> Any:
     """Run a statement. Return the number of found or changed rows, and the rows. Raise Django's errors."""
     database: Any = connections[DEFAULT_DB_ALIAS]
     database.ensure_connection()
     try:
-        return (database.connection.run_later if later else database.connection.run)(sql, parameters)
+        return (database.connection.run_later if later else database.connection.run)(sql, parameters, **options)
     except psycopg.Error:
         with database.wrap_database_errors:
             raise
@@ -86,10 +89,17 @@ def insert_if_new(row: Model) -> bool:
 
 def update(model: type[Model], condition: str, parameters: Sequence[Any], fields: dict[str, Any]) -> int:
     """Set fields of all rows that meet a condition in SQL. Return the number of these rows."""
+    return execute(*update_statement(model, condition, parameters, fields))
+
+
+def update_statement(
+    model: type[Model], condition: str, parameters: Sequence[Any], fields: dict[str, Any]
+) -> tuple[str, list[Any]]:
+    """Return the SQL and the parameters for `update`."""
     table = _table(model)
     places, values = table.encode(fields)
     changes = ", ".join(map('"{}" = {}'.format, fields, places))
-    return execute(f'UPDATE "{table.name}" SET {changes} WHERE {condition}', [*values, *parameters])  # noqa: S608
+    return f'UPDATE "{table.name}" SET {changes} WHERE {condition}', [*values, *parameters]  # noqa: S608
 
 
 class _Table:
