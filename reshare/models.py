@@ -164,6 +164,8 @@ class Reshare(models.Model):
         indexes = [
             models.Index(fields=["state"]),
             models.Index(fields=["gid"]),
+            models.Index(fields=["rid"], name="reshare_by_rid"),
+            models.Index(fields=["new_gid"], name="reshare_by_new_gid"),
             models.Index(fields=["created_at", "id"], name="reshare_in_order"),
             models.Index(fields=["poll_at"], name="reshare_unended", condition=Q(ended_at__isnull=True)),
             models.Index(fields=["created_at"], name="reshare_alarms", condition=~Q(alarms=[])),

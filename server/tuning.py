@@ -1,8 +1,12 @@
 """Settings of the interpreter for the processes that serve calls. docs/performance.md says what they save."""
 
+import ctypes
 import gc
 import os
 from contextlib import suppress
+from pathlib import Path
+
+_HUGE_PAGE, _MADV_COLLAPSE = 2 << 20, 25
 
 
 def tune_process() -> None:
@@ -12,3 +16,21 @@ def tune_process() -> None:
     # Otherwise a thread that wakes takes the core from the one with the interpreter's lock, and then waits for it.
     with suppress(OSError):  # a sandbox may forbid it
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+    with suppress(OSError):
+        _use_huge_pages()
+
+
+def _use_huge_pages() -> None:
+    """Ask Linux (6.1 or newer) to keep the loaded modules in huge pages, unless the host has turned them off.
+
+    A call touches objects in thousands of small pages, and a virtual machine is slow to look each of them up.
+    """
+    if "[never]" in Path("/sys/kernel/mm/transparent_hugepage/enabled").read_text():
+        return
+    madvise = ctypes.CDLL(None).madvise
+    for line in Path("/proc/self/maps").read_bytes().splitlines():
+        addresses, rights, _, _, _, *name = line.split()
+        if rights == b"rw-p" and name in ([], [b"[heap]"]):
+            start, end = (int(address, 16) for address in addresses.split(b"-"))
+            for page in range(start + -start % _HUGE_PAGE, end - _HUGE_PAGE + 1, _HUGE_PAGE):
+                madvise(ctypes.c_void_p(page), ctypes.c_size_t(_HUGE_PAGE), _MADV_COLLAPSE)

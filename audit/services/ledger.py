@@ -18,8 +18,8 @@ from audit.services.decisions import DecisionKind, OperatorAnswer, Question, own
 from audit.services.events import record
 from audit.services.people import PROPOSE, check_permission
 from audit.statement import DeletionStatement
-from vertex.errors import ApiError, get_or_refuse
-from vertex.postgres.rows import fetch, update
+from vertex.errors import ApiError
+from vertex.postgres.rows import fetch, insert_if_new, select, update
 
 _STATE = Deletion.State
 # The possible next states for each state. An aborted deletion can still become erased, because the reshare can complete
@@ -59,10 +59,7 @@ def deletion_open(
         requested_by=requested_by,
         owner=owner,
     )
-    Deletion.objects.bulk_create([new], ignore_conflicts=True)
-    query = "SELECT {deletion} FROM audit_deletion AS deletion WHERE attempt = %s AND party = %s"
-    [(row,)] = fetch(query, [attempt, party], deletion=Deletion)
-    return row
+    return new if insert_if_new(new) else select(Deletion, "attempt = %s AND party = %s", [attempt, party])[0]
 
 
 def deletion_ready(*, deletion: Deletion, statement: dict[str, Any] | None = None) -> Deletion:
@@ -153,8 +150,9 @@ def deletion_reject(*, deletion_id: UUID, actor: str, reason: str) -> Deletion:
 
 
 def _own_locked(deletion_id: UUID) -> Deletion:
-    rows = Deletion.objects.select_for_update()
-    return get_or_refuse(rows, "not_found", "this vertex has no share with this deletion id", pk=deletion_id, own=True)
+    for deletion in select(Deletion, "id = %s AND own FOR UPDATE", [deletion_id]):
+        return deletion
+    raise ApiError("not_found", "this vertex has no share with this deletion id")
 
 
 def _check_open(deletion: Deletion) -> None:
@@ -165,15 +163,10 @@ def _check_open(deletion: Deletion) -> None:
 
 
 def _decide(deletion: Deletion, state: str, actor: str, reason: str) -> None:
-    deletion.decided_by, deletion.decided_at = actor, timezone.now()
-    deletion.reason = reason
-    _enter(deletion, state)
-    deletion.save()
-
-
-def _enter(deletion: Deletion, state: str) -> None:
-    deletion.state = state
-    setattr(deletion, f"{state}_at", timezone.now())
+    now = timezone.now()
+    fields = {"state": state, f"{state}_at": now, "decided_by": actor, "decided_at": now, "reason": reason}
+    vars(deletion).update(fields)
+    update(Deletion, "id = %s", [deletion.id], fields | {"exports_destroyed": deletion.exports_destroyed})
 
 
 def _record(action: str, deletion: Deletion, actor: str, **data: Any) -> None:

@@ -154,7 +154,11 @@ class Side:
 
     def sweep(self) -> float:
         """Do the work that `listen` does every few seconds, and return its time."""
-        return self._timed("from reshare.management.commands.listen import sweep_once as call", runs=20)
+        return self._timed(
+            "from reshare.management.commands.listen import clean_once, sweep_once, sweep_sessions\n"
+            "def call(): sweep_once(), sweep_sessions(), clean_once()",
+            runs=20,
+        )
 
     def reconcile(self) -> float:
         """Compare the database with the keystore, as after a restart, and return the time of this."""

@@ -1,5 +1,6 @@
 """CPU time of moving a key to another vertex, in all processes of the cluster, compared with the protocol in memory."""
 
+import multiprocessing
 import statistics
 import time
 from collections import defaultdict
@@ -26,9 +27,9 @@ from mpc.protocol import SystemRng
 from mpc.reshare import ReshareConfig, reshare
 
 PARTIES = 4  # vertices a, b, c hold the old shares of a key; a, b, d the new ones
-# Move EACH keys, one after the other, then run the protocol EACH times in memory, and repeat this ROUNDS times.
+# Move EACH keys, one after the other, and repeat this ROUNDS times. Run the protocol in memory before and after.
 ROUNDS, EACH = 3, 4
-AT_ONCE = 24  # keys that are then moved with one decision
+AT_ONCE = 100  # keys that are then moved with one decision
 BAR, AT_ONCE_BAR = 8.0, 3.0
 POLL = 0.1  # seconds between two queries, which count as work of PostgreSQL
 # Whether a vertex has ended the sessions of a share, and the reshares that these sessions began.
@@ -75,14 +76,31 @@ def _compared(
     spent: defaultdict[str, float] = defaultdict(float)
     ratios = []
     for _ in range(rounds):
+        before = _in_memory(parties, keys)
         used = [move() for move in moves]
-        alone = statistics.median(sum(_run_move(parties, keys).cpu.values()) for _ in range(EACH))
+        alone = statistics.mean([*before, *_in_memory(parties, keys)])
         ratios.append(sum(sum(each.values()) for each in used) / len(used) / alone)
         for each in used:
             for kind, seconds in each.items():
                 spent[kind] += 1000 * seconds / (rounds * len(used))
     yield Figure(f"move cpu {name}", sum(spent.values()), "ms", more=dict(spent))
     yield Figure(f"move ratio {name}", statistics.median(ratios), "", bar, {"min": min(ratios), "max": max(ratios)})
+
+
+def _in_memory(parties: list[Identity], keys: cpu.Results) -> list[float]:
+    """Return the CPU seconds of some moves in memory. A second process does the same, so that two cores are busy."""
+
+    def move_for_ever() -> None:
+        while True:
+            _run_move(parties, keys)
+
+    other = multiprocessing.get_context("fork").Process(target=move_for_ever, daemon=True)
+    other.start()
+    try:
+        return [sum(_run_move(parties, keys).cpu.values()) for _ in range(2 * EACH)]
+    finally:
+        other.kill()
+        other.join()
 
 
 def _move_one(bench: Bench, databases: list[psycopg.Connection], idle: Mapping[str, float]) -> dict[str, float]:

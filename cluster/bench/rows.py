@@ -126,7 +126,7 @@ class _Copier:
         receipt = f"CASE WHEN {own} THEN {_hash('own receipt')} ELSE {_hash('receipt')} END"
         about = {"subject": _hash("sid"), "gid": _hash("gid")}
         self._copy("keys_receipt", times, {"gid": gid}, fingerprint=receipt, party=signer, **about)
-        self._copy("keys_peerhead", times, {}, receipt=receipt, party=signer)
+        self._copy("keys_peerhead", times, {}, receipt=receipt, party=signer, compared="true")
         self._copy("keys_statement", times, {"subject": sid}, subject=_hash("sid"), digest=_hash("digest"))
 
     def copy_signature(self) -> None:

@@ -27,7 +27,7 @@ _LENGTH = re.compile(rb"content-length: (\d+)", re.IGNORECASE)
 
 
 class Connection:
-    """A connection to a vertex. It needs a third of the CPU time of `Caller`, which the vertices would lack."""
+    """A connection to a vertex. It does little, because clients and vertices share the cores."""
 
     def __init__(self, url: str, token: str) -> None:
         self._url, self._token = urlsplit(url), token
@@ -65,7 +65,7 @@ class Signers:
 
     def __init__(self, folder: Path) -> None:
         self._parties = json.loads((folder / "cluster.json").read_text())["vertices"][:3]
-        self._creates_rooms = True
+        self._creates_rooms = False
         uvloop.run(self._generate_key())
 
     async def _generate_key(self) -> None:
@@ -77,7 +77,6 @@ class Signers:
             for party, connection in connections:
                 party.update(await connection.call("GET /ecdsa/create"))
             quorum = {"num_parties": 3, "threshold": 2, "keygen_ids": [each["keygen_id"] for each in self._parties]}
-            self._creates_rooms = False
             with suppress(Refused):
                 return await self._together(connections, "POST /ecdsa/keygen", **quorum)
             self._creates_rooms = True  # earlier versions of Vertex need a call that creates the room

@@ -153,7 +153,7 @@ def compare_heads() -> int:
 
 
 def _report_conflict(head: PeerHead, rival: PeerHead, why: str) -> None:
-    update(PeerHead, "id = %s", [head.id], {"rival": rival.id, "conflict": why})
+    update(PeerHead, "id = %s", [head.id], {"rival_id": rival.id, "conflict": why})
     party = encode_keygen_id(bytes(head.party))
     log.error("audit_head_conflict", party=party, why=why)
     evidence = {"why": why, "first": _describe(rival), "second": _describe(head)}

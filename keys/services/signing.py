@@ -48,7 +48,7 @@ from mpc.protocol import Checkpoint, Protocol, Release, Rng
 from mpc.schemes import scheme_of
 from mpc.sign import ClaimSid, PairCheck, SignRequest, sign
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute, fetch
+from vertex.postgres.rows import execute, fetch, select
 
 RELEASED = 4  # value of a session's `round` once its signature share may have been sent
 _LOCKED_SHARE = """
@@ -249,8 +249,9 @@ def pair_check(key: KeyShare, check: PairCheck) -> Any:
 
 def _pairs(key: KeyShare, peers: list[bytes], *, lock: bool = False) -> list[PairState]:
     """Return the rows of these counterparties without their secrets. With ``lock``, lock them until the commit."""
-    query = "SELECT {pair:-sealed} FROM keys_pairstate AS pair WHERE share_id = %s AND peer = ANY(%s) "
-    return [row for (row,) in fetch(query + "FOR UPDATE" * lock, [key.id, peers], pair=PairState)]
+    return select(
+        PairState, "share_id = %s AND peer = ANY(%s)" + " FOR UPDATE" * lock, [key.id, peers], without="sealed"
+    )
 
 
 def _needs_servers(item: dict[str, Any]) -> bool:

@@ -13,7 +13,7 @@ from keys.shares.session_keys import NOTHING_SENT, SessionRecord, record_read, r
 from keystore import JournalChanged, KeyGone, Tampered, keystore
 from mpc.hashing import TH
 from mpc.protocol import Frame
-from vertex.postgres.rows import execute, fetch
+from vertex.postgres.rows import execute, select
 
 # Store the messages of a round, if the worker still has the session's lease.
 _STORE = """
@@ -46,8 +46,7 @@ class SessionLog:
             self.seed = self._open(bytes(session.sealed_seed or b""), b"seed")
             self._check_key()
         self._stored: dict[bool, dict[int, list[Frame]]] = {True: defaultdict(list), False: defaultdict(list)}
-        query = "SELECT {message} FROM keys_sessionmessage AS message WHERE session_id = %s ORDER BY id"
-        for (row,) in fetch(query, [session.id], message=SessionMessage):
+        for row in select(SessionMessage, "session_id = %s ORDER BY id", [session.id]):
             place = (row.outbound, row.round, bytes(row.sender), bytes(row.receiver))
             frame = Frame(row.round, place[2], place[3], self._open(bytes(row.sealed), self._place(*place)))
             self._stored[row.outbound][row.round].append(frame)

@@ -29,7 +29,7 @@ from keys.stopping import check_running
 from mpc.errors import Blame
 from relay.client import Joined, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch, insert, now_plus
+from vertex.postgres.rows import execute, fetch, insert, now_plus, select, update
 from vertex.requests import bound_request_id
 
 log = structlog.get_logger()
@@ -136,9 +136,8 @@ def process_join_answer(session: ProtocolSession, joined: Joined) -> None:
     if joined.full:
         room_full(room=session.room, filled=joined.filled, size=joined.room_size)
     else:
-        ProtocolSession.objects.filter(id=session.id, state=State.JOINING).update(
-            state=State.WAITING, room_size=joined.room_size
-        )
+        waiting = {"state": State.WAITING, "room_size": joined.room_size}
+        update(ProtocolSession, "id = %s AND state = 'joining'", [session.id], waiting)
 
 
 def room_full(*, room: str, filled: int | None, size: int | None) -> None:
@@ -149,18 +148,12 @@ def room_full(*, room: str, filled: int | None, size: int | None) -> None:
     """
     if size is None:
         return
-    for session in ProtocolSession.objects.filter(room=room, state__in=(State.JOINING, State.WAITING)):
-        with transaction.atomic():
-            rows = ProtocolSession.objects.filter(id=session.id, state__in=(State.JOINING, State.WAITING)).update(
-                state=State.READY,
-                filled=filled,
-                room_size=size,
-                deadline=Now() + handler_of(session).time_limit,
-                woken=True,
-                poll_at=None,
-            )
-            if rows:
-                enqueue(session)
+    waits = "state IN ('joining', 'waiting')"
+    ready = {"state": State.READY, "filled": filled, "room_size": size, "woken": True, "poll_at": None}
+    for session in select(ProtocolSession, f"room = %s AND {waits}", [room]):
+        deadline = now_plus(handler_of(session).time_limit.total_seconds())
+        if update(ProtocolSession, f"id = %s AND {waits}", [session.id], ready | {"deadline": deadline}):
+            enqueue(session)
 
 
 def room_messages(*, rooms: Collection[str]) -> None:
@@ -194,7 +187,7 @@ def _wake(condition: str, parameters: list[Any], *, polled: bool) -> None:
     query = f"""
         UPDATE keys_protocolsession AS session SET woken = true, poll_at = CASE WHEN %s THEN poll_at END
          WHERE finished_at IS NULL AND {condition}
-        RETURNING {{session}}, lease_until > statement_timestamp()
+        RETURNING {{session:-params-posted-settled}}, lease_until > statement_timestamp()
     """  # noqa: S608 - all conditions are in this module
     for session, is_claimed in fetch(query, [polled, *parameters], session=ProtocolSession):
         if not is_claimed:
@@ -220,12 +213,11 @@ def in_flight(key: KeyShare, *, besides: ProtocolSession | None = None) -> bool:
 
     ``besides`` is a session to ignore.
     """
-    running = key.sessions.filter(finished_at=None, kind__in=["keygen", "import", "reshare"]).exclude(
-        state=State.SETTLING
-    )
-    if besides is not None:
-        running = running.exclude(id=besides.id)
-    return running.exists()
+    query = """
+        SELECT FROM keys_protocolsession WHERE share_id = %s AND id IS DISTINCT FROM %s AND finished_at IS NULL
+           AND kind IN ('keygen', 'import', 'reshare') AND state <> 'settling'
+    """
+    return bool(execute(query, [key.id, besides.id if besides else None]))
 
 
 def worker_lost_error() -> ApiError:

@@ -10,7 +10,6 @@ from django.db.models.functions import Now
 from keys import clock
 from keys.calls import abandoned, operations
 from keys.models import ProtocolSession
-from keys.receipts import audit_heads
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.rooms import rejoin
@@ -43,7 +42,7 @@ def sweep() -> int:
     A session is handled if its worker has died, its deadline has passed, or it is due for polling. Times are compared
     with the database's clock, because this process's own clock may have jumped.
     """
-    found = operations.end_overdue() + abandoned.end_abandoned_calls() + audit_heads.compare_heads()
+    found = operations.end_overdue() + abandoned.end_abandoned_calls()
     # With this condition, PostgreSQL uses the partial index `session_in_work` and doesn't read all ended sessions.
     unfinished = ProtocolSession.objects.filter(finished_at=None)
     for session in unfinished.filter(state__in=UNSTARTED, lease_until=None, deadline__lt=Now())[:500]:

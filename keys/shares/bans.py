@@ -21,6 +21,7 @@ from keys.models import KeyShare, PairState
 from keystore import KeystoreUnavailable, keystore
 from mpc.identity import encode_keygen_id
 from vertex.errors import ApiError, get_or_refuse
+from vertex.postgres.rows import select
 
 log = structlog.get_logger()
 KIND = "lift_bans"
@@ -75,7 +76,12 @@ def destroy_banned_pairs() -> None:
 
 def open_bans(key: KeyShare) -> list[PairState]:
     """Return the rows of the parties that the database lists as banned for this share, without lifted bans."""
-    return list(key.pairs.filter(banned_at__isnull=False, lifted_at=None).order_by("peer").defer("sealed"))
+    return [pair for pair in _unlifted(key) if pair.banned_at is not None]
+
+
+def _unlifted(key: KeyShare) -> list[PairState]:
+    """Return the rows of a share's counterparties, except those whose bans were lifted."""
+    return select(PairState, "share_id = %s AND lifted_at IS NULL ORDER BY peer", [key.id], without="sealed")
 
 
 def refuse_banned(key: KeyShare, parties: Collection[bytes]) -> None:
@@ -89,7 +95,7 @@ def refuse_banned_by_keystore(key: KeyShare, parties: Collection[bytes]) -> None
     Only workers can call this. If the share was erased, check only the database, because the share's keys in the
     keystore are destroyed.
     """
-    pairs = key.pairs.filter(peer__in=list(parties), lifted_at=None).order_by("peer").defer("sealed")
+    pairs = [pair for pair in _unlifted(key) if pair.peer in parties]
     stored = key.sealed_share is not None
     _refuse(pair for pair in pairs if pair.banned_at is not None or (stored and is_banned(pair)))
 
@@ -99,8 +105,7 @@ def banned_parties(key: KeyShare) -> tuple[bytes, ...]:
 
     Only workers can call this.
     """
-    pairs = key.pairs.filter(lifted_at=None).order_by("peer").defer("sealed")
-    return tuple(bytes(pair.peer) for pair in pairs if pair.banned_at is not None or is_banned(pair))
+    return tuple(bytes(pair.peer) for pair in _unlifted(key) if is_banned(pair))
 
 
 def _refuse(pairs: Iterable[PairState]) -> None:

@@ -24,7 +24,7 @@ from keystore import JournalExists, KeyGone, Tampered, keystore
 from mpc.hashing import TH
 from mpc.identity import Identity
 from mpc.shares import PairState, Share
-from vertex.postgres.rows import execute, fetch, insert, update
+from vertex.postgres.rows import execute, fetch, insert, select, update
 
 State = KeyShare.State
 
@@ -157,7 +157,7 @@ def share_store(
                 _keys_destroy(record)
                 return share_store(key=key, share=share, pairs=pairs, digest=digest, extra=extra, banned=banned)
         # If another worker has erased the share meanwhile, undo the write, so that the share stays erased.
-        state = KeyShare.objects.filter(id=key.id).values_list("state", flat=True).first()
+        [(state,)] = fetch("SELECT state FROM keys_keyshare WHERE id = %s", [key.id]) or [(None,)]
         if state in (State.SUPERSEDED, State.ERASED, State.DISCARDED):
             _keys_destroy(record)
             journal.destroy(name)
@@ -196,9 +196,9 @@ def share_row_from_journal(record: Mapping[str, Any]) -> tuple[KeyShare, bool]:
         fields["backed_up_at"] = datetime.fromisoformat(record["backed_up_at"])
     key_id = uuid.UUID(record["key_id"])
     updated = update(KeyShare, "id = %s AND state = 'created'", [key_id], fields)
-    if not updated and not KeyShare.objects.filter(id=key_id).exists():
+    if not updated and not select(KeyShare, "id = %s", [key_id]):
         identity = PartyIdentity.objects.get(public=bytes.fromhex(record["identity"]))
-        predecessor = KeyShare.objects.filter(id=record["predecessor"]).first() if record["predecessor"] else None
+        predecessor = next(iter(select(KeyShare, "id = %s", [record["predecessor"]])), None)
         new = KeyShare(
             id=key_id,
             user_id=record["user"],
@@ -304,8 +304,7 @@ class PairStates(Mapping[bytes, PairState]):
 
 def pairs_open(key: KeyShare) -> PairStates:
     """Return the states for oblivious transfers with the other parties, to be decrypted when they are used."""
-    found = fetch("SELECT {pair} FROM keys_pairstate AS pair WHERE share_id = %s", [key.id], pair=PairRow)
-    return PairStates((row for (row,) in found), bytes(key.gid or b""))
+    return PairStates(select(PairRow, "share_id = %s", [key.id]), bytes(key.gid or b""))
 
 
 # --- erasing ------------------------------------------------------------------------------------------------------
@@ -369,8 +368,8 @@ def share_erase(key: KeyShare) -> dict[str, bool]:
         except (KeyGone, Tampered):
             pass
     with transaction.atomic():
-        KeyShare.objects.filter(id=key.id, state=State.SUPERSEDED).update(sealed_share=None, data_key=None)
-        key.pairs.update(sealed=None, data_key=None)
+        update(KeyShare, "id = %s AND state = 'superseded'", [key.id], {"sealed_share": None, "data_key": None})
+        update(PairRow, "share_id = %s", [key.id], {"sealed": None, "data_key": None})
     return {
         "keys_destroyed": not any(store.keys.exists(each) for each in refs),
         "ciphertext_does_not_open": not opens,

@@ -44,15 +44,16 @@ if #fresh > 0 then
   for _, i in ipairs(fresh) do
     redis.call('HSET', BODIES, ARGV[i], ARGV[i + 2])
     redis.call('XADD', LOG, '*', 'slot', ARGV[i], 'sender', ME, 'receiver', ARGV[i + 1])
-    addressed[ARGV[i + 1]] = true
+    addressed[ARGV[i + 1]] = (addressed[ARGV[i + 1]] or 0) + 1
   end
   redis.call('EXPIREAT', BODIES, room.expires)
   redis.call('EXPIREAT', LOG, room.expires)
   local names = {}
   for party, inbox in pairs(pairs_of(PARTIES)) do
-    if party ~= ME and (addressed[''] or addressed[party]) then
-      names[#names + 1] = 'room:' .. UUID .. ':' .. party
-      -- A party that waits for messages gets them with its request's answer, so its inbox needs no news.
+    local new = (addressed[''] or 0) + (addressed[party] or 0)
+    if party ~= ME and new > 0 then
+      -- Wake the party's request only when it lacks no more messages.
+      if redis.call('HINCRBY', ROOM, 'lacks:' .. party, -new) <= 0 then names[#names + 1] = 'room:' .. UUID .. ':' .. party end
       if tonumber(room['reads:' .. party] or 0) < NOW then notify(inbox, '{"room":"' .. UUID .. '","event":"message"}') end
     end
   end
@@ -67,11 +68,11 @@ for _, entry in ipairs(entries) do
   if sender ~= ME and (receiver == '' or receiver == ME) then mine[#mine + 1] = entry end
 end
 local answer = {'', age, position, refused or ''}
-if #mine < tonumber(ARGV[5]) and not refused then
-  redis.call('HSET', ROOM, 'reads:' .. ME, NOW + ARGV[12])
-  return answer
-end
-if room['reads:' .. ME] then redis.call('HDEL', ROOM, 'reads:' .. ME) end
+-- A party that waits for messages needs no news in its inbox. Nor does one that has just got all it wanted, because it
+-- computes and then asks again. News are sent again when a wait has run out.
+local lacks = ARGV[5] - #mine
+redis.call('HSET', ROOM, 'lacks:' .. ME, lacks, 'reads:' .. ME, ARGV[5] == '0' and 0 or NOW + ARGV[12])
+if lacks > 0 and not refused then return answer end
 
 local size = 0
 for _, entry in ipairs(mine) do

@@ -8,7 +8,7 @@ from typing import Any
 
 from audit import services as audit
 from audit.models import Deletion
-from keys.models import KeyShare, ShareExport
+from keys.models import ApiUser, KeyShare, ShareExport
 from keys.selectors import public_key_hex
 from mpc.identity import encode_keygen_id
 from reshare import webhook_events
@@ -16,7 +16,7 @@ from reshare.models import Reshare
 from reshare.rule.facts import counts_for
 from reshare.rule.types import Attempt, Kind, Ledger, OrderKind, Receipt
 from reshare.rule.view import View
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import fetch, select
 
 
 def local_shares(row: Reshare) -> dict[bytes, KeyShare]:
@@ -38,8 +38,6 @@ def statement_of(row: Reshare, party: bytes, share: KeyShare | None, stored: Ite
     """
     own = party == bytes(row.identity.public)
     generation = row.old_share.generation if row.old_share else 1
-    query = "SELECT {export} FROM keys_shareexport AS export WHERE share_id = %s ORDER BY created_at"
-    exports = fetch(query, [share.id], export=ShareExport) if share else []
     return {
         "key": {
             "key_id": str(share.id) if share else "",
@@ -54,8 +52,12 @@ def statement_of(row: Reshare, party: bytes, share: KeyShare | None, stored: Ite
         "digest": bytes(row.digest).hex() if row.digest is not None else "",
         "deletions_required": row.deletions_required or 0,
         "stored": sorted(encode_keygen_id(each) for each in stored),
-        "exports": [{"time": e.created_at.isoformat(), "caller": e.caller, "kind": e.kind} for (e,) in exports],
+        "exports": [{"time": e.created_at.isoformat(), "caller": e.caller, "kind": e.kind} for e in _exports(share)],
     }
+
+
+def _exports(share: KeyShare | None) -> list[ShareExport]:
+    return select(ShareExport, "share_id = %s ORDER BY created_at", [share.id]) if share else []
 
 
 def _quorum(parties: list[str], threshold: int, generation: int, share: KeyShare | None) -> dict[str, Any]:
@@ -69,8 +71,7 @@ def _quorum(parties: list[str], threshold: int, generation: int, share: KeyShare
 
 def _rows_of(row: Reshare) -> dict[bytes, Deletion]:
     """Return an attempt's rows in the deletion ledger, by party."""
-    query = "SELECT {deletion} FROM audit_deletion AS deletion WHERE attempt = %s"
-    return {bytes(deletion.party): deletion for (deletion,) in fetch(query, [row.attempt], deletion=Deletion)}
+    return {bytes(each.party): each for each in select(Deletion, "attempt = %s", [row.attempt], without="statement")}
 
 
 def own_row(row: Reshare, share: KeyShare) -> Deletion:
@@ -81,7 +82,7 @@ def own_row(row: Reshare, share: KeyShare) -> Deletion:
 
 def open_row(row: Reshare, party: bytes, share: KeyShare | None, stored: Iterable[bytes] = ()) -> Deletion:
     """Create the row of an old party's share in the deletion ledger, unless another worker has just done so."""
-    user = share.user if share is not None else row.user
+    [user] = select(ApiUser, "id = %s", [(share or row).user_id])
     return audit.deletion_open(
         attempt=row.attempt,
         party=party,
@@ -158,6 +159,6 @@ def attestation(
         "keystore": kind,
         "time": share.erased_at.isoformat() if share is not None and share.erased_at else "",
         "checks": dict(checks),
-        "exports": share.exports.count() if share is not None else 0,
+        "exports": len(_exports(share)),
         "exports_destroyed": deletion.exports_destroyed if deletion is not None else False,
     }

@@ -40,7 +40,7 @@ from reshare.orders import sharing_orders
 from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Step, Verify
 from reshare.rule.table import Move, enabled
 from reshare.rule.types import Kind, Ledger, New, Old, Receipt
-from vertex.postgres.rows import execute, fetch, update
+from vertex.postgres.rows import execute, select, update
 
 log = structlog.get_logger()
 State = KeyShare.State
@@ -177,9 +177,7 @@ class StepRunner:
     def _identity(self) -> Identity:
         for row in self._snapshot.rows.values():
             return identity_open(row.identity)
-        query = "SELECT {identity} FROM keys_partyidentity AS identity WHERE public = %s"
-        [(row,)] = fetch(query, [self._snapshot.view.me], identity=PartyIdentity)
-        return identity_open(row)
+        return identity_open(*select(PartyIdentity, "public = %s", [self._snapshot.view.me]))
 
     def _set_old(self, state: Old) -> bool:
         share = self._snapshot.old_share
@@ -189,8 +187,8 @@ class StepRunner:
         if state == Old.ERASED:
             fields |= {"sealed_share": None, "data_key": None, "erased_at": timezone.now()}
             fields["erasure"] = self._checks or share.erasure
-        elif state == Old.SUPERSEDED:
-            KeyShare.objects.select_for_update().get(id=share.id)  # waits while another process uses the share to sign
+        elif state == Old.SUPERSEDED:  # wait while another process uses the share to sign
+            select(KeyShare, "id = %s FOR UPDATE", [share.id])
         before = [share.id, _names(OLD_FROM[state])]
         return bool(update(KeyShare, "id = %s AND state = ANY(%s)", before, fields))
 
@@ -218,7 +216,7 @@ class StepRunner:
         if entry is None or key.state != State.CREATED:
             return False
         row.new_share, changed = share_row_from_journal(entry)
-        Reshare.objects.filter(id=row.id).update(new_share=row.new_share)
+        update(Reshare, "id = %s", [row.id], {"new_share_id": row.new_share_id})
         return changed
 
     def _set_ledger(self, rid: bytes, state: Ledger) -> bool:

@@ -84,7 +84,7 @@ def _attempts(identity: bytes, gid: bytes) -> tuple[dict[bytes, Reshare], dict[b
     Also return the present time, and whether there may be orders about this generation (`SharingOrder`).
     """
     query = """
-        SELECT {attempt}, {identity}, {old}, {new}, deletion.state, clock_timestamp(),
+        SELECT {attempt:-hellos}, {identity}, {old}, {new}, deletion.state, clock_timestamp(),
                EXISTS (SELECT FROM reshare_sharingorder AS given
                         WHERE given.identity_id = identity.id AND given.gid = attempt.gid)
           FROM reshare_reshare AS attempt

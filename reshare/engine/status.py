@@ -171,8 +171,8 @@ def update_status(snapshot: Snapshot) -> bool:
             setattr(row, field, value)
         undecided = snapshot.view.ledger.get(attempt.rid) in (None, Ledger.PENDING)
         ready = undecided and attempt.rid in snapshot.view.facts.stored and state == State.VOTING
-        if ready:
+        if ready and row.moved_id is None:
             confirmed |= attempt_orders.confirm_by_policy(row.id)
-        if row.moved_id is not None and (ready or has_ended):
+        if row.moved_id is not None and row.old_share is not None and (ready or has_ended):
             confirmed |= moves.confirm_deletions(row.moved_id)
     return confirmed

@@ -16,7 +16,7 @@ from mpc.shares import chain_code_hash
 from mpc.wire import Description
 from reshare.models import Reshare
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import fetch, select
 
 
 @lru_cache(maxsize=256)
@@ -43,7 +43,9 @@ def _statement_by_digest(digest: bytes) -> ReshareStatement:
     Raise Statement.DoesNotExist if it is not stored yet. Don't return None instead, because the cache would keep that
     result even after the description is stored.
     """
-    return verified_statement(bytes(Statement.objects.get(digest=digest).preimage))
+    for row in select(Statement, "digest = %s", [digest]):
+        return verified_statement(bytes(row.preimage))
+    raise Statement.DoesNotExist
 
 
 def stored_preimage(rid: bytes) -> bytes | None:

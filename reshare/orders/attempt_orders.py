@@ -16,8 +16,8 @@ from reshare import webhook_events
 from reshare.models import MovedKey, Reshare
 from reshare.orders.wake import wake_worker
 from reshare.rule.types import OrderKind
-from vertex.errors import ApiError, get_or_refuse
-from vertex.postgres.rows import fetch
+from vertex.errors import ApiError
+from vertex.postgres.rows import fetch, update
 
 State = Reshare.State
 
@@ -26,14 +26,22 @@ def add_order(row: Reshare, kind: OrderKind, *, actor: str, reason: str) -> None
     """Add an order to an attempt's row, which the caller must have locked in its transaction."""
     if kind not in row.orders:
         row.orders |= {str(kind): {"actor": actor, "at": timezone.now().isoformat(), "reason": reason}}
-        row.save(update_fields=["orders"])
+        update(Reshare, "id = %s", [row.id], {"orders": row.orders})
     wake_worker(row)
 
 
 def _locked(deletion: Deletion) -> Reshare:
-    rows = Reshare.objects.select_for_update(of=("self",)).select_related("session")
-    attempt = {"rid": bytes.fromhex(deletion.attempt), "identity__public": bytes(deletion.party)}
-    return get_or_refuse(rows, "not_found", "there is no such reshare", **attempt)
+    query = """
+        SELECT {attempt:-hellos}, {identity}, {session} FROM reshare_reshare AS attempt
+          JOIN keys_partyidentity AS identity ON identity.id = identity_id
+          LEFT JOIN keys_protocolsession AS session ON session.id = session_id
+         WHERE rid = %s AND public = %s FOR UPDATE OF attempt
+    """
+    which = [bytes.fromhex(deletion.attempt), bytes(deletion.party)]
+    for row, identity, session in fetch(query, which, attempt=Reshare, identity=PartyIdentity, session=ProtocolSession):
+        row.identity, row.session = identity, session
+        return row
+    raise ApiError("not_found", "there is no such reshare")
 
 
 @receiver(deletion_confirmed)

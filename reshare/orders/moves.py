@@ -14,12 +14,11 @@ from django.db import transaction
 from django.db.models import Model, Prefetch, prefetch_related_objects
 
 from audit import services as audit
-from keys import clock
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies.content import policies_with_rules
 from reshare.models import Move, MovedKey
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import execute, fetch
 
 log = structlog.get_logger()
 AT_ONCE = 10  # maximum number of a move's keys between commit and completion
@@ -29,21 +28,27 @@ UNANSWERED = 60
 CHANGED = "the key has changed since operators were shown it: ask again"
 _USABLE = (KeyShare.State.CREATED, KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
 
-# The deletions that wait for a move's confirmation, as many as it may confirm now.
-_READY = """
-    SELECT {move}, {moved}, deletion.id FROM reshare_move AS move
-      JOIN reshare_movedkey AS moved ON moved.move_id = move.id
-      JOIN reshare_reshare AS attempt ON attempt.moved_id = moved.id
-      JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND deletion.key_id = moved.share_id
-     WHERE move.id = (SELECT move_id FROM reshare_movedkey WHERE id = %s) AND move.state = 'approved'
-       AND refused = '' AND attempt.state = 'voting' AND own AND deletion.state = 'pending' AND ready_at IS NOT NULL
-     ORDER BY attempt.public_key
-     LIMIT (SELECT greatest(0, %s - count(*))
-              FROM reshare_reshare AS begun JOIN reshare_movedkey AS other ON other.id = moved_id
-             WHERE other.move_id = (SELECT move_id FROM reshare_movedkey WHERE id = %s)
-               AND (begun.state = 'committed' OR begun.state = 'voting' AND jsonb_exists(orders, 'confirm')
-                    AND (orders -> 'confirm' ->> 'at')::timestamptz > statement_timestamp() - %s * interval '1 second'))
+# The number of deletions that `move` may confirm now. The parameters are `AT_ONCE` and `UNANSWERED`.
+_PLACES = """
+    SELECT greatest(0, %s - count(*)) FROM reshare_reshare AS begun
+     WHERE begun.state IN ('voting', 'committed')
+       AND (SELECT move_id FROM reshare_movedkey WHERE id = begun.moved_id) = move.id
+       AND (begun.state = 'committed'
+            OR (begun.orders -> 'confirm' ->> 'at')::timestamptz > statement_timestamp() - %s * interval '1 second')
 """
+# The deletions that wait for a move's confirmation, as many as it may confirm now.
+_READY = f"""
+    SELECT {{move}}, {{moved}}, moved.deletion FROM reshare_move AS move, LATERAL (
+        SELECT moved.*, deletion.id AS deletion FROM reshare_reshare AS attempt
+          JOIN reshare_movedkey AS moved ON moved.id = attempt.moved_id
+          JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND deletion.key_id = moved.share_id
+         WHERE moved.move_id = move.id AND refused = '' AND attempt.state = 'voting'
+           AND own AND deletion.state = 'pending' AND ready_at IS NOT NULL
+         ORDER BY attempt.public_key LIMIT ({_PLACES})) AS moved
+     WHERE move.id = (SELECT move_id FROM reshare_movedkey WHERE id = %s) AND move.state = 'approved'
+"""  # noqa: S608 - both parts are constants
+_HAS_PLACE = f"SELECT FROM reshare_move AS move WHERE ({_PLACES}) > 0 AND id = %s AND state = 'approved'"
+_WITH_MOVE = "SELECT {move}, {key} FROM reshare_movedkey AS key JOIN reshare_move AS move ON move.id = move_id"
 
 
 def approved_key(share: KeyShare, new_parties: Collection[str], new_threshold: int) -> MovedKey | None:
@@ -52,21 +57,21 @@ def approved_key(share: KeyShare, new_parties: Collection[str], new_threshold: i
     If the key has changed since the decision, leave it out of the move and return None. The reshare then needs the same
     approvals as any other. Raise ApiError `reshare_conflict` if operators have paused the move.
     """
-    wanted = {"share": share, "new_parties": sorted(new_parties), "new_threshold": new_threshold, "refused": ""}
     # A key that joins a quorum has no `gid` yet. Once it has, its next reshare needs another decision.
     gid = bytes(share.gid).hex() if share.gid is not None else ""
-    approved = MovedKey.objects.filter(**wanted, facts__gid=gid, move__approved_at__gt=clock.now() - LIFE)
-    found = approved.select_related("move").order_by("-move__approved_at").first()
-    if found is None:
-        return None
-    _check_not_paused(found.move)
-    return None if leave_out_changed([found]) else found
+    query = f"""
+        {_WITH_MOVE} WHERE share_id = %s AND new_parties = to_jsonb(%s::text[]) AND new_threshold = %s AND refused = ''
+           AND facts ->> 'gid' = %s AND approved_at > statement_timestamp() - %s ORDER BY approved_at DESC LIMIT 1
+    """
+    for move, key in fetch(query, [share.id, sorted(new_parties), new_threshold, gid, LIFE], move=Move, key=MovedKey):
+        _check_not_paused(move)
+        return None if leave_out_changed([key]) else key
+    return None
 
 
 def check_still_approved(moved_id: int) -> None:
     """Raise ApiError `reshare_conflict` if a move no longer allows the reshare of one of its keys (`MovedKey`)."""
-    query = "SELECT {move}, {key} FROM reshare_movedkey AS key JOIN reshare_move AS move ON move.id = move_id"
-    [(move, key)] = fetch(f"{query} WHERE key.id = %s", [moved_id], move=Move, key=MovedKey)
+    [(move, key)] = fetch(f"{_WITH_MOVE} WHERE key.id = %s", [moved_id], move=Move, key=MovedKey)
     _check_not_paused(move)
     if key.refused or leave_out_changed([key]):
         raise ApiError("reshare_conflict", key.refused or CHANGED)
@@ -134,14 +139,15 @@ def confirm_deletions(moved_id: int) -> bool:
     deletion has a transaction of its own. With several in one, two workers could wait for each other for ever.
     """
     confirmed = False
-    ready = fetch(_READY, [moved_id, AT_ONCE, moved_id, UNANSWERED], move=Move, moved=MovedKey)
+    ready = fetch(_READY, [AT_ONCE, UNANSWERED, moved_id], move=Move, moved=MovedKey)
     for move, key, deletion in ready:
         if leave_out_changed([key]):
             continue
         try:
             with transaction.atomic():
-                # With this lock, nothing is confirmed after a pause.
-                if not fetch("SELECT 1 FROM reshare_move WHERE id = %s AND state = 'approved' FOR SHARE", [move.id]):
+                # With this lock, nothing is confirmed after a pause, and two workers can't both take the last place.
+                execute("SELECT FROM reshare_move WHERE id = %s FOR NO KEY UPDATE", [move.id])
+                if not execute(_HAS_PLACE, [AT_ONCE, UNANSWERED, move.id]):
                     return confirmed
                 audit.deletion_confirm(
                     deletion_id=deletion, actor=move.approved_by, reason=f"move {move}", proposed_by=move.proposed_by

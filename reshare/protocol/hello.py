@@ -6,7 +6,7 @@ from reshare.engine.snapshot import attempt_of, held_rule_receipts
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare
 from reshare.rule.facts import tolerated_liars
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import fetch, select
 
 
 def highest_k(row: Reshare) -> int:
@@ -19,8 +19,7 @@ def highest_k(row: Reshare) -> int:
         return 0
     me, gid = bytes(row.identity.public), bytes(row.old_share.gid)
     record = acceptor_record.read(me, gid)
-    query = "SELECT {attempt} FROM reshare_reshare AS attempt WHERE gid = %s AND identity_id = %s AND rid IS NOT NULL"
-    attempts = [attempt for (attempt,) in fetch(query, [gid, row.identity_id], attempt=Reshare)]
+    attempts = select(Reshare, "gid = %s AND identity_id = %s AND rid IS NOT NULL", [gid, row.identity_id])
     known = [attempt_of(attempt) for attempt in attempts]
     by_party: dict[bytes, int] = {}
     for attempt, each in zip(known, attempts, strict=True):
@@ -38,10 +37,10 @@ def completion_receipts(row: Reshare) -> list[bytes]:
     """Return the DELETED receipts that completed the previous reshare, for parties that lack them."""
     if row.old_share is None or row.old_share.gid is None:
         return []
-    made = Reshare.objects.filter(new_gid=row.old_share.gid, rid__isnull=False).values_list("rid", flat=True).distinct()
+    made = fetch("SELECT DISTINCT rid FROM reshare_reshare WHERE new_gid = %s", [row.old_share.gid])
     deleted = [
         encoded
-        for rid in made
+        for (rid,) in made
         if rid is not None
         for encoded, receipt in receipts.find(bytes(rid))
         if receipt.kind == receipts.DELETED and len(encoded) <= MAX_RECEIPT_BYTES

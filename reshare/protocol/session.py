@@ -5,11 +5,10 @@ from typing import Any, ClassVar, cast
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Model, Q
+from django.db.models import Model
 from django.utils import timezone
 
 from audit import services as audit
-from keys import clock
 from keys.caller import check_caller
 from keys.calls import operations
 from keys.models import KeyShare, PartyIdentity, ProtocolSession
@@ -35,7 +34,7 @@ from reshare.orders.moves import check_still_approved
 from reshare.protocol.hello import completion_receipts, highest_k
 from reshare.protocol.old_quorum import old_quorum_of
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import fetch, now_plus, select, update
 
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
 
@@ -122,17 +121,10 @@ class ReshareHandler(SessionHandler):
         """Store the attempt that a complete set of hello messages describes, and the receipts in these messages."""
         row = session.reshare
         with transaction.atomic():
-            lease.update(sid=hello.rid)
-            rows = Reshare.objects.filter(id=row.id, rid=None).update(
-                rid=hello.rid,
-                store_by=hello.store_by,
-                vote_by=hello.vote_by,
-                began_at=clock.now(),
-                hellos=hello.hellos,
-                run=run,
-                state=State.RUNNING,
-                **preimages.attempt_columns(hello),
-            )
+            lease.update(later=True, sid=hello.rid)
+            limits = {"began_at": now_plus(), "store_by": hello.store_by, "vote_by": hello.vote_by}
+            begun = {"rid": hello.rid, "hellos": hello.hellos, "run": run, "state": State.RUNNING, **limits}
+            rows = update(Reshare, "id = %s AND rid IS NULL", [row.id], begun | preimages.attempt_columns(hello))
             for encoded in {each for known in hello.receipts.values() for each in known}:
                 _keep_from_hello(encoded)
             if rows:
@@ -159,8 +151,8 @@ class ReshareHandler(SessionHandler):
     def finish(self, session: ProtocolSession, lease: Lease, result: ReshareResult) -> None:
         row = session.reshare
         with transaction.atomic():
-            same = Reshare.objects.filter(id=row.id).filter(Q(digest=None) | Q(digest=result.digest))
-            if not same.update(digest=result.digest, new_gid=result.gid_new, run=Run.THROUGH):
+            through = {"digest": result.digest, "new_gid": result.gid_new, "run": Run.THROUGH}
+            if not update(Reshare, "id = %s AND (digest IS NULL OR digest = %s)", [row.id, result.digest], through):
                 raise Abort("this vertex knows another digest of this attempt, so a party has signed two digests")
             receipts.store_statement(subject=result.rid, digest=result.digest, preimage=result.preimage)
             lease.update(round=6)
@@ -190,11 +182,8 @@ class ReshareHandler(SessionHandler):
         about them may contradict the receipts about this attempt.
         """
         row = _known_row(session)
-        query = """
-            SELECT {other} FROM reshare_reshare AS other
-             WHERE identity_id = %s AND gid = %s AND rid IS NOT NULL AND id <> %s ORDER BY created_at
-        """
-        others = [other for (other,) in fetch(query, [row.identity_id, row.gid, row.id], other=Reshare)]
+        same_shares = "identity_id = %s AND gid = %s AND rid IS NOT NULL AND id <> %s ORDER BY created_at"
+        others = select(Reshare, same_shares, [row.identity_id, row.gid, row.id])
         return {bytes(each.rid or b""): {*each.old_parties, *each.new_parties} for each in [row, *others]}
 
     def keeps_other_receipt(self, session: ProtocolSession, receipt: receipts.Receipt) -> bool:
@@ -260,7 +249,7 @@ def _known_row(session: ProtocolSession) -> Reshare:
 def _read_row(session: ProtocolSession) -> Reshare:
     """Read the session's reshare from the database, with its identity and shares. Set `session.reshare` to it."""
     query = """
-        SELECT {attempt}, {identity}, {old}, {new} FROM reshare_reshare AS attempt
+        SELECT {attempt:-hellos}, {identity}, {old}, {new} FROM reshare_reshare AS attempt
           JOIN keys_partyidentity AS identity ON identity.id = identity_id
           LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
           LEFT JOIN keys_keyshare AS new ON new.id = new_share_id

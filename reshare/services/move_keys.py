@@ -7,10 +7,9 @@ from typing import Any, Literal, NotRequired, TypedDict
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Prefetch
 
 from audit import services as audit
-from audit.models import Decision, Deletion
+from audit.models import Decision
 from keys import clock
 from keys.models import ApiUser, KeyShare, PartyIdentity
 from keys.policies.check import refusal_now
@@ -22,6 +21,7 @@ from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
 from vertex.errors import ApiError
+from vertex.postgres.rows import fetch
 
 MAX_KEYS = 1_000  # maximum number of keys in one move
 MAX_WAITING = 100  # maximum number of moves of one user that wait for operators
@@ -195,24 +195,26 @@ def _lapsed(move: Move) -> str:
 
 
 def _progress(move: Move) -> list[dict[str, Any]]:
-    attempts = Reshare.objects.select_related("session").defer("hellos").order_by("-created_at")
-    rows = list(move.keys.order_by("id").prefetch_related(Prefetch("attempts", attempts)))
-    last = {row.pk: next(iter(row.attempts.all()), None) for row in rows}
-    rids = [attempt.attempt for attempt in last.values() if attempt is not None and attempt.rid is not None]
-    missing: dict[str, set[str]] = {}
-    for deletion in Deletion.objects.filter(attempt__in=rids).exclude(state=Deletion.State.ERASED):
-        missing.setdefault(deletion.attempt, set()).add(deletion.keygen_id)
+    query = """
+        SELECT {key}, attempt.state, encode(rid, 'hex'), session.error,
+               ARRAY(SELECT keygen_id::text FROM audit_deletion AS deletion
+                      WHERE deletion.attempt = encode(rid, 'hex') AND deletion.state <> 'erased')
+          FROM reshare_movedkey AS key
+          LEFT JOIN LATERAL (SELECT state, rid, session_id FROM reshare_reshare WHERE moved_id = key.id
+                              ORDER BY created_at DESC LIMIT 1) AS attempt ON true
+          LEFT JOIN keys_protocolsession AS session ON session.id = session_id
+         WHERE move_id = %s ORDER BY key.id
+    """
     lapsed = _lapsed(move)
-    return [_key_progress(row, last[row.pk], missing, lapsed) for row in rows]
+    return [_key_progress(lapsed, *row) for row in fetch(query, [move.id], key=MovedKey)]
 
 
 def _key_progress(
-    row: MovedKey, attempt: Reshare | None, missing: Mapping[str, set[str]], lapsed: str
+    lapsed: str, row: MovedKey, state: str | None, rid: str | None, error: dict[str, str] | None, left: list[str]
 ) -> dict[str, Any]:
+    """Return a key's progress, given its last attempt. `left` are the parties that have not erased their shares."""
     old = row.facts["old"]["parties"]
-    left = missing.get(attempt.attempt, set()) if attempt is not None else set()
-    error = attempt.session.error if attempt is not None and attempt.session is not None else None
-    stage = _STAGES.get(attempt.state, "failed") if attempt is not None else "waiting"
+    stage = _STAGES.get(state, "failed") if state is not None else "waiting"
     refused = (
         "" if stage in ("committed", "moved") else row.refused or (lapsed if stage in ("waiting", "failed") else "")
     )
@@ -223,7 +225,7 @@ def _key_progress(
         "keygen_ids": sorted(row.facts["new"]["parties"]),
         "facts": row.facts,
         "stage": stage,
-        "rid": attempt.attempt or None if attempt is not None else None,
+        "rid": rid,
         "waits_for": sorted({old[party] for party in left if party in old}),
         "reason": refused or (error["err_msg"] if error and stage == "failed" else None),
     }

@@ -22,6 +22,7 @@ from reshare.models import Reshare
 from reshare.orders.attempt_orders import has_open_attempt, may_supersede, policy_confirms
 from reshare.orders.moves import approved_key
 from vertex.errors import ApiError
+from vertex.postgres.rows import insert, select
 
 Role = Reshare.Role
 
@@ -197,7 +198,7 @@ def _open(
     )
 
     def begin(session: ProtocolSession) -> None:
-        locked = KeyShare.objects.select_for_update().get(id=key.id)
+        [locked] = select(KeyShare, "id = %s FOR UPDATE", [key.id])
         if permit is not None:
             _check_may_reshare(locked)
             use_permits([permit])
@@ -209,7 +210,7 @@ def _open(
                 "another protocol that makes or deals this share is in flight: repeat the call once it has ended",
             )
         row.session = session
-        row.save(force_insert=True)
+        insert(row)
 
     # Store now whether the old share may be deleted without an operator's confirmation. A policy that is attached later
     # must not allow that. In a move, only the move confirms deletions, so that operators can pause them.

@@ -15,7 +15,7 @@ from unittest.mock import patch
 import pytest
 from coincurve._libsecp256k1 import lib
 
-from cluster.bench import bare, company, cpu, delay, floor, growth, move, rest, schnorr, service
+from cluster.bench import bare, company, cpu, delay, floor, growth, move, rest, schnorr, service, sustained
 from cluster.bench.figures import Figure, of_times, quantile
 from cluster.bench.link import Link
 from cluster.bench.memory import CHANNEL, Run
@@ -217,6 +217,13 @@ def test_cost_of_moving_a_key_is_compared_with_that_in_memory(cluster: Cluster) 
     names = ["move cpu 2-of-3", "move ratio 2-of-3"]
     assert names_of(figures) == [*names, *(f"{name}, 2 at once" for name in names)]
     assert all(figure.value > 1 for figure in figures)
+
+
+def test_signatures_a_second_of_two_clusters_are_compared(cluster: Cluster) -> None:
+    folders = [cluster.write_description().parent] * 2
+    first, second = sustained.measure(folders, clients=[3], rounds=1, seconds=0.5)
+    assert (first.more["failed"], second.more["failed"]) == (0, 0)
+    assert second.more["ratio"] == pytest.approx(second.value / first.value)
 
 
 def test_many_keys_move_while_another_key_signs(cluster: Cluster) -> None:

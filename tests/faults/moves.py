@@ -110,7 +110,14 @@ class MoveUnderFaults(Soak):
             return [self._restore_database]
         some_rooms = replace(HONEST, corrupt=1.0, rooms=rng.choice("0123456789abcdef"))
         spoils = LyingRelay("spoils some keys", some_rooms, seconds=20.0)
-        return [*super().kinds(rng), self._silence_after_vote, partial(self.strike, spoils)]
+        cut = LyingRelay("is cut off", replace(HONEST, partition=True), seconds=10.0)
+        required: dict[str, Callable[[random.Random, str], None]] = {
+            "silent after its vote": self._silence_after_vote,
+            spoils.name: partial(self.strike, spoils),
+            cut.name: partial(self.strike, cut),
+        }
+        missing = [fault for name, fault in required.items() if not self.tally.faults[name]]
+        return missing if missing and self._moved else [*super().kinds(rng), *required.values()]
 
     def _silence_after_vote(self, rng: random.Random, vertex: str) -> None:
         """Suspend a vertex's worker for half a minute as soon as it has signed a vote to delete a share."""

@@ -83,9 +83,12 @@ def test_periodic_work_reads_few_rows(
 ) -> None:
     monkeypatch.setattr(listen, "reconciled", lambda: True)
     listen.sweep_once()
+    listen.clean_once()
     with transaction.atomic():
         rows = Rows()
         listen.sweep_once()
+        listen.sweep_sessions()
+        listen.clean_once()
         assert rows.read < 100
 
 
@@ -100,10 +103,10 @@ def test_signature_scans_no_table(vertex: Vertex, parties: list[Party], monkeypa
             plans.extend(f"{line} for {sql}" for (line,) in driver.execute(f"EXPLAIN {sql}", params))
             driver.execute("RESET enable_seqscan")
 
-    def explain_written(sql: str, params: Any) -> Any:
+    def explain_written(sql: str, params: Any, **options: Any) -> Any:
         connection.ensure_connection()
         explain(sql, params)
-        return run_statement(sql, params)
+        return run_statement(sql, params, **options)
 
     def explain_others(execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:
         explain(sql, params)

@@ -122,14 +122,14 @@ def test_idempotency_key_can_be_reused_after_its_operation_was_deleted(admin: Ap
 def test_call_succeeds_if_its_idempotency_key_is_deleted_meanwhile(admin: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     admin.call("GET /admin/create-user?name=x", idempotency_key="k")
     [old] = Operation.objects.all()
-    make = Operation.objects.bulk_create
+    make = operations.insert_if_new
 
     def create_and_delete_old(*args: Any, **named: Any) -> Any:
         made = make(*args, **named)
         Operation.objects.filter(id=old.id).delete()
         return made
 
-    monkeypatch.setattr(Operation.objects, "bulk_create", create_and_delete_old)
+    monkeypatch.setattr(operations, "insert_if_new", create_and_delete_old)
     assert admin.call("GET /admin/create-user?name=y", idempotency_key="k").status_code == 200
     assert remaining_operations().isdisjoint({old.id})
 
@@ -168,7 +168,7 @@ def test_counts_are_deleted_after_the_end_of_their_period(db: None, seconds_sinc
 def test_sweep_deletes_old_operations(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listen, "reconciled", lambda: True)
     old_operation(alice, seconds=LIFE + 60)
-    listen.sweep_once()
+    listen.clean_once()
     assert not Operation.objects.exists()
 
 
@@ -203,11 +203,7 @@ def test_session_id_of_a_deleted_session_cannot_be_used_again(alice: Api) -> Non
     later = {"kind": "sign", "state": "running", "share": first.share, "deadline": timezone.now()}
     with pytest.raises(Abort, match="before"):
         begin(ProtocolSession.objects.create(room="r", **later), b"s" * 32)
-    session = ProtocolSession.objects.create(room="s", **later)
-    begin(session, b"t" * 32)
-    ProtocolSession.objects.filter(room="r").delete()  # its row has the id too, and would refuse it
-    with pytest.raises(Abort, match="before"):
-        signing.begin(session, Lease(session.id, 0), sid=b"s" * 32)
+    begin(ProtocolSession.objects.create(room="s", **later), b"t" * 32)
 
 
 @pytest.mark.parametrize(

@@ -65,6 +65,9 @@ def test_party_that_waits_for_messages_gets_no_news_of_them(relay: Relay, room: 
         post(relay, room, alice, 2)
         assert len(waiting.result(timeout=SOON).messages) == 2
     post(relay, room, alice, 3)
+    assert relay.inbox(bob.inbox, after=before).news == (), "Bob computes, and will ask again"
+    relay.exchange(room, party=bob.id, wait=10, want=9)
+    post(relay, room, alice, 4)
     assert events(relay.inbox(bob.inbox, after=before)) == ["message"]
 
 

@@ -1,5 +1,6 @@
 """Tests of moves: many keys that go to other vertices after one decision at each vertex."""
 
+import os
 from datetime import timedelta
 from typing import Any
 
@@ -11,7 +12,7 @@ from audit import services as audit
 from audit.models import Deletion, Event
 from audit.services import OperatorAnswer
 from keys import vertex_identity
-from keys.models import KeyShare, Policy, ShareExport
+from keys.models import KeyShare, PartyIdentity, Policy, ShareExport
 from keys.policies.content import policies_with_rules
 from mpc.identity import encode_keygen_id
 from reshare.models import Move
@@ -270,6 +271,32 @@ def test_few_keys_at_once_are_between_vote_and_completion(vertex: Vertex, monkey
         confirm(row)
     vertex.run()
     assert set(own.values_list("state", flat=True)) == {"erased"}, "the end of one reshare allows the next deletion"
+
+
+def test_limit_holds_if_another_worker_has_just_taken_the_last_place(
+    vertex: Vertex, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(moves, "AT_ONCE", 1)
+    monkeypatch.setattr(moves, "_READY", moves._READY.replace("LIMIT (", "LIMIT 1 + ("))  # an outdated count
+    keys = [vertex.keygen("abc", 2), vertex.keygen("abc", 2)]
+    approve(ask(keys[0][0], *(wanted(key[0], key, key) for key in keys)))
+    for key in keys:
+        reshare(vertex, key, [], 2)
+    assert Deletion.objects.filter(own=True, state="confirmed").count() == 1
+
+
+def test_foreign_party_in_one_of_a_thousand_keys_stops_only_that_key(vertex: Vertex) -> None:
+    old, joining = vertex.keygen("ab", 2), vertex.party("d")
+    parties = PartyIdentity.objects.bulk_create(PartyIdentity(public=os.urandom(32)) for _ in range(1000))
+    shares = KeyShare.objects.bulk_create(
+        KeyShare(user=joining.user, identity=each, scheme="ecdsa") for each in parties
+    )
+    common, staying = wanted(joining, old, old), old[0].keygen_id
+    keys = [
+        common | {"key_id": each.id, "keygen_ids": [staying, encode_keygen_id(each.identity.public)]} for each in shares
+    ]
+    keys[617]["keygen_ids"][0] = encode_keygen_id(bytes(31) + b"\7")
+    assert stages(approve(ask(joining, *keys))) == ["waiting"] * 617 + ["refused"] + ["waiting"] * 382
 
 
 def test_paused_move_confirms_no_deletion_until_it_is_approved_again(vertex: Vertex) -> None:

@@ -73,9 +73,10 @@ def test_probes_and_metrics_accept_any_host_name(anonymous: Api, db: None, path:
         assert anonymous.call(f"GET {path}", host=host).status_code == status
 
 
-def test_refused_host_name_gives_one_log_line(alice: Api, written: Any) -> None:
+def test_refused_host_name_is_logged_without_a_traceback(alice: Api, written: Any) -> None:
     assert error_of(alice.call("GET /keys", host="evil.example")) == (400, "bad_request_params")
-    [line] = lines(written)
+    [line, finished] = lines(written)
+    assert (finished["event"], finished["code"]) == ("request_finished", 400)
     assert line["logger"] == "django.security.DisallowedHost"
     assert "evil.example" in str(line["event"])
     assert "exception" not in line

@@ -1,12 +1,12 @@
 """Tests of the limits on calls with one token, and on wrong tokens from one address. Redis counts both."""
 
+import socket
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
-import redis
 from django.test import RequestFactory
 from rest_framework.request import Request
 
@@ -29,12 +29,9 @@ def empty(settings: Any) -> Iterator[None]:
 
 
 @pytest.fixture
-def without_redis(settings: Any) -> Iterator[None]:
+def without_redis(settings: Any) -> None:
     """Set the address of a Redis server that does not exist."""
-    throttles._take_script.cache_clear()
     settings.REDIS_URL = "redis://127.0.0.1:1"
-    yield
-    throttles._take_script.cache_clear()
 
 
 @pytest.mark.parametrize(
@@ -149,8 +146,9 @@ def test_limit_is_refilled_evenly() -> None:
     assert time.monotonic() - begun > 0.9 * wait
 
 
-def test_redis_client_has_short_timeouts_and_no_retries() -> None:
-    client: redis.Redis = throttles._take_script().registered_client
-    options = client.connection_pool.connection_kwargs
-    assert (options["socket_timeout"], options["socket_connect_timeout"]) == (throttles.TIMEOUT, throttles.TIMEOUT)
-    assert options["retry"].get_retries() == 0
+def test_silent_redis_delays_a_call_only_briefly(settings: Any) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        settings.REDIS_URL = f"redis://127.0.0.1:{silent.getsockname()[1]}"
+        begun = time.monotonic()
+        assert take_calls("silent", Rate(1, 1)) == 0
+        assert time.monotonic() - begun < 6 * throttles.TIMEOUT

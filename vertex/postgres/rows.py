@@ -8,13 +8,15 @@ import json
 import re
 from collections.abc import Callable, Sequence
 from functools import cache, lru_cache
-from typing import Any
+from typing import Any, TypeVar
 
 import psycopg
 from django.db import DEFAULT_DB_ALIAS, connections
 from django.db.models import JSONField, Model
 from django.db.models.base import ModelState
 from django.utils import timezone
+
+M = TypeVar("M", bound=Model)
 
 
 class Sql(str):
@@ -68,6 +70,15 @@ def fetch(sql: str, parameters: Sequence[Any] = (), **models: type[Model]) -> li
     return list(map(convert, _run(query, parameters)[1]))
 
 
+def select(model: type[M], condition: str, parameters: Sequence[Any], *, without: str = "") -> list[M]:
+    """Return the rows that meet a condition in SQL, which may end with `ORDER BY` or `FOR UPDATE`.
+
+    ``without`` names a long column that is read only when it is used.
+    """
+    query = f'SELECT {{found:-{without}}} FROM "{_table(model).name}" AS found WHERE {condition}'  # noqa: S608
+    return [row for (row,) in fetch(query, parameters, found=model)]
+
+
 def insert(row: Model, **computed: Sql) -> None:
     """Insert a new row as `execute_later` does. Django's signals are not sent.
 
@@ -88,7 +99,10 @@ def insert_if_new(row: Model) -> bool:
 
 
 def update(model: type[Model], condition: str, parameters: Sequence[Any], fields: dict[str, Any]) -> int:
-    """Set fields of all rows that meet a condition in SQL. Return the number of these rows."""
+    """Set fields of all rows that meet a condition in SQL. Return the number of these rows.
+
+    Name a foreign key by its column, such as `share_id`.
+    """
     return execute(*update_statement(model, condition, parameters, fields))
 
 

@@ -24,6 +24,7 @@ from keys import host_changes, retention
 from keys.calls import sealed_secrets, worker_calls
 from keys.models import ProtocolSession
 from keys.policies.external import delete_old_questions
+from keys.receipts.audit_heads import compare_heads
 from keys.sessions import services as sessions
 from keys.sessions.relays import inbox, relay, resolve
 from keys.sessions.sweep import sweep as sweep_sessions
@@ -35,13 +36,23 @@ from vertex import probe
 from vertex.celery import app
 from vertex.errors import is_backend_down
 from vertex.liveness import reconciled, set_reconciled, start_heartbeat
+from vertex.postgres.rows import execute
 
 log = structlog.get_logger()
 LISTEN_LOCK = 0x7665_7274  # number of the database lock that only one `listen` can hold; the others wait
 INBOX_WAIT = 10_000  # milliseconds that the relay may wait for news before it answers
 RETRY_IN = 1.0  # seconds until the next call to a relay that did not answer
 CLEAN_EVERY = 15  # number of sweeps after which old rows are deleted
-PAUSE = 0.05  # seconds to wait after each answer, so that the next one has all news of that time
+# Seconds to wait after an answer, so that the next one has all news of that time. The second is for many busy rooms.
+PAUSE, BUSY_PAUSE = 0.05, 0.25
+# Finds a row if the sweep may have work: a call or session that no worker has, although it is older than a second.
+_UNATTENDED = """
+    SELECT FROM keys_operation AS call WHERE state = 'pending' AND created_at < now() - interval '1 second'
+       AND (SELECT id FROM keys_protocolsession WHERE operation_id = call.id) IS NULL
+     UNION ALL
+    SELECT FROM keys_protocolsession WHERE finished_at IS NULL AND created_at < now() - interval '1 second'
+       AND (lease_until IS NULL OR lease_until < now())
+"""
 
 
 class Command(BaseCommand):
@@ -138,7 +149,7 @@ def follow_relay(url: str, address: str, stop: Event) -> None:
             continue
         handle_news(answer.news)
         cursor = answer.cursor
-        time.sleep(PAUSE)
+        time.sleep(BUSY_PAUSE if len({each.room for each in answer.news if each.event == "message"}) > 1 else PAUSE)
 
 
 def handle_news(news: Sequence[News]) -> None:
@@ -160,9 +171,11 @@ def sweep_once() -> None:
     if not reconciled():
         app.send_task("reshare.reconcile", queue="life")
         return
-    worker_calls.requeue_lost_calls()
+    compare_heads()
+    if execute(_UNATTENDED):
+        worker_calls.requeue_lost_calls()
+        sweep_sessions()
     host_changes.schedule_rules_check()
-    sweep_sessions()
     wake.sweep()
     webhooks.schedule_due_deliveries()
 

@@ -243,14 +243,13 @@ def test_wait_ends_if_redis_stops_answering(settings: Any, monkeypatch: pytest.M
         settings.REDIS_URL = f"redis://127.0.0.1:{silent.getsockname()[1]}/0"
         settings.VERTEX_SYNC_TIMEOUT = settings.VERTEX_RULE_TIMEOUT = 0.1
         monkeypatch.setattr(operations, "_LATE", 0.1)
-        operations._blocking_client.cache_clear()
+        monkeypatch.setattr(operations, "_READ_AGAIN", 0.1)
         try:
             waiting = pool.submit(operations.wait_for, uuid.uuid4(), seconds=0.1)
             with pytest.raises(redis.TimeoutError):
                 waiting.result(timeout=10)
         finally:
             silent.close()  # otherwise the thread in `pool` could wait for ever
-            operations._blocking_client.cache_clear()
 
 
 def test_simultaneous_repetition_of_a_refused_call_can_be_repeated(

@@ -20,9 +20,9 @@ from audit.services import record
 from keys import vertex_identity
 from keys.models import PeerHead, Receipt
 from keys.receipts import audit_heads, receipts
-from keys.sessions.sweep import sweep
 from keystore import keystore
 from mpc.identity import encode_keygen_id
+from reshare.management.commands import listen
 from tests.audit.logged import as_owner, rechain
 from tests.life import Vertex, in_parallel
 from tests.mpc.simulator import identity
@@ -159,10 +159,11 @@ def test_receipt_with_a_malformed_head_is_kept(receive: Receive) -> None:
     assert (Receipt.objects.count(), PeerHead.objects.count()) == (1, 0)
 
 
-def test_sweep_compares_new_heads_once(vertex: Vertex) -> None:
+def test_sweep_compares_new_heads_once(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(listen, "reconciled", lambda: True)
     keep(receipt_with_head([9, A, 1]), receipt_with_head([5, B, 2]))
     for _ in range(2):
-        sweep()
+        listen.sweep_once()
         assert len(alarms()) == 1
 
 
