@@ -122,9 +122,9 @@ def _count_payload(done: Run, frame: Frame) -> None:
 
 @contextmanager
 def _timed(seconds: dict[bytes, float], party: bytes) -> Iterator[None]:
-    begun = time.process_time()
+    begun = time.thread_time()
     yield
-    seconds[party] = seconds.get(party, 0.0) + time.process_time() - begun
+    seconds[party] = seconds.get(party, 0.0) + time.thread_time() - begun
 
 
 @contextmanager
@@ -141,9 +141,9 @@ def _channels_timed(done: Run) -> Iterator[None]:
 def _timed_call(function: Callable[..., Any], done: Run) -> Callable[..., Any]:
     @wraps(function)
     def call(*arguments: Any, **named: Any) -> Any:
-        begun = time.process_time()
+        begun = time.thread_time()
         result = function(*arguments, **named)
-        done.channel[done.running] += time.process_time() - begun
+        done.channel[done.running] += time.thread_time() - begun
         return result
 
     return call
@@ -154,13 +154,13 @@ def _timed_generator(function: Callable[..., Any], done: Run) -> Callable[..., A
     def generate(*arguments: Any, **named: Any) -> Any:
         generator, answer = function(*arguments, **named), None
         while True:
-            begun = time.process_time()
+            begun = time.thread_time()
             try:
                 item = generator.send(answer)
             except StopIteration as stop:
                 return stop.value
             finally:
-                done.channel[done.running] += time.process_time() - begun
+                done.channel[done.running] += time.thread_time() - begun
             answer = yield item
 
     return generate

@@ -1,6 +1,5 @@
 """CPU time of moving a key to another vertex, in all processes of the cluster, compared with the protocol in memory."""
 
-import multiprocessing
 import statistics
 import time
 from collections import defaultdict
@@ -8,9 +7,10 @@ from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
+from threading import Event
 
 import psycopg
-from vertex_client import Quorum
+from vertex_client import Key, Quorum
 from vertex_client.config import load
 
 from cluster.bench import cpu
@@ -27,9 +27,10 @@ from mpc.protocol import SystemRng
 from mpc.reshare import ReshareConfig, reshare
 
 PARTIES = 4  # vertices a, b, c hold the old shares of a key; a, b, d the new ones
-# Move EACH keys, one after the other, and repeat this ROUNDS times. Run the protocol in memory before and after.
+# Move EACH keys, one after the other, and repeat this ROUNDS times.
 ROUNDS, EACH = 3, 4
 AT_ONCE = 100  # keys that are then moved with one decision
+BETWEEN = 2.0  # seconds between two runs in memory
 BAR, AT_ONCE_BAR = 8.0, 3.0
 POLL = 0.1  # seconds between two queries, which count as work of PostgreSQL
 # Whether a vertex has ended the sessions of a share, and the reshares that these sessions began.
@@ -56,11 +57,16 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         keys = cpu.run_keygen(sorted(parties[:3], key=lambda one: one.public), 2).results
         _move_one(bench, databases, {})
         idle = idle_load()
-        say(f"CPU of {ROUNDS * EACH} moved keys over REST and in memory, in turns")
+        say(f"CPU of {ROUNDS * EACH} moved keys over REST and in memory, at the same time")
         alone = partial(_move_one, bench, databases, idle)
         yield from _compared("2-of-3", BAR, ROUNDS, [alone] * EACH, parties, keys)
         say(f"the same for {AT_ONCE} keys at once")
-        together = partial(_move_many, quorum, [vertex.name for vertex in vertices], databases, idle)
+        names = [vertex.name for vertex in vertices]
+        with ThreadPoolExecutor(PARTIES) as pool:
+            many = list(pool.map(lambda _: quorum.keygen("ecdsa", 2, names[:3]), range(AT_ONCE)))
+        for key in many:
+            _wait_until(ENDED, databases, [key.at(name).key_id for name in names[:3]])
+        together = partial(_move_many, quorum, names, many, databases, idle)
         yield from _compared(f"2-of-3, {AT_ONCE} at once", AT_ONCE_BAR, 1, [together], parties, keys)
 
 
@@ -76,9 +82,15 @@ def _compared(
     spent: defaultdict[str, float] = defaultdict(float)
     ratios = []
     for _ in range(rounds):
-        before = _in_memory(parties, keys)
-        used = [move() for move in moves]
-        alone = statistics.mean([*before, *_in_memory(parties, keys)])
+        moved = Event()
+        with ThreadPoolExecutor(1) as pool:
+            in_memory = pool.submit(_in_memory_until, moved, parties, keys)
+            try:
+                used = [move() for move in moves]
+            finally:
+                moved.set()
+        alone = statistics.mean(in_memory.result())
+        say(f"in memory: {1000 * alone:.0f} ms")
         ratios.append(sum(sum(each.values()) for each in used) / len(used) / alone)
         for each in used:
             for kind, seconds in each.items():
@@ -87,20 +99,12 @@ def _compared(
     yield Figure(f"move ratio {name}", statistics.median(ratios), "", bar, {"min": min(ratios), "max": max(ratios)})
 
 
-def _in_memory(parties: list[Identity], keys: cpu.Results) -> list[float]:
-    """Return the CPU seconds of some moves in memory. A second process does the same, so that two cores are busy."""
-
-    def move_for_ever() -> None:
-        while True:
-            _run_move(parties, keys)
-
-    other = multiprocessing.get_context("fork").Process(target=move_for_ever, daemon=True)
-    other.start()
-    try:
-        return [sum(_run_move(parties, keys).cpu.values()) for _ in range(2 * EACH)]
-    finally:
-        other.kill()
-        other.join()
+def _in_memory_until(end: Event, parties: list[Identity], keys: cpu.Results) -> list[float]:
+    """Run the protocol in memory every few seconds, on the cores that the cluster keeps busy. Return its CPU times."""
+    times: list[float] = []
+    while not times or not end.wait(BETWEEN):
+        times.append(sum(_run_move(parties, keys).cpu.values()))
+    return times
 
 
 def _move_one(bench: Bench, databases: list[psycopg.Connection], idle: Mapping[str, float]) -> dict[str, float]:
@@ -119,14 +123,10 @@ def _move_one(bench: Bench, databases: list[psycopg.Connection], idle: Mapping[s
 
 
 def _move_many(
-    quorum: Quorum, names: list[str], databases: list[psycopg.Connection], idle: Mapping[str, float]
+    quorum: Quorum, names: list[str], keys: list[Key], databases: list[psycopg.Connection], idle: Mapping[str, float]
 ) -> dict[str, float]:
-    """Generate `AT_ONCE` keys and move them with one decision at each vertex. Return the CPU seconds for each key."""
+    """Move keys with one decision at each vertex. Return the CPU seconds for each key."""
     *old, joining = names
-    with ThreadPoolExecutor(PARTIES) as pool:
-        keys = list(pool.map(lambda _: quorum.keygen("ecdsa", 2, old), range(AT_ONCE)))
-    for key in keys:
-        _wait_until(ENDED, databases, [key.at(name).key_id for name in old])
 
     def move() -> None:
         move_all(quorum, keys, old[-1], joining)
