@@ -7,6 +7,7 @@ from celery.signals import worker_ready, worker_shutting_down
 
 from keys.calls.sealed_secrets import box_renew
 from keys.host_changes import check_rules
+from keys.models import ProtocolSession
 from keys.policies.external import question_task
 from keys.services.audit_head import head_task
 from keys.services.backup import backup_export
@@ -15,6 +16,7 @@ from keys.services.party_lists import party_list_task
 from keys.sessions import session_queue
 from keys.sessions.worker import run_next_session
 from keys.webhooks.sending import send_task
+from vertex.liveness import compared
 from vertex.postgres.rows import execute
 
 __all__ = [
@@ -29,11 +31,20 @@ __all__ = [
 ]
 
 
-def run_session(queue: str, session_id: UUID) -> bool:
-    """Run a session of this queue. Return False if it must wait, because its user has too many running."""
-    if run_next_session(queue, session_id):
+def run_session(queue: str, session_id: UUID, reconciled: bool) -> bool:
+    """Run a session of this queue. Return False if it must wait, because its user has too many running.
+
+    While the vertex compares its database with the keystore, only sign, and only with keys that are compared. The
+    periodic sweep queues the other sessions again.
+    """
+    if not (reconciled or _signs_with_compared_key(session_id)) or run_next_session(queue, session_id):
         return True
     return not execute("SELECT FROM keys_protocolsession WHERE id = %s AND woken AND finished_at IS NULL", [session_id])
+
+
+def _signs_with_compared_key(session_id: UUID) -> bool:
+    signature = ProtocolSession.objects.filter(id=session_id, kind="sign")
+    return any(compared(bytes(party)) for party in signature.values_list("share__identity__public", flat=True))
 
 
 @worker_ready.connect

@@ -33,7 +33,7 @@ class Scripts:
         pool = ConnectionPool.from_url(url, protocol=2, socket_timeout=None)
         self._idle: asyncio.LifoQueue[Any] = asyncio.LifoQueue()
         for _ in range(CONNECTIONS):  # each connects when it is first used
-            self._idle.put_nowait(pool.make_connection())  # type: ignore[no-untyped-call]
+            self._idle.put_nowait(pool.make_connection())
 
     async def run(self, name: str, key: str, *arguments: str | int | bytes) -> Any:
         """Run a script and return its result. Raise RedisError or TimeoutError."""
@@ -52,7 +52,7 @@ class Scripts:
             await self._idle.get_nowait().disconnect()
 
 
-async def _call(connection: Any, *command: str | int | bytes) -> Any:
+async def _call(connection: Any, *command: Any) -> Any:
     """Send a command and return its answer. redis-py closes the connection if this is interrupted."""
     await connection.send_packed_command(hiredis.pack_command(command), check_health=False)
     return await connection.read_response()

@@ -48,6 +48,7 @@ class Waiter:
     async def sleep(self, seconds: float, *, unwatched: float = 0.0) -> None:
         """Sleep until a signal comes or `seconds` are over. Watch the client's connection after `unwatched` seconds."""
         loop = asyncio.get_running_loop()
+        timer: asyncio.TimerHandle
 
         def watch() -> None:
             nonlocal timer

@@ -25,7 +25,7 @@ def advance_task(reshare_id: str) -> None:
 
 @shared_task(name="reshare.reconcile")
 def reconcile_task() -> None:
-    """Compare database, keystore and journal. Workers take no other task before this has succeeded.
+    """Compare database, keystore and journal. Until this has succeeded, workers only sign with compared keys.
 
     `listen` queues this task repeatedly. The lock keeps two runs from creating the same lost rows twice.
     """

@@ -2,6 +2,7 @@
 
 import threading
 import time
+from collections.abc import Iterable
 from functools import lru_cache
 
 import redis
@@ -12,6 +13,7 @@ from redis.retry import Retry
 from vertex import probe, redis_commands
 
 BEAT_EVERY = 5.0  # seconds between two heartbeats
+_LISTED = b"listed"  # a member of the set of uncompared parties, because Redis has no empty sets
 ALIVE_FOR = 15  # seconds without a heartbeat after which a process counts as dead
 
 
@@ -51,6 +53,29 @@ def set_reconciled(done: bool) -> None:
         connection().set(_name("reconciled"), "1")
     else:
         connection().delete(_name("reconciled"))
+    connection().delete(_name("uncompared"))
+
+
+def set_uncompared(parties: Iterable[bytes]) -> None:
+    """Record that the database matches the keystore for all parties (identities) except these."""
+    name = _name("uncompared")
+    with connection().pipeline() as transaction:
+        transaction.delete(name)
+        transaction.sadd(name, _LISTED, *parties)
+        transaction.execute()
+
+
+def set_compared(party: bytes) -> None:
+    """Record that the database now matches the keystore for one of the parties given to `set_uncompared`."""
+    connection().srem(_name("uncompared"), party)
+
+
+def compared(party: bytes) -> bool:
+    """Return whether the database matches the keystore for this party, even if it doesn't yet for all."""
+    [(listed, left), done] = redis_commands.send(
+        ("SMISMEMBER", _name("uncompared"), _LISTED, party), reconciled_command()
+    )
+    return bool(done or (listed and not left))
 
 
 def start_heartbeat(process: str) -> threading.Thread:

@@ -1,5 +1,6 @@
 """Configuration of logging: JSON lines on standard error, without request bodies and secrets."""
 
+import logging
 from collections.abc import MutableMapping
 from typing import Any
 
@@ -50,6 +51,9 @@ _SHARED: list[Any] = [
 
 def configure(level: str) -> dict[str, Any]:
     """Set up structlog. Return Django's ``LOGGING``, which gives the standard library's loggers the same format."""
+    # No line names its source file, thread or process ("Optimization" in Python's Logging HOWTO).
+    logging._srcfile = None
+    logging.logThreads = logging.logProcesses = logging.logMultiprocessing = False
     structlog.configure(
         processors=[
             structlog.stdlib.filter_by_level,

@@ -103,7 +103,7 @@ class ConsoleSessions(ConsoleOnly, SessionMiddleware):
     """Django's sessions."""
 
 
-class ConsoleCsrf(ConsoleOnly, CsrfViewMiddleware):  # type: ignore[misc]
+class ConsoleCsrf(ConsoleOnly, CsrfViewMiddleware):
     """Django's protection against forged forms."""
 
 

@@ -6,11 +6,13 @@ Each folder has the `cluster.json` of a `make cluster PARTIES=3`. Run that in tw
 import argparse
 import asyncio
 import json
+import os
 import re
+import signal
 import statistics
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import combinations, cycle, islice
 from pathlib import Path
@@ -65,6 +67,7 @@ class Signers:
 
     def __init__(self, folder: Path) -> None:
         self._parties = json.loads((folder / "cluster.json").read_text())["vertices"][:3]
+        self.listeners = {party["pids"]["listen"] for party in self._parties}
         self._creates_rooms = False
         uvloop.run(self._generate_key())
 
@@ -119,13 +122,14 @@ class Signers:
 def measure(folders: Sequence[Path], *, clients: Sequence[int], rounds: int, seconds: float) -> Iterator[Figure]:
     """Yield the signatures a second of each cluster. `ratio` and `p50 ratio` compare it with the first cluster."""
     clusters = [Signers(folder) for folder in folders]
-    for cluster in clusters:
-        uvloop.run(cluster.sign(Turns(), clients=8, seconds=seconds / 2))
     for number in clients:
         say(f"{number} clients sign")
         results = [Turns() for _ in clusters]
+        for cluster in clusters:  # let it start its threads and open its connections
+            uvloop.run(cluster.sign(Turns(), clients=number, seconds=seconds / 4))
         for cluster, turns in list(zip(clusters, results, strict=True)) * rounds:
-            uvloop.run(cluster.sign(turns, clients=number, seconds=seconds))
+            with _suspended({pid for other in clusters for pid in other.listeners} - cluster.listeners):
+                uvloop.run(cluster.sign(turns, clients=number, seconds=seconds))
         first = results[0]
         for folder, turns in zip(folders, results, strict=True):
             rate, median = len(turns.signed) / turns.seconds, statistics.median(turns.signed)
@@ -133,6 +137,19 @@ def measure(folders: Sequence[Path], *, clients: Sequence[int], rounds: int, sec
             more |= {"p50": 1000 * median, "p99": 1000 * quantile(turns.signed, 0.99)}
             more |= {"p50 ratio": median / statistics.median(first.signed)}
             yield Figure(f"signatures with {number} clients", rate, "/s", more=more)
+
+
+@contextmanager
+def _suspended(pids: set[int]) -> Iterator[None]:
+    """Suspend processes, so that the periodic work of one cluster doesn't slow the other down."""
+    try:
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        yield
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+        time.sleep(1.5 if pids else 0)  # let them catch up before their own turn
 
 
 def main() -> None:

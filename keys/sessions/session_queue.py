@@ -36,11 +36,10 @@ class Runners:
     """The threads of a worker that run the sessions of one queue.
 
     `run` runs a session. It returns False if the session must wait, because too many sessions of its user are running.
-
-    No session runs while the vertex compares its database with the keystore. The periodic sweep queues it again.
+    Its last argument is false while the vertex compares its database with the keystore.
     """
 
-    def __init__(self, queue: str, run: Callable[[str, UUID], bool], *, threads: int) -> None:
+    def __init__(self, queue: str, run: Callable[[str, UUID, bool], bool], *, threads: int) -> None:
         self._queue, self._run, self._free, self._ending = queue, run, BoundedSemaphore(threads), Event()
         self._waiting: dict[UUID, None] = {}  # in the order in which they came
         self._threads = ThreadPoolExecutor(threads, thread_name_prefix=queue)
@@ -55,8 +54,8 @@ class Runners:
             self._free.acquire()  # wait until a thread is free, and leave the entries to other workers until then
             try:
                 entry, reconciled = redis_commands.send(("BLPOP", _list(self._queue), WAIT), reconciled_command())
-                if entry is not None and reconciled:
-                    self._threads.submit(self._turn, UUID(bytes=entry[1]))
+                if entry is not None:
+                    self._threads.submit(self._turn, UUID(bytes=entry[1]), bool(reconciled))
                     continue
             except redis.RedisError:
                 time.sleep(WAIT)
@@ -65,9 +64,9 @@ class Runners:
                 time.sleep(WAIT)
             self._free.release()
 
-    def _turn(self, session_id: UUID) -> None:
+    def _turn(self, session_id: UUID, reconciled: bool) -> None:
         try:
-            if not self._run(self._queue, session_id):
+            if not self._run(self._queue, session_id, reconciled):
                 self._waiting[session_id] = None
             elif longest := next(iter(self._waiting.copy()), None):
                 self._waiting.pop(longest, None)

@@ -22,11 +22,13 @@ from django.db.models.functions import Now
 from django.utils import timezone
 
 from audit import services as audit
+from keys import clock
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.webhooks import signing
 from keys.webhooks.events import SEND
 from vertex import outbound
 from vertex.celery import app
+from vertex.postgres.rows import execute
 
 log = structlog.get_logger()
 State = WebhookDelivery.State
@@ -71,7 +73,9 @@ def schedule_due_deliveries() -> bool:
 
     The periodic sweep calls this.
     """
-    due = WebhookDelivery.objects.filter(state=State.PENDING, next_at__lte=Now()).exists()
+    due = bool(
+        execute("SELECT FROM keys_webhookdelivery WHERE state = 'pending' AND next_at <= %s LIMIT 1", [clock.now()])
+    )
     if due:
         app.send_task(SEND, queue="webhooks")
     return due

@@ -4,13 +4,13 @@ from datetime import timedelta
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Q
 
 from keys import clock
 from keys.models import ProtocolSession
 from keys.sessions import services as sessions
 from reshare.models import Reshare
 from vertex.celery import app
+from vertex.postgres.rows import select
 
 
 def wake_worker(row: Reshare) -> None:
@@ -31,10 +31,11 @@ def sweep() -> int:
     `listen` calls this every few seconds. The older an attempt, the longer it waits until it is due again.
     """
     now = clock.now()
-    open_rows = Reshare.objects.filter(rid__isnull=False, ended_at=None)
-    unattended = Q(session=None) | Q(session__finished_at__isnull=False)
-    due = open_rows.filter(unattended).filter(Q(poll_at=None) | Q(poll_at__lt=now))
-    rows = list(due.select_related("session")[:100])
+    due = """
+        rid IS NOT NULL AND ended_at IS NULL AND (poll_at IS NULL OR poll_at < %s)
+        AND NOT EXISTS (SELECT FROM keys_protocolsession WHERE id = session_id AND finished_at IS NULL) LIMIT 100
+    """
+    rows = select(Reshare, due, [now], without="hellos")
     for row in rows:
         age = (now - row.created_at).total_seconds()
         pause = min(60.0, max(settings.VERTEX_SWEEP, age / 10))

@@ -4,7 +4,8 @@ Where they differ, the journal is right, and a restored database is brought up t
 """
 
 import json
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from threading import Lock
 from typing import Any
@@ -18,10 +19,11 @@ from django.utils import timezone
 from audit import services as audit
 from keys import host_changes
 from keys.calls.sealed_secrets import ensure_box
-from keys.models import KeyShare, PartyIdentity
+from keys.models import KeyShare, PartyIdentity, ProtocolSession
 from keys.receipts import audit_heads
 from keys.services import keygen_receipts
 from keys.services.key_export import restore_export_marks
+from keys.sessions.services import enqueue
 from keys.shares.bans import destroy_banned_pairs
 from keys.shares.session_keys import destroy_orphaned_keys
 from keys.shares.storage import ShareUnusable, share_key_exists, share_row_from_journal
@@ -35,7 +37,7 @@ from reshare.rule.types import Acceptor
 from reshare.services.decommission import GONE, decommissioned
 from reshare.services.receive_receipts import ensure_row
 from vertex.errors import ApiError
-from vertex.liveness import set_reconciled
+from vertex.liveness import set_compared, set_reconciled, set_uncompared
 from vertex.locks import try_database_lock
 
 log = structlog.get_logger()
@@ -89,22 +91,37 @@ def reconcile() -> None:
         _restore_attempt(identity, gid, certificate)
     _mark_erased_shares()
     destroy_banned_pairs()
-    failures: list[Exception] = []
+    generations: defaultdict[bytes, list[bytes]] = defaultdict(list)
     for identity, gid in acceptor_record.all_records():
-        if over.has(identity, gid):
-            continue
+        if not over.has(identity, gid):
+            generations[identity].append(gid)
+    _compare_parties(generations)
+    set_reconciled(True)
+    log.info("reconciled", vertex=settings.VERTEX_NAME)
+
+
+def _compare_parties(generations: Mapping[bytes, list[bytes]]) -> None:
+    """Apply the commit rule to these generations (`gid`), by party. Raise the first error at the end.
+
+    All other parties can sign meanwhile. One of these can't before its turn has succeeded, because it might use an old
+    share.
+    """
+    set_uncompared(generations)
+    for session in ProtocolSession.objects.filter(kind="sign", finished_at=None, woken=True):
+        enqueue(session)  # workers have skipped it so far
+    failures: dict[bytes, Exception] = {}
+    for identity, gids in generations.items():
         party = PartyIdentity.objects.filter(public=identity).first()
-        if party is not None and not decommissioned(party):
+        for gid in gids if party is not None and not decommissioned(party) else ():
             try:
                 advance(identity, gid)
             except Exception as error:
                 log.exception("not_reconciled", gid=gid.hex())
-                failures.append(error)
+                failures.setdefault(identity, error)
+        if identity not in failures:
+            set_compared(identity)
     if failures:
-        # The worker does nothing else until `reconcile` succeeds, because it might sign with an old share.
-        raise failures[0]
-    set_reconciled(True)
-    log.info("reconciled", vertex=settings.VERTEX_NAME)
+        raise next(iter(failures.values()))
 
 
 def check_durability() -> None:

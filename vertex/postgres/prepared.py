@@ -21,7 +21,7 @@ from psycopg.pq.abc import PGresult
 from psycopg.types.json import set_json_loads
 
 MAX_STATEMENTS = 300  # maximum number of prepared statements of a connection; further ones are not prepared
-_ARRAYS = {bytes: psycopg.postgres.types["bytea"], str: psycopg.postgres.types["text"]}
+_ARRAYS: dict[type, Any] = {bytes: psycopg.postgres.types["bytea"], str: psycopg.postgres.types["text"]}
 _SUCCESS = (ExecStatus.COMMAND_OK, ExecStatus.TUPLES_OK)
 _AUTO, _BINARY, _IDLE = PyFormat.AUTO, Format.BINARY, TransactionStatus.IDLE
 
@@ -87,7 +87,7 @@ class Connection(psycopg.Connection[Any]):
             self._checked(self.pgconn.exec_(b"ROLLBACK"))
 
     @cached_property
-    def _adapter(self) -> Transformer:
+    def _adapter(self) -> psycopg.abc.Transformer:
         context = super().cursor()  # a cursor has its own copy of the adapters, so Django's stay as they are
         set_json_loads(msgspec.json.decode, context)
         return Transformer(context)

@@ -1,6 +1,7 @@
 """Tests of the start of a vertex: rows that the database has lost are restored from keystore and journal."""
 
 import threading
+from functools import partial
 from typing import Any
 
 import pytest
@@ -8,8 +9,9 @@ from django.db import connection
 from django.utils import timezone
 
 from audit.models import Event
-from keys.models import ApiUser, KeyShare, PairState, PartyIdentity, Receipt, Statement
+from keys.models import ApiUser, KeyShare, PairState, PartyIdentity, ProtocolSession, Receipt, Statement
 from keys.shares.storage import material_destroy, share_key_exists, share_open
+from keys.tasks import run_session
 from keys.vertex_identity import WrongKeystore
 from keystore import KeystoreUnavailable, keystore
 from reshare import tasks
@@ -20,8 +22,10 @@ from reshare.rule.types import Acceptor
 from reshare.rule.view import EMPTY
 from reshare.services import reconcile
 from reshare.services.reconcile import NotDurable, check_durability
-from tests.life import Vertex, in_parallel
+from tests.life import Party, Vertex, in_parallel
 from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public
+from tests.reshare.requests import reshare
+from vertex.liveness import set_reconciled
 
 
 @pytest.fixture
@@ -53,6 +57,34 @@ def test_vertex_without_differences_is_marked_as_reconciled(marks: list[bool]) -
     assert marks == [True]
     assert set(Event.objects.values_list("action", flat=True)) - events == {"node.created", "settings.changed"}
     assert old_states() == ["active"] * 3
+
+
+def test_compared_key_signs_while_another_one_cannot_be_compared(
+    vertex: Vertex, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    untouched, advanced, broken = keys = [vertex.keygen("ab", 2) for _ in range(3)]
+    for key in (advanced, broken):
+        reshare(vertex, key, [], 2)
+
+    def signs(key: list[Party]) -> bool:
+        room = vertex.room(2)
+        calls = [vertex.ask_sign(party, room).id for party in key]
+        sessions = ProtocolSession.objects.filter(operation__in=calls)
+        in_parallel([partial(run_session, "sign", session.id, False) for session in sessions])
+        return {session.state for session in sessions.all()} == {"done"}
+
+    def advance(identity: bytes, gid: bytes) -> None:
+        if gid == broken[0].share.gid:
+            raise KeystoreUnavailable("one record can't be read")
+
+    set_reconciled(False)
+    assert not signs(untouched)
+    monkeypatch.setattr(reconcile, "advance", advance)
+    with pytest.raises(KeystoreUnavailable):
+        reconcile.reconcile()
+    assert list(map(signs, keys)) == [True, True, False]
+    set_reconciled(False)
+    assert not signs(untouched), "after a restart, the database may be another one"
 
 
 def test_repeated_tasks_reconcile_only_once(marks: list[bool]) -> None:
