@@ -128,7 +128,7 @@ class SignHandler(SessionHandler):
                 if not is_batch(session):
                     raise
                 item |= {"error": error.body}
-        return bool(asked)  # otherwise nothing must be stored now, because `begin` stores the new state later
+        return bool(asked)  # otherwise nothing must be stored now, because the new state is stored with the sid
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[Any]:
         key = session.share
@@ -249,9 +249,8 @@ def pair_check(key: KeyShare, check: PairCheck) -> Any:
 
 def _pairs(key: KeyShare, peers: list[bytes], *, lock: bool = False) -> list[PairState]:
     """Return the rows of these counterparties without their secrets. With ``lock``, lock them until the commit."""
-    return select(
-        PairState, "share_id = %s AND peer = ANY(%s)" + " FOR UPDATE" * lock, [key.id, peers], without="sealed"
-    )
+    condition = "share_id = %s AND peer = ANY(%s)" + " FOR UPDATE" * lock
+    return select(PairState, condition, [key.id, peers], without="sealed")
 
 
 def _needs_servers(item: dict[str, Any]) -> bool:
