@@ -43,6 +43,6 @@ def require_pending(operation: Operation) -> None:
     if operation._state.adding:
         insert(operation)
         return
-    pending = "SELECT FROM keys_operation WHERE id = %s AND state = 'pending' FOR NO KEY UPDATE"
+    pending = "SELECT FROM keys_operation WHERE id = %s AND (state = 'pending') IS TRUE FOR NO KEY UPDATE"
     if not execute(pending, [operation.id]):
         raise ApiError("not_ready", "the call took too long to begin; repeat it", retry_after=1)

@@ -292,10 +292,11 @@ def _end(
 ) -> list[tuple[UUID | None]]:
     """End a pending operation. Return one row with the id of its batch, or no row if it had already ended."""
     freed = error is not None and error.retry_after is not None
+    # Without `IS TRUE`, PostgreSQL would look for the row among all pending ones, and not by its id.
     statement = """
         UPDATE keys_operation SET state = %s, status = %s, result = %s, finished_at = statement_timestamp(),
                arguments = '{}', idempotency_key = CASE WHEN %s THEN NULL ELSE idempotency_key END
-         WHERE id = %s AND state = 'pending' RETURNING parent_id
+         WHERE id = %s AND (state = 'pending') IS TRUE RETURNING parent_id
     """
     state, status = (State.FAILED, error.status) if error else (State.DONE, 200)
     answer = json.dumps(error.body if error else result or {})

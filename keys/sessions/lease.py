@@ -18,6 +18,9 @@ from keys.models import KeyShare, Operation, PartyIdentity, ProtocolSession
 from vertex.postgres.rows import execute, execute_later, fetch, now_plus, update, update_statement
 
 MAX_AT_ONCE = 32  # maximum number of one user's sessions that run at one time: half of a worker's threads
+# Without `IS TRUE`, PostgreSQL would look for one session among all unfinished ones, and not by its id.
+_UNFINISHED = "(finished_at IS NULL) IS TRUE"
+HELD = f"id = %s AND fence = %s AND {_UNFINISHED}"  # a session, if no later lease was given
 
 
 class LeaseLost(Exception):
@@ -38,7 +41,7 @@ class Lease:
         Raises LeaseLost if the session has ended, another worker has claimed it, or ``condition`` (SQL) is false.
         With ``later``, the transaction's next statement raises it (`execute_later`).
         """
-        own = f"id = %s AND fence = %s AND finished_at IS NULL AND {condition}"
+        own = f"{HELD} AND {condition}"
         statement = update_statement(ProtocolSession, own, [self.session_id, self.fence], fields)
         if later:
             execute_later(*statement, if_no_row=LeaseLost(self.session_id))
@@ -96,7 +99,7 @@ _LOADED = """
       LEFT JOIN keys_operation AS operation ON operation.id = session.operation_id
 """
 _CLAIMABLE = """
-    kind = ANY(%s) AND finished_at IS NULL AND woken AND (lease_until IS NULL OR lease_until < now())
+    kind = ANY(%s) AND woken AND (lease_until IS NULL OR lease_until < now())
     AND (state IN ('ready', 'running', 'settling') OR state = 'joining' AND deadline > now())
     AND %s > (SELECT count(*) FROM keys_protocolsession AS other
                WHERE kind = ANY(%s) AND finished_at IS NULL AND lease_until > now()
@@ -109,9 +112,9 @@ _CLAIM = """
         UPDATE keys_protocolsession AS session
            SET fence = fence + 1, woken = false, lease_until = now() + %s * interval '1 second' WHERE {} RETURNING *)
 """
-_CLAIM_THIS = _CLAIM.format(f"{_CLAIMABLE} AND id = %s")
+_CLAIM_THIS = _CLAIM.format(f"{_CLAIMABLE} AND {_UNFINISHED} AND id = %s")
 _CLAIM_NEXT = _CLAIM.format(f"""
-    id = (SELECT id FROM keys_protocolsession AS session WHERE {_CLAIMABLE}
+    id = (SELECT id FROM keys_protocolsession AS session WHERE {_CLAIMABLE} AND finished_at IS NULL
            ORDER BY filled NULLS LAST, created_at LIMIT 1 FOR UPDATE SKIP LOCKED)
 """)  # noqa: S608 - both parts are constants
 

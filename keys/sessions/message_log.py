@@ -8,7 +8,7 @@ import os
 from collections import defaultdict
 
 from keys.models import ProtocolSession, SessionMessage
-from keys.sessions.lease import Lease, LeaseLost
+from keys.sessions.lease import HELD, Lease, LeaseLost
 from keys.shares.session_keys import NOTHING_SENT, SessionRecord, record_read, record_write
 from keystore import JournalChanged, KeyGone, Tampered, keystore
 from mpc.hashing import TH
@@ -16,13 +16,13 @@ from mpc.protocol import Frame
 from vertex.postgres.rows import execute, select
 
 # Store the messages of a round, if the worker still has the session's lease.
-_STORE = """
+_STORE = f"""
     WITH session AS (
-        UPDATE keys_protocolsession SET round = %s WHERE id = %s AND fence = %s AND finished_at IS NULL RETURNING id)
+        UPDATE keys_protocolsession SET round = %s WHERE {HELD} RETURNING id)
     INSERT INTO keys_sessionmessage (session_id, outbound, round, sender, receiver, sealed)
     SELECT session.id, %s, %s, sender, receiver, sealed
       FROM session, unnest(%s::bytea[], %s::bytea[], %s::bytea[]) AS message (sender, receiver, sealed)
-"""
+"""  # noqa: S608 - both parts are constants
 
 
 class RolledBack(Exception):

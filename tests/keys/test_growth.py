@@ -124,3 +124,5 @@ def test_signature_scans_no_table(vertex: Vertex, parties: list[Party], monkeypa
     assert [Operation.objects.get(id=each.id).state for each in operations] == ["done"] * 2
     assert len(plans) > 100
     assert [plan for plan in plans if re.search(r"Seq Scan on (keys_|audit_event)", plan)] == []
+    by_state = [plan for plan in plans if re.search("using (operation_pending|session_in_work) on", plan)]
+    assert [plan for plan in by_state if " other " not in plan.partition(" for ")[0]] == [], "rows must be found by id"

@@ -165,6 +165,16 @@ def test_counts_are_deleted_after_the_end_of_their_period(db: None, seconds_sinc
     assert RuleCount.objects.exists() is kept
 
 
+def test_sweep_ends_an_overdue_session_that_no_worker_has(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(listen, "reconciled", lambda: True)
+    session = session_of(alice, old_operation(alice, seconds=60), state="waiting")
+    earlier = timezone.now() - timedelta(seconds=60)
+    ProtocolSession.objects.update(created_at=earlier, deadline=earlier)
+    listen.sweep_once()
+    session.refresh_from_db()
+    assert session.state == "failed"
+
+
 def test_sweep_deletes_old_operations(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listen, "reconciled", lambda: True)
     old_operation(alice, seconds=LIFE + 60)
