@@ -17,8 +17,10 @@ from audit import services as audit
 from audit.models import Event
 from audit.selectors import log_contains
 from keys import stopping
+from keys.receipts.audit_heads import own_log_was_cut
 from keystore import JournalChanged, keystore
 from vertex.celery import app
+from vertex.liveness import set_reconciled
 
 log = structlog.get_logger()
 RECORD = "audit/rules"
@@ -69,6 +71,16 @@ def check_rules() -> None:
         journal.swap(RECORD, before, now)
     except JournalChanged:
         log.info("rules_kept_by_another_worker")
+
+
+def check_restore() -> None:
+    """Let no key sign unchecked if the database was restored. A worker calls this at its start.
+
+    Until `listen` starts, Redis still says that the former database was compared with the keystore.
+    """
+    if own_log_was_cut():
+        set_reconciled(False)
+    check_rules()
 
 
 @transaction.atomic

@@ -35,8 +35,8 @@ class Service:
         self.settings = settings
         self.scripts = Scripts(settings.redis_url)
         # Without a time-out, because redis-py 8 closes a silent subscription after five seconds by default.
-        self.redis = Redis.from_url(settings.redis_url, socket_timeout=None, socket_keepalive=True)
-        self.wakes = Wakes(self.redis, settings.max_waiters)
+        self.subscriber = Redis.from_url(settings.redis_url, socket_timeout=None, socket_keepalive=True)
+        self.wakes = Wakes(self.subscriber, settings.max_waiters)
         self.store = Store(self.scripts, settings, self.wakes)
 
     @asynccontextmanager
@@ -48,14 +48,14 @@ class Service:
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
-            await self.redis.aclose()
+            await self.subscriber.aclose()
             await self.scripts.close()
 
     async def ready(self) -> bool:
         """Return whether Redis answers and notifies this process of new messages."""
         try:
             async with asyncio.timeout(READY_TIMEOUT):
-                return bool(await self.redis.ping()) and self.wakes.subscribed.is_set()
+                return bool(await self.scripts.run("ping", "")) and self.wakes.subscribed.is_set()
         except (RedisError, OSError, TimeoutError):
             return False
 

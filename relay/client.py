@@ -19,7 +19,7 @@ from relay.wire import INBOX, MAX_WAIT, ROOM, Error, Exchanged, Inbox, Joined, M
 
 __all__ = ["Exchanged", "Inbox", "Joined", "Message", "News", "Relay", "RelayRefused", "RelayUnavailable"]
 
-TIMEOUT = 5.0  # seconds after which a stalled call fails, not counting the wait for messages
+TIMEOUT = 5.0  # seconds without any data after which a call fails, not counting the wait for messages
 MAX_ERR_MSG = 500  # characters of an error message that are kept
 REPEAT_FOR = 2.0  # seconds for which a failed call is repeated; a relay restarts in about one second
 REPEAT_EVERY = 0.1

@@ -1,8 +1,8 @@
 """Connections of the relay's client, which are kept between requests. libcurl takes a quarter of urllib3's CPU time."""
 
-import math
 import os
 import re
+import time
 from functools import lru_cache
 from typing import Any
 from urllib.parse import urlsplit
@@ -12,7 +12,6 @@ import pycurl
 
 TOTAL_TIMEOUT = 60.0  # seconds in which the whole answer must arrive, not counting the wait for messages
 MAX_ANSWER = 32 << 20  # bytes; twice the relay's default limit on an answer
-MIN_SPEED = 2_000  # bytes a second, below which a request counts as stalled
 # Errors after which a request can be repeated, because the relay may be restarting or has closed an idle connection.
 _BROKEN = (
     pycurl.E_COULDNT_RESOLVE_HOST,
@@ -24,6 +23,7 @@ _BROKEN = (
     pycurl.E_PARTIAL_FILE,
 )
 _REASONS = {
+    pycurl.E_ABORTED_BY_CALLBACK: "no data arrives",
     pycurl.E_FILESIZE_EXCEEDED: "the answer is too long",
     pycurl.E_OPERATION_TIMEDOUT: "no complete answer in time",
 }
@@ -35,6 +35,25 @@ class ConnectionFailed(Exception):
     def __init__(self, reason: str, *, broken: bool) -> None:
         super().__init__(f"the relay does not answer: {reason}")
         self.broken = broken
+
+
+class _Transfer:
+    """The state of a running request: the parts of its answer, and the time of the last progress."""
+
+    def __init__(self) -> None:
+        self.chunks: list[bytes] = []
+        self._patience, self._moved, self._moved_at = 0.0, 0, 0.0
+
+    def begin(self, patience: float) -> None:
+        self.chunks.clear()
+        self._patience, self._moved, self._moved_at = patience, 0, time.monotonic()
+
+    def is_stalled(self, _expected: int, received: int, _to_send: int, sent: int) -> bool:
+        """Return whether no data has moved for `patience` seconds. libcurl calls this at least once a second."""
+        now = time.monotonic()
+        if received + sent != self._moved:
+            self._moved, self._moved_at = received + sent, now
+        return now - self._moved_at > self._patience
 
 
 class Connection:
@@ -52,15 +71,16 @@ class Connection:
         if not host:
             raise ConnectionFailed("the address is invalid", broken=False)
         proxy = None if proxy_bypass(host) else getproxies().get(urlsplit(url).scheme)
-        self._url, self._curl, self._chunks = url, pycurl.Curl(), list[bytes]()
+        self._url, self._curl, self._transfer = url, pycurl.Curl(), _Transfer()
         options: dict[int, Any] = {
             pycurl.NOSIGNAL: 1,  # required for threads
             pycurl.HTTP_VERSION: pycurl.CURL_HTTP_VERSION_1_1,
             pycurl.PROTOCOLS: pycurl.PROTO_HTTP | pycurl.PROTO_HTTPS,
             pycurl.PROXY: proxy or "",
-            pycurl.WRITEFUNCTION: self._chunks.append,
+            pycurl.WRITEFUNCTION: self._transfer.chunks.append,
+            pycurl.XFERINFOFUNCTION: self._transfer.is_stalled,
             pycurl.BUFFERSIZE: 1 << 16,
-            pycurl.LOW_SPEED_LIMIT: MIN_SPEED,
+            pycurl.NOPROGRESS: 0,
         }
         if trust is not None:
             options |= {pycurl.CAINFO_BLOB: trust.encode(), pycurl.PROXY_CAINFO_BLOB: trust.encode()}
@@ -72,10 +92,10 @@ class Connection:
     ) -> tuple[int, bytes]:
         """Return the answer's status and body. Raise ConnectionFailed if it is too long, too slow or incomplete.
 
-        `wait` is the time (seconds) for which the relay may wait before it answers. `timeout` is the time after which
-        a stalled request fails, not counting this wait."""
-        curl = self._curl
-        curl.setopt(pycurl.LOW_SPEED_TIME, math.ceil(timeout + wait))
+        `wait` is the time (seconds) for which the relay may wait before it answers. `timeout` is the time without any
+        data after which the request fails, not counting this wait."""
+        curl, transfer = self._curl, self._transfer
+        transfer.begin(timeout + wait)
         curl.setopt(pycurl.URL, self._url + path)
         curl.setopt(pycurl.CUSTOMREQUEST, method)
         curl.setopt(pycurl.HTTPHEADER, [*headers, "Expect:"])  # send long bodies without asking first
@@ -87,8 +107,8 @@ class Connection:
             curl.perform()
         except pycurl.error as error:
             raise ConnectionFailed(self._reason(*error.args), broken=error.args[0] in _BROKEN) from None
-        answer = b"".join(self._chunks)
-        self._chunks.clear()
+        answer = b"".join(transfer.chunks)
+        transfer.chunks.clear()
         return curl.getinfo(pycurl.RESPONSE_CODE), answer
 
     def _reason(self, code: int, text: str) -> str:

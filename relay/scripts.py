@@ -23,7 +23,7 @@ def _script(*parts: str) -> tuple[str, str]:
 
 
 _SCRIPTS = {name: _script("common", "room", name) for name in ("make", "join", "exchange", "refuse", "done")}
-_SCRIPTS["inbox"] = _script("common", "inbox")
+_SCRIPTS |= {"inbox": _script("common", "inbox"), "ping": _script("ping")}
 
 
 class Scripts:

@@ -38,6 +38,7 @@ log = structlog.get_logger()
 def _worker_init(**kwargs: Any) -> None:
     """Check that the keystore can be used and belongs to this database. Otherwise end the worker."""
     from keys.calls.sealed_secrets import ensure_box
+    from keys.host_changes import check_restore
     from keys.vertex_identity import ensure_node
     from keystore import KeystoreError, keystore
     from vertex.postgres.pool import Pool
@@ -47,6 +48,7 @@ def _worker_init(**kwargs: Any) -> None:
     try:
         ensure_node()
         ensure_box()
+        check_restore()
     except KeystoreError as error:
         raise SystemExit(f"this worker can't use its keystore: {error}") from error
     except Exception as error:  # Celery would log the error and start the worker anyway

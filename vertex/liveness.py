@@ -70,6 +70,11 @@ def set_compared(party: bytes) -> None:
     connection().srem(_name("uncompared"), party)
 
 
+def partly_reconciled() -> bool:
+    """Return whether only the parties given to `set_uncompared` are left to compare."""
+    return bool(connection().exists(_name("uncompared")))
+
+
 def compared(party: bytes) -> bool:
     """Return whether the database matches the keystore for this party, even if it doesn't yet for all."""
     [(listed, left), done] = redis_commands.send(

@@ -81,6 +81,12 @@ def check_own_log() -> bool:
     return False
 
 
+def own_log_was_cut() -> bool:
+    """Return whether the audit log lacks the head that this vertex last published. Record nothing."""
+    last = _last_published()
+    return last is not None and not _log_contains(last)
+
+
 def head_in(body: dict[str, Any]) -> PublishedHead | None:
     """Return the audit-log head in a receipt's body, or None if it is missing or invalid."""
     try:

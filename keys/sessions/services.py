@@ -148,7 +148,7 @@ def room_full(*, room: str, filled: int | None, size: int | None) -> None:
     """
     if size is None:
         return
-    waits = "state IN ('joining', 'waiting')"
+    waits = "state IN ('joining', 'waiting') AND deadline > statement_timestamp()"
     ready = {"state": State.READY, "filled": filled, "room_size": size, "woken": True, "poll_at": None}
     for session in select(ProtocolSession, f"room = %s AND {waits}", [room]):
         deadline = now_plus(handler_of(session).time_limit.total_seconds())

@@ -19,11 +19,10 @@ from django.utils import timezone
 from audit import services as audit
 from keys import host_changes
 from keys.calls.sealed_secrets import ensure_box
-from keys.models import KeyShare, PartyIdentity, ProtocolSession
+from keys.models import KeyShare, PartyIdentity
 from keys.receipts import audit_heads
 from keys.services import keygen_receipts
 from keys.services.key_export import restore_export_marks
-from keys.sessions.services import enqueue
 from keys.shares.bans import destroy_banned_pairs
 from keys.shares.session_keys import destroy_orphaned_keys
 from keys.shares.storage import ShareUnusable, share_key_exists, share_row_from_journal
@@ -107,8 +106,6 @@ def _compare_parties(generations: Mapping[bytes, list[bytes]]) -> None:
     share.
     """
     set_uncompared(generations)
-    for session in ProtocolSession.objects.filter(kind="sign", finished_at=None, woken=True):
-        enqueue(session)  # workers have skipped it so far
     failures: dict[bytes, Exception] = {}
     for identity, gids in generations.items():
         party = PartyIdentity.objects.filter(public=identity).first()

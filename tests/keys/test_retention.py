@@ -25,6 +25,7 @@ from keys.models import (
 )
 from keys.services import signing, users
 from keys.sessions.lease import Lease
+from keys.sessions.services import room_full
 from mpc.errors import Abort
 from reshare.management.commands import listen
 from tests.api import Api, error_of
@@ -165,11 +166,16 @@ def test_counts_are_deleted_after_the_end_of_their_period(db: None, seconds_sinc
     assert RuleCount.objects.exists() is kept
 
 
-def test_sweep_ends_an_overdue_session_that_no_worker_has(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(listen, "reconciled", lambda: True)
+@pytest.mark.parametrize("all_compared", [True, False])
+def test_sweep_ends_an_overdue_session_that_no_worker_has(
+    alice: Api, monkeypatch: pytest.MonkeyPatch, all_compared: bool
+) -> None:
+    monkeypatch.setattr(listen, "reconciled", lambda: all_compared)
+    monkeypatch.setattr(listen, "partly_reconciled", lambda: not all_compared)
     session = session_of(alice, old_operation(alice, seconds=60), state="waiting")
     earlier = timezone.now() - timedelta(seconds=60)
     ProtocolSession.objects.update(created_at=earlier, deadline=earlier)
+    room_full(room=session.room, filled=1, size=2)  # too late
     listen.sweep_once()
     session.refresh_from_db()
     assert session.state == "failed"

@@ -176,7 +176,7 @@ def test_too_long_answer_is_refused(fake_relay: FakeRelay, monkeypatch: pytest.M
 
 @pytest.mark.parametrize(
     ("pause", "timeout", "total", "reason"),
-    [(0.1, 5.0, 0.5, "in time"), (3.0, 0.5, 60.0, "in time")],
+    [(0.1, 5.0, 0.5, "in time"), (3.0, 0.5, 60.0, "no data")],
     ids=["slow", "stalled"],
 )
 def test_slow_answer_is_refused_and_its_connection_is_closed(

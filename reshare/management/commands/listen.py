@@ -35,7 +35,7 @@ from reshare.services import clean_up, restore_backup
 from vertex import probe
 from vertex.celery import app
 from vertex.errors import is_backend_down
-from vertex.liveness import reconciled, set_reconciled, start_heartbeat
+from vertex.liveness import partly_reconciled, reconciled, set_reconciled, start_heartbeat
 from vertex.postgres.rows import execute
 
 log = structlog.get_logger()
@@ -166,18 +166,22 @@ def handle_news(news: Sequence[News]) -> None:
 def sweep_once() -> None:
     """Queue all tasks that are due but that no worker performs.
 
-    If database and keystore have not been compared since the start, queue only that comparison.
+    If database and keystore have not been compared since the start, queue that comparison. Once some keys can sign,
+    also do what their signatures need.
     """
-    if not reconciled():
+    if not (complete := reconciled()):
         app.send_task("reshare.reconcile", queue="life")
-        return
-    compare_heads()
+        if not partly_reconciled():
+            return
     if execute(_UNATTENDED):
-        worker_calls.requeue_lost_calls()
+        if complete:
+            worker_calls.requeue_lost_calls()
         sweep_sessions()
     host_changes.schedule_rules_check()
-    wake.sweep()
     webhooks.schedule_due_deliveries()
+    compare_heads()
+    if complete:
+        wake.sweep()
 
 
 def clean_once() -> bool:

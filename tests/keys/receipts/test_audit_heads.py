@@ -18,6 +18,7 @@ from audit.models import Event
 from audit.selectors import chain_head
 from audit.services import record
 from keys import vertex_identity
+from keys.host_changes import check_restore
 from keys.models import PeerHead, Receipt
 from keys.receipts import audit_heads, receipts
 from keystore import keystore
@@ -26,6 +27,7 @@ from reshare.management.commands import listen
 from tests.audit.logged import as_owner, rechain
 from tests.life import Vertex, in_parallel
 from tests.mpc.simulator import identity
+from vertex.liveness import reconciled, set_reconciled
 
 SUBJECT = bytes([1] * 32)
 PARTY = encode_keygen_id(identity("a").public)
@@ -285,6 +287,17 @@ def test_no_head_is_shared_while_a_cut_cannot_be_recorded(vertex: Vertex, monkey
     assert keystore().journal.read(audit_heads.RECORD) == counted
     assert not audit_heads.check_own_log()
     assert recorded_cuts() == [(4, 2)]
+
+
+@pytest.mark.parametrize("restored", [False, True])
+def test_worker_that_starts_on_a_restored_database_waits_for_its_comparison(vertex: Vertex, restored: bool) -> None:
+    record_events(9)
+    audit_heads.publish_head()
+    set_reconciled(True)
+    if restored:
+        cut_log(2)
+    check_restore()
+    assert reconciled() is not restored
 
 
 def test_peers_detect_a_cut_by_the_next_shared_head(vertex: Vertex) -> None:

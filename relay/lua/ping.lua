@@ -1,0 +1,2 @@
+-- Returns: PONG
+return redis.call('PING')
