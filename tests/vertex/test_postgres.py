@@ -10,7 +10,7 @@ from vertex import postgres
 
 SERVER = (
     "-c tcp_keepalives_idle=10 -c tcp_keepalives_interval=5 -c tcp_keepalives_count=3 -c tcp_user_timeout=25000"
-    " -c plan_cache_mode=force_generic_plan -c enable_seqscan=off -c jit=off"
+    " -c plan_cache_mode=force_generic_plan"
 )
 CLIENT = {
     "keepalives": 1,

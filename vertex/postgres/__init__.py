@@ -24,9 +24,6 @@ _SERVER_OPTIONS = (
     # The prepared statements (`prepared.py`) find rows by indexed columns, so one plan fits all parameters. PostgreSQL
     # would plan most of them anew each time, which takes longer than to execute them.
     " -c plan_cache_mode=force_generic_plan"
-    # A plan that was made while a table was small must not read all of it when it has grown. JIT would compile the
-    # queries that can use no index, because they then seem very expensive.
-    " -c enable_seqscan=off -c jit=off"
 )
 
 
