@@ -163,7 +163,7 @@ class KeyShareAdmin(GrowingAdmin):
         return HttpResponseRedirect(request.path)
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[KeyShare]:
-        return super().get_queryset(request).select_related("identity").defer("sealed_share", "identity__sealed_secret")
+        return super().get_queryset(request).defer("sealed_share")
 
     @staticmethod
     def daily_limit(share: KeyShare) -> str:
