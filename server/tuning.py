@@ -1,4 +1,4 @@
-"""Settings of the interpreter for the processes that serve calls. docs/performance.md says what they save."""
+"""Settings of the interpreter for the processes that serve calls. ADR 51 says what they save."""
 
 import ctypes
 import gc
