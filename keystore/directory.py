@@ -10,6 +10,7 @@ import stat
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
 
@@ -24,6 +25,21 @@ _NEW, _OLD = "new~", "old~"
 _STALE_SECONDS = 600
 # The first bytes of an overwritten file. Valid files never begin with them.
 _WIPED = bytes(8)
+_unflushed: ContextVar[set[int] | None] = ContextVar("unflushed", default=None)  # descriptors of directories
+
+
+@contextmanager
+def one_flush() -> Iterator[None]:
+    """Flush each directory once for all calls of `update` in the `with` block. They are durable only at its end."""
+    directories: set[int] = set()
+    token = _unflushed.set(directories)
+    try:
+        yield
+    finally:
+        _unflushed.reset(token)
+        with _translate_os_errors():
+            for directory in directories:
+                os.fsync(directory)
 
 
 class Directory:
@@ -68,11 +84,13 @@ class Directory:
                     os.unlink(temporary, dir_fd=self._new)
             except FileExistsError:
                 return False
+            os.fsync(self._fd)
         return True
 
     def replace(self, name: str, data: bytes) -> None:
         with _translate_os_errors(), locked(self._fd, _checked(name)):
             self._rename_over(name, data)
+            os.fsync(self._fd)
 
     def update(self, name: str, change: Callable[[bytes | None], bytes | None], *, wipe: bool = False) -> bool:
         """Replace a file's data by `change(data)`, atomically.
@@ -86,6 +104,10 @@ class Directory:
             displaced = self._open(name, os.O_WRONLY) if wipe else None
             try:
                 self._rename_over(name, new)
+                if wipe or (unflushed := _unflushed.get()) is None:
+                    os.fsync(self._fd)
+                else:
+                    unflushed.add(self._fd)
                 if displaced is not None:
                     _overwrite(displaced)
             finally:
@@ -148,21 +170,24 @@ class Directory:
     def _temporary_file(self, name: str, data: bytes) -> Iterator[str]:
         """Write `data` to a temporary file in `new~`, and yield the file's name.
 
-        The caller renames or links the file in the block. If the block fails, the file is destroyed.
+        The caller renames or links the file in the block, and then flushes the directory. If the block fails, the file
+        is destroyed.
         """
         temporary = _temporary_name(_checked(name))
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
         try:
-            with os.fdopen(os.open(temporary, flags, 0o600, dir_fd=self._new), "wb") as file:
-                file.write(data)
-                file.flush()
-                os.fsync(file.fileno())
+            fd = os.open(temporary, flags, 0o600, dir_fd=self._new)
+            try:
+                while data:
+                    data = data[os.write(fd, data) :]
+                os.fsync(fd)
+            finally:
+                os.close(fd)
             yield temporary
         except BaseException:
             with suppress(FileNotFoundError):
                 self._discard(temporary)
             raise
-        os.fsync(self._fd)
 
     def _remove_stale(self) -> None:
         """Remove what a crash has left: partial files, and files whose destruction had begun."""

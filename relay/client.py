@@ -15,7 +15,20 @@ from typing import Any, TypeVar
 import msgspec
 
 from relay.connection import Connection, ConnectionFailed, idle_connections
-from relay.wire import INBOX, MAX_WAIT, ROOM, Error, Exchanged, Inbox, Joined, Message, News, Room
+from relay.wire import (
+    INBOX,
+    MAX_WAIT,
+    ROOM,
+    Error,
+    Exchanged,
+    Inbox,
+    Joined,
+    Message,
+    News,
+    Room,
+    RoomAnswer,
+    RoomExchange,
+)
 
 __all__ = ["Exchanged", "Inbox", "Joined", "Message", "News", "Relay", "RelayRefused", "RelayUnavailable"]
 
@@ -48,6 +61,7 @@ _Decoder = msgspec.json.Decoder[T] | msgspec.msgpack.Decoder[T]
 _ROOM = msgspec.json.Decoder(Room)
 _JOINED = msgspec.json.Decoder(Joined)
 _EXCHANGED = msgspec.msgpack.Decoder(Exchanged)
+_ANSWERS = msgspec.msgpack.Decoder(list[RoomAnswer])
 _INBOX = msgspec.json.Decoder(Inbox)
 _EMPTY = msgspec.json.Decoder(dict[str, Any])
 
@@ -62,10 +76,14 @@ def _read(status: int, body: bytes, decoder: _Decoder[T]) -> T:
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         text = f"the relay, or a proxy in front of it, sent an invalid answer with status {status}"
         raise unavailable(text) from None
+    raise _exception(status, error)
+
+
+def _exception(status: int, error: Error) -> RelayRefused | RelayUnavailable:
     message = "".join(filter(str.isprintable, error.err_msg[:MAX_ERR_MSG]))
     if 400 <= status < 500 and status != HTTPStatus.TOO_MANY_REQUESTS:
-        raise RelayRefused(error.err_type, message)
-    raise unavailable(f"the relay answered {status}: {message}")
+        return RelayRefused(error.err_type, message)
+    return (_Restarting if status in _GATEWAY else RelayUnavailable)(f"the relay answered {status}: {message}")
 
 
 class Relay:
@@ -157,6 +175,24 @@ class Relay:
             body=msgspec.msgpack.encode(messages),
             kind="application/msgpack",
         )
+
+    def exchange_all(self, asked: Sequence[RoomExchange]) -> list[Exchanged | Exception | None]:
+        """Do `exchange` in several rooms with one request. Return the result or the error of each room.
+
+        The relay answers soon after the first room has a result. A room with the result None must be asked again, but
+        its messages are posted.
+        """
+        answers = self._call(
+            "POST",
+            "/relay/exchanges",
+            _ANSWERS,
+            wait=max(each.query.wait for each in asked),
+            body=msgspec.msgpack.encode(asked),
+            kind="application/msgpack",
+        )
+        if len(answers) != len(asked) or not any(each.exchanged or each.error for each in answers):
+            raise RelayUnavailable("the relay left rooms of a request without an answer")
+        return [_exception(each.status, each.error) if each.error else each.exchanged for each in answers]
 
     def refuse(self, room: str, *, party: str, err_type: str, group: str = "", room_size: int = 0) -> None:
         """Report to the parties that join with `group` that this party will not take part.

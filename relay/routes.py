@@ -15,6 +15,7 @@ from relay.store import Store
 from relay.wakes import Waiter
 from relay.wire import (
     INBOX,
+    MAX_BATCH,
     MAX_JSON,
     ROOM,
     Batch,
@@ -25,10 +26,12 @@ from relay.wire import (
     JoinQuery,
     Refuse,
     Room,
+    RoomExchanges,
     RoomSize,
 )
 
 _BATCH: msgspec.msgpack.Decoder[Batch] = msgspec.msgpack.Decoder(Batch)
+_ROOMS: msgspec.msgpack.Decoder[RoomExchanges] = msgspec.msgpack.Decoder(RoomExchanges)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +109,22 @@ async def _read_messages(request: Request) -> Batch:
     return decode(_BATCH, body) if body else ()
 
 
+async def exchange_all(request: Request) -> tuple[object, bytes]:
+    wait = read_query(request.scope, JoinQuery).wait
+    asked = await _read_rooms(request)
+    with request.waiter() as waiter:
+        return await request.store.exchange_all(request.api_key, asked, wait, waiter), MSGPACK
+
+
+async def _read_rooms(request: Request) -> RoomExchanges:
+    asked = decode(_ROOMS, await read_body(request.scope, request.receive, request.settings.max_body))
+    if sum(len(each.messages) for each in asked) > MAX_BATCH:
+        raise Refusal("too_large", f"the request has more than {MAX_BATCH} messages")
+    for each in asked:
+        request.check(each.messages, each.query.party)
+    return asked
+
+
 async def refuse(request: Request) -> tuple[object, bytes]:
     body = await request.json(Refuse)
     await request.store.refuse(request.api_key, request.name, body)
@@ -127,6 +146,7 @@ async def inbox(request: Request) -> tuple[object, bytes]:
 
 _ROUTES: list[tuple[re.Pattern[str], Mapping[str, Handler]]] = [
     (re.compile(rf"/relay/rooms/({ROOM.pattern})/exchange"), {"POST": exchange}),
+    (re.compile(r"/relay/exchanges"), {"POST": exchange_all}),
     (re.compile(r"/relay/rooms"), {"POST": room_make}),
     (re.compile(rf"/relay/rooms/({ROOM.pattern})"), {"PUT": room_put}),
     (re.compile(rf"/relay/rooms/({ROOM.pattern})/join"), {"POST": join}),

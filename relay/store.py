@@ -6,6 +6,7 @@ Only the messages of signatures are not in Redis: see `relay.signatures`.
 import math
 import secrets
 from collections.abc import Sequence
+from contextlib import ExitStack
 from time import monotonic
 from typing import Any
 from uuid import uuid4
@@ -19,9 +20,24 @@ from relay.scripts import Scripts
 from relay.settings import Settings, full_life
 from relay.signatures import Signatures
 from relay.wakes import Waiter, Wakes
-from relay.wire import MAX_NEWS, Exchanged, ExchangeQuery, Inbox, InboxQuery, Join, Joined, Message, News, Refuse
+from relay.wire import (
+    MAX_NEWS,
+    Error,
+    Exchanged,
+    ExchangeQuery,
+    Inbox,
+    InboxQuery,
+    Join,
+    Joined,
+    Message,
+    News,
+    Refuse,
+    RoomAnswer,
+    RoomExchange,
+)
 
 UNWATCHED = 0.5  # seconds in which most exchanges end; only longer ones notice that their client has disconnected
+LINGER = 0.1  # seconds for which a request waits for its other rooms after the first has an answer
 _SLOT = msgspec.msgpack.Decoder(tuple[str, int, str, str])
 
 
@@ -128,6 +144,49 @@ class Store:
                     return answer
                 messages = ()
                 await waiter.sleep(deadline - monotonic(), unwatched=UNWATCHED)
+
+    async def exchange_all(
+        self, api_key: str, asked: list[RoomExchange], wait: int, waiter: Waiter
+    ) -> list[RoomAnswer]:
+        """Exchange messages in several rooms. Return when all rooms have an answer, or `LINGER` after the first has.
+
+        No room waits longer than `wait` ms. Posted messages are removed from `asked`, to free their memory.
+        """
+        answers, end, space = [RoomAnswer()] * len(asked), math.inf, self._settings.max_answer
+        names = [f"room:{each.room}:{each.query.party}" for each in asked]
+        deadlines = {index: monotonic() + min(wait, each.query.wait) / 1000 for index, each in enumerate(asked)}
+        with ExitStack() as stack:
+            for name in names:
+                stack.enter_context(self._wakes.waiting(api_key, name, waiter))
+            waiter.signals = set(names)
+            while True:
+                waiter.reset()
+                woken, waiter.signals = waiter.signals, set()
+                for index, deadline in list(deadlines.items()):
+                    last = monotonic() >= deadline or waiter.disconnected or self._wakes.ending
+                    if not last and names[index] not in woken:
+                        continue
+                    answer = await self._answer(api_key, asked[index], last=last)
+                    asked[index] = replace(asked[index], messages=())
+                    if answer is not None:
+                        space -= sum(len(each.body) for each in answer.exchanged.messages) if answer.exchanged else 0
+                        if space >= 0 or answer.error or end == math.inf:
+                            answers[index] = answer
+                        end = min(end, monotonic() + LINGER)
+                        del deadlines[index]
+                if not deadlines or monotonic() >= end:
+                    return answers
+                await waiter.sleep(min(end, *deadlines.values()) - monotonic(), unwatched=UNWATCHED)
+
+    async def _answer(self, api_key: str, asked: RoomExchange, *, last: bool) -> RoomAnswer | None:
+        """Post to one room of a request, and return the room's answer. Return None if the room must still wait."""
+        try:
+            found = await self._exchange(
+                api_key, asked.room, asked.query, 0 if last else asked.query.want, asked.messages
+            )
+        except Refusal as refusal:
+            return RoomAnswer(None, refusal.status, Error(refusal.message, refusal.err_type))
+        return RoomAnswer(found) if last or found.messages or found.refused else None
 
     async def _exchange(
         self, api_key: str, uuid: str, query: ExchangeQuery, want: int, messages: Sequence[Message]

@@ -29,13 +29,14 @@ class Waiter:
     """One waiting request, whose body has been read with `receive`. Call `close` at the end.
 
     `disconnected` is True if the client has closed the connection during `sleep`. `joined` is set when the room of a
-    joining party is full."""
+    joining party is full. `signals` has the names of the rooms and inboxes that have woken the request."""
 
     def __init__(self, receive: Receive) -> None:
         self._receive, self._event = receive, asyncio.Event()
         self._watcher: asyncio.Task[None] | None = None
         self.disconnected = False
         self.joined: Joined | None = None
+        self.signals: set[str] = set()
 
     def wake(self) -> None:
         self._event.set()
@@ -107,6 +108,7 @@ class Wakes:
     def wake(self, name: str, joined: Joined | None = None) -> None:
         for waiter in self._waiters.get(name, ()):
             waiter.joined = joined
+            waiter.signals.add(name)
             waiter.wake()
 
     async def run(self) -> None:
@@ -133,6 +135,7 @@ class Wakes:
                     self._wake_all()
 
     def _wake_all(self) -> None:
-        for waiters in self._waiters.values():
+        for name, waiters in self._waiters.items():
             for waiter in waiters:
+                waiter.signals.add(name)
                 waiter.wake()

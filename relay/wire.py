@@ -7,6 +7,7 @@ from msgspec import Meta, Struct
 
 MAX_WAIT = 10_000  # milliseconds that one request may wait for messages or events
 MAX_BATCH = 4096  # maximum number of messages in one exchange
+MAX_ROOMS = 16  # maximum number of rooms in one request
 MAX_NEWS = 500  # maximum number of events in one answer
 MAX_JSON = 16 << 10  # maximum size of a JSON body in bytes
 MAX_ROUND = (1 << 31) - 1
@@ -84,6 +85,17 @@ class ExchangeQuery(Struct, frozen=True, forbid_unknown_fields=True):
     want: Annotated[int, Meta(ge=1, le=MAX_BATCH)] = 1
 
 
+class RoomExchange(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """One room's part of a request that exchanges messages in several rooms."""
+
+    room: RoomUuid
+    query: ExchangeQuery
+    messages: Batch
+
+
+RoomExchanges = Annotated[list[RoomExchange], Meta(min_length=1, max_length=MAX_ROOMS)]
+
+
 class InboxQuery(Struct, frozen=True, forbid_unknown_fields=True):
     after: Cursor = ""
     wait: Milliseconds = 0
@@ -139,3 +151,11 @@ class Inbox(Struct, frozen=True):
 class Error(Struct, frozen=True):
     err_msg: str
     err_type: ErrType
+
+
+class RoomAnswer(Struct, frozen=True, array_like=True):
+    """The answer to a RoomExchange. If it is empty, the messages are posted, and the client must ask again."""
+
+    exchanged: Exchanged | None = None
+    status: int = 200
+    error: Error | None = None

@@ -15,7 +15,7 @@ from audit.services.decisions import (
     statement_hash,
     use_decision,
 )
-from audit.services.events import head_sign, record, record_each
+from audit.services.events import head_sign, record, record_each, recorded_last
 from audit.services.ledger import (
     DeleteShare,
     deletion_confirm,
@@ -47,6 +47,7 @@ __all__ = [
     "record_counted_refusals",
     "record_each",
     "record_refusal",
+    "recorded_last",
     "register",
     "reject",
     "request_decision",

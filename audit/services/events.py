@@ -1,7 +1,9 @@
 """Functions that append events to the audit log, and sign the number and hash of its last event."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any
 
 from django.db import connection
@@ -15,6 +17,7 @@ from vertex.requests import request_id
 _ACTION = re.compile(r"[a-z_]+(\.[a-z_]+)+\Z")
 _ACTOR = re.compile(r"(admin|system|user:[0-9a-f-]{36}|operator:.{1,150})\Z")
 _MAX_DATA = 65_536
+_held: ContextVar[list[tuple[str, str, str, list[str]]] | None] = ContextVar("held", default=None)
 
 
 def record(*, action: str, actor: str, subject: str, data: dict[str, Any]) -> None:
@@ -41,7 +44,26 @@ def record_each(*, action: str, actor: str, subject: str, data: Sequence[dict[st
     texts = [chain.canonical(each) for each in data]
     if any(len(text) > _MAX_DATA for text in texts):
         raise ValueError(f"the data of an event must have at most {_MAX_DATA} characters")
-    append(action, actor, subject, texts)
+    if (held := _held.get()) is not None:
+        held.append((action, actor, subject, texts))
+    else:
+        append(action, actor, subject, texts)
+
+
+@contextmanager
+def recorded_last() -> Iterator[None]:
+    """Append the events of the `with` block at its end, so that a transaction with many changes locks the log last.
+
+    Don't roll back to a savepoint in the block, because its events would stay.
+    """
+    held: list[tuple[str, str, str, list[str]]] = []
+    token = _held.set(held)
+    try:
+        yield
+    finally:
+        _held.reset(token)
+    for event in held:
+        append(*event)
 
 
 def append(action: str, actor: str, subject: str, data: list[str]) -> None:

@@ -6,7 +6,7 @@ A receipt is encoded as ``msgpack([payload, signature])``. The Ed25519 signature
 payload's exact bytes.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,7 +16,7 @@ from keys.receipts.audit_heads import head_in
 from mpc.hashing import TH
 from mpc.identity import Identity, verify
 from mpc.wire import MAX_K
-from vertex.postgres.rows import execute, fetch
+from vertex.postgres.rows import execute, fetch, fetch_each
 
 TAG = "receipt"
 MAX_BYTES = 262_144
@@ -130,10 +130,17 @@ def store(encoded: bytes, receipt: Receipt, *, own: bool = False) -> bool:
     the audit-log head in the receipt with the signer's other heads. Set ``own`` if this vertex has just signed the
     receipt, so that this is not necessary.
     """
-    signed, head = [receipt.subject, receipt.kind, receipt.party], head_in(receipt.body)
-    published = [head.seq, head.hash, head.number] if head is not None else [None] * 3
-    row = [*signed, fingerprint(encoded), receipt.gid, encoded]
-    return bool(execute(_STORE, [*row, *signed, MAX_PER_SIGNER, own, *published]))
+    return bool(store_all({encoded: receipt}, own=own))
+
+
+def store_all(verified: Mapping[bytes, Receipt], *, own: bool = False) -> list[bytes]:
+    """Do `store` for several receipts, which are given by their encodings. Return those that were stored."""
+    rows = []
+    for encoded, receipt in verified.items():
+        signed, head = [receipt.subject, receipt.kind, receipt.party], head_in(receipt.body)
+        published = [head.seq, head.hash, head.number] if head is not None else [None] * 3
+        rows.append([*signed, fingerprint(encoded), receipt.gid, encoded, *signed, MAX_PER_SIGNER, own, *published])
+    return [encoded for encoded, stored in zip(verified, fetch_each(_STORE, rows), strict=True) if stored]
 
 
 def find(subject: bytes) -> list[tuple[bytes, Receipt]]:
@@ -144,12 +151,15 @@ def find(subject: bytes) -> list[tuple[bytes, Receipt]]:
     return _read("subject = %s", [subject])
 
 
-def find_by_gid(gid: bytes, parties: Iterable[bytes], subjects: Iterable[bytes] = ()) -> list[tuple[bytes, Receipt]]:
-    """Return all receipts that these parties signed about the set of shares with the id `gid`.
+def find_by_gid(gid: bytes, parties: Iterable[bytes]) -> list[tuple[bytes, Receipt]]:
+    """Return all receipts that these parties signed about the set of shares with the id `gid`."""
+    return _read("gid = %s AND party = ANY(%s)", [gid, list(parties)])
 
-    Also return all parties' receipts about these ``subjects`` (ids of key generations or reshares).
-    """
-    return _read("gid = %s AND party = ANY(%s) OR subject = ANY(%s)", [gid, list(parties), list(subjects)])
+
+def find_by_gids(gids: Iterable[bytes]) -> list[list[Receipt]]:
+    """Return the receipts about each of these sets of shares, the oldest first."""
+    found = fetch_each("SELECT encoded FROM keys_receipt WHERE gid = %s ORDER BY id", [[gid] for gid in gids])
+    return [[_payload(encoded) for (encoded,) in rows] for rows in found]
 
 
 def _read(condition: str, parameters: list[Any]) -> list[tuple[bytes, Receipt]]:

@@ -17,7 +17,7 @@ from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.sessions.message_log import SessionLog
 from keys.sessions.receipt_exchange import RECEIPT
-from keys.sessions.relays import relay
+from keys.sessions.relays import exchange
 from keys.sessions.rooms import JOIN_WAIT, is_unknown_room, join, refused_error, restore_room
 from mpc.envelope import is_equivocation, session_of
 from mpc.hello import HELLO_ROUND
@@ -69,7 +69,6 @@ class Driver:
 
     def __init__(self, session: ProtocolSession, handler: SessionHandler, lease: Lease) -> None:
         self._session, self._handler, self._lease = session, handler, lease
-        self._relay = relay(session.relay)
         self._party = bytes(session.share.identity.public)
         self._log = SessionLog(session, lease) if handler.durable else None
         self._computing = computing[handler.queue]
@@ -197,14 +196,7 @@ class Driver:
             if self._session.state == ProtocolSession.State.JOINING:
                 answer = self._enter_room(outgoing)
             else:
-                answer = self._relay.exchange(
-                    self._session.room,
-                    party=self._party.hex(),
-                    after=self._cursor,
-                    wait=int(wait * 1000),
-                    want=want,
-                    messages=outgoing,
-                )
+                answer = exchange(self._session, outgoing, after=self._cursor, wait=wait, want=want)
         except RelayUnavailable as error:
             if self._log:
                 raise Parked from error

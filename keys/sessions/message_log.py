@@ -6,14 +6,17 @@ A record in the keystore shows whether a database restore has removed a part of 
 
 import os
 from collections import defaultdict
+from functools import partial
+from typing import Any
 
 from keys.models import ProtocolSession, SessionMessage
+from keys.sessions.batches import flush_all, one_commit, together
 from keys.sessions.lease import HELD, Lease, LeaseLost
 from keys.shares.session_keys import NOTHING_SENT, SessionRecord, record_read, record_write
 from keystore import JournalChanged, KeyGone, Tampered, keystore
 from mpc.hashing import TH
 from mpc.protocol import Frame
-from vertex.postgres.rows import execute, select
+from vertex.postgres.rows import fetch_each, select
 
 # Store the messages of a round, if the worker still has the session's lease.
 _STORE = f"""
@@ -22,6 +25,7 @@ _STORE = f"""
     INSERT INTO keys_sessionmessage (session_id, outbound, round, sender, receiver, sealed)
     SELECT session.id, %s, %s, sender, receiver, sealed
       FROM session, unnest(%s::bytea[], %s::bytea[], %s::bytea[]) AS message (sender, receiver, sealed)
+    RETURNING round
 """  # noqa: S608 - both parts are constants
 
 
@@ -121,7 +125,7 @@ class SessionLog:
     def _write_record(self, data_key: str, *, sent: int) -> None:
         record = SessionRecord(data_key, sent)
         try:
-            record_write(self._session.id, record, known=self._record)
+            together(flush_all, partial(record_write, self._session.id, record, known=self._record))
         except JournalChanged as error:
             raise LeaseLost(str(self._session.id)) from error
         self._record = record
@@ -135,7 +139,7 @@ class SessionLog:
         sealed = [keys.wrap(ref, each.body, self._aad(place)) for each, place in zip(frames, places, strict=True)]
         senders, receivers = [each.sender for each in frames], [each.receiver for each in frames]
         mine = [self._session.id, self._lease.fence]
-        if not execute(_STORE, [number, *mine, outbound, number, senders, receivers, sealed]):
+        if not together(_store_all, [number, *mine, outbound, number, senders, receivers, sealed]):
             raise LeaseLost(str(self._session.id))
         self._stored[outbound][number].extend(frames)
 
@@ -150,3 +154,9 @@ class SessionLog:
             return keystore().keys.unwrap(str(self._session.data_key), sealed, self._aad(place))
         except (KeyGone, Tampered) as error:
             raise RolledBack(f"session {self._session.id}: its log can't be decrypted") from error
+
+
+def _store_all(rounds: list[list[Any]]) -> list[bool]:
+    """Store one round of each session with one commit. Return whether each session's worker still has the lease."""
+    with one_commit(rounds):
+        return [bool(stored) for stored in fetch_each(_STORE, rounds)]

@@ -5,15 +5,19 @@ description (the statement).
 """
 
 import time
+from collections.abc import Iterable
 from dataclasses import dataclass
+from functools import partial
+from typing import Any
 
 from django.db import connection, transaction
 
 from keys.models import ProtocolSession
 from keys.receipts import receipts
+from keys.sessions.batches import commit_all, together
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
-from keys.sessions.relays import relay
+from keys.sessions.relays import exchange
 from keys.sessions.rooms import is_unknown_room, restore_room
 from relay.client import Exchanged, Message, RelayRefused
 from vertex.postgres.rows import fetch
@@ -63,26 +67,37 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
         lease.update(cursor="", posted=[])
         session.cursor, session.posted = "", []
         return ExchangeResult([], [])
-    new = ExchangeResult([], [], unfinished=not posted >= stored.keys())
-    settled_parties, parties = set(session.settled), signers.get(bytes(session.sid or b""), set())
-    with transaction.atomic():
-        for message in answer.messages:
-            if message.session == SETTLED and message.sender in parties:
-                settled_parties.add(message.sender)
-            elif message.session.startswith(STATEMENT) and stored.get(message.session) != message.body:
-                new.statements.append(message.body)
-            elif message.session.startswith(RECEIPT):
-                name = _receipt_name(message.body)
-                if name not in stored and _store_receipt(message.body, session, signers):
-                    stored[name] = message.body
-                    new.receipts.append(message.body)
-                if name in stored and not message.receiver:
-                    posted.add(name)  # the room has this receipt for all parties
-        before = session.cursor, session.posted, session.settled
-        session.cursor, session.posted, session.settled = answer.cursor, sorted(posted), sorted(settled_parties)
-        if before != (session.cursor, session.posted, session.settled):
-            lease.update(cursor=session.cursor, posted=session.posted, settled=session.settled, poll_at=None)
-    return new
+    new, changes = together(commit_all, partial(_store_answer, session, lease, answer, signers, stored, posted))
+    vars(session).update(changes)
+    statements = [each for each in answer.messages if each.session.startswith(STATEMENT)]
+    unknown = [each.body for each in statements if stored.get(each.session) != each.body]
+    return ExchangeResult(new, unknown, unfinished=not posted >= stored.keys())
+
+
+@transaction.atomic(savepoint=False)
+def _store_answer(
+    session: ProtocolSession,
+    lease: Lease,
+    answer: Exchanged,
+    signers: dict[bytes, set[str]],
+    stored: dict[str, bytes],
+    posted: set[str],
+) -> tuple[list[bytes], dict[str, Any]]:
+    """Store the valid new receipts in the relay's answer. Return them, and the new values of the session's fields."""
+    named = [(_receipt_name(each.body), each) for each in answer.messages if each.session.startswith(RECEIPT)]
+    new = _store_receipts({each.body: None for name, each in named if name not in stored}, session, signers)
+    known = {*stored, *map(_receipt_name, new)}
+    in_room = {name for name, each in named if name in known and not each.receiver}
+    settled = {each.sender for each in answer.messages if each.session == SETTLED}
+    settled &= signers.get(bytes(session.sid or b""), set())
+    fields: dict[str, Any] = {
+        "cursor": answer.cursor,
+        "posted": sorted(posted | in_room),
+        "settled": sorted({*session.settled, *settled}),
+    }
+    if any(getattr(session, name) != value for name, value in fields.items()):
+        lease.update(**fields, poll_at=None)
+    return new, fields
 
 
 def _post_and_read(
@@ -109,14 +124,7 @@ def _post_and_read(
     until, cursor, read = time.monotonic() + wait, session.cursor, list[Message]()
     while True:
         left = max(0.0, until - time.monotonic())
-        answer = relay(session.relay).exchange(
-            session.room,
-            party=party,
-            after=cursor,
-            wait=int(left * 1000),
-            want=max(1, wanted - count_new()),
-            messages=outgoing,
-        )
+        answer = exchange(session, outgoing, after=cursor, wait=left, want=max(1, wanted - count_new()))
         read += answer.messages
         if not (answer.messages and left) or count_new() >= wanted or len(read) > MAX_OUTGOING:
             return Exchanged(tuple(read), answer.cursor, answer.refused)
@@ -152,16 +160,20 @@ def _outgoing(session: ProtocolSession, party: str, stored: dict[str, bytes]) ->
     return messages, posted
 
 
-def _store_receipt(encoded: bytes, session: ProtocolSession, signers: dict[bytes, set[str]]) -> bool:
-    """Store a receipt if it is valid and the session needs it. Return whether it was stored.
+def _store_receipts(received: Iterable[bytes], session: ProtocolSession, signers: dict[bytes, set[str]]) -> list[bytes]:
+    """Store the receipts that are valid and that the session needs. Return the new ones.
 
     All other receipts are dropped. Otherwise strangers could fill the database, because anybody can create identities
     and sign receipts.
     """
-    try:
-        receipt = receipts.parse(encoded)
-    except receipts.BadReceipt:
-        return False
-    handler = handler_of(session)
-    expected = receipt.party.hex() in signers.get(receipt.subject, ()) and handler.accepts_receipt(receipt)
-    return (expected or handler.keeps_other_receipt(session, receipt)) and receipts.store(encoded, receipt)
+    handler, expected, others = handler_of(session), {}, []
+    for encoded in received:
+        try:
+            receipt = receipts.parse(encoded)
+        except receipts.BadReceipt:
+            continue
+        if receipt.party.hex() in signers.get(receipt.subject, ()) and handler.accepts_receipt(receipt):
+            expected[encoded] = receipt
+        elif handler.keeps_other_receipt(session, receipt) and receipts.store(encoded, receipt):
+            others.append(encoded)
+    return receipts.store_all(expected) + others

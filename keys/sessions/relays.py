@@ -1,12 +1,18 @@
 """The relays that this vertex may use, and its inbox: the address at which relays leave notifications for it."""
 
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import lru_cache
+from typing import Any
 from urllib.parse import urlsplit
 
 from django.conf import settings
 
-from keys.models import Inbox
-from relay.client import Relay
+from keys.models import Inbox, ProtocolSession
+from keys.sessions.batches import together
+from relay.client import Exchanged, Message, Relay
+from relay.wire import MAX_WAIT, ExchangeQuery, RoomExchange
 from vertex.errors import ApiError
 from vertex.outbound import relay_authorities
 
@@ -52,3 +58,37 @@ def relay(url: str) -> Relay:
 def inbox() -> str:
     """Return the secret address (hex) at which relays leave notifications for this vertex."""
     return Inbox.objects.get_or_create()[0].address
+
+
+@dataclass
+class _Exchange:
+    """The arguments of `exchange`. The wait ends at the time `until`."""
+
+    session: ProtocolSession
+    messages: Sequence[Message]
+    after: str
+    want: int
+    until: float
+
+    def query(self) -> dict[str, Any]:
+        wait = min(MAX_WAIT, max(0, int(1000 * (self.until - time.monotonic()))))
+        party = bytes(self.session.share.identity.public).hex()
+        return {"party": party, "after": self.after, "wait": wait, "want": self.want}
+
+
+def exchange(session: ProtocolSession, messages: Sequence[Message], *, after: str, wait: float, want: int) -> Exchanged:
+    """Do `Relay.exchange` in a session's room, with `wait` in seconds. The sessions of a batch share the request."""
+    asked = _Exchange(session, messages, after, want, time.monotonic() + wait)
+    while (answer := together(_exchange_all, asked, remote=True)) is None:
+        asked.messages = ()
+    if isinstance(answer, Exception):
+        raise answer
+    return answer
+
+
+def _exchange_all(asked: list[_Exchange]) -> Sequence[Exchanged | Exception | None]:
+    first, client = asked[0], relay(asked[0].session.relay)
+    if len(asked) == 1:
+        return [client.exchange(first.session.room, messages=first.messages, **first.query())]
+    rooms = [RoomExchange(each.session.room, ExchangeQuery(**each.query()), tuple(each.messages)) for each in asked]
+    return client.exchange_all(rooms)

@@ -183,10 +183,11 @@ def wake(session: ProtocolSession, *, polled: bool = False) -> None:
 
 
 def _wake(condition: str, parameters: list[Any], *, polled: bool) -> None:
-    """Wake all unfinished sessions that meet a condition in SQL."""
+    """Wake all unfinished sessions that meet a condition in SQL. Lock them in the same order as a batch does."""
     query = f"""
         UPDATE keys_protocolsession AS session SET woken = true, poll_at = CASE WHEN %s THEN poll_at END
-         WHERE finished_at IS NULL AND {condition}
+         WHERE id = ANY(ARRAY(SELECT id FROM keys_protocolsession WHERE (finished_at IS NULL) IS TRUE AND {condition}
+                               ORDER BY id FOR NO KEY UPDATE))
         RETURNING {{session:-params-posted-settled}}, lease_until > statement_timestamp()
     """  # noqa: S608 - all conditions are in this module
     for session, is_claimed in fetch(query, [polled, *parameters], session=ProtocolSession):

@@ -1,5 +1,6 @@
 """The functions by which a worker claims a session and runs it until the session ends or has to wait."""
 
+from contextlib import AbstractContextManager
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -11,6 +12,7 @@ from django.utils import timezone
 
 from keys import clock
 from keys.models import ProtocolSession
+from keys.sessions.batches import member_of
 from keys.sessions.driver import Driver, NotAllJoined, Parked, Refused, TimedOut
 from keys.sessions.handler import SessionHandler, handler_of, kinds_of
 from keys.sessions.lease import Lease, LeaseLost, claim, load_session
@@ -88,12 +90,14 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
                     handler.begin_to_wait(session)
                 return waits
         if session.state in (State.READY, State.RUNNING):
-            _run_protocol(session, handler, lease)
+            with _in_batch(session, "protocol"):
+                _run_protocol(session, handler, lease)
             if not handler.durable:
                 return True
             session = load_session(session.id)
         if session.state == State.SETTLING:
-            _settle(session, handler, lease)
+            with _in_batch(session, "receipts"):
+                _settle(session, handler, lease)
     except Parked:
         return lease.park(poll_in=_pause(session))
     except LeaseLost:
@@ -103,6 +107,12 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
         connection.close()
         lease.give_back(poll_in=_pause(session))
     return True
+
+
+def _in_batch(session: ProtocolSession, phase: str) -> AbstractContextManager[None]:
+    """Join the session's batch. Each phase has its own, so that keys which can't sign don't wait for protocols."""
+    name = session.params.get("batch")
+    return member_of((name, session.relay, phase) if name else None, session.id)
 
 
 def _join(session: ProtocolSession, lease: Lease, *, wait: float) -> None:

@@ -2,61 +2,42 @@
 
 It takes a snapshot, performs the first permitted transition, and starts again. A crash between two steps does no harm,
 because the next snapshot shows what is left to do.
+
+The keys of a batch take their steps side by side, and share commits and disk flushes. The steps of each key keep their
+order, and each is durable before the next begins.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Set
+from collections.abc import Set
+from contextlib import nullcontext
+from dataclasses import dataclass, field
 from typing import Any
 
 import structlog
-from django.db import transaction
-from django.utils import timezone
 
-from audit import services as audit
-from keys.models import KeyShare, PartyIdentity
-from keys.policies.content import decode_rules
-from keys.receipts import audit_heads, receipts
-from keys.receipts.storage_proofs import prove_possession
-from keys.shares.storage import (
-    identity_open,
-    journal_entry,
-    share_erase,
-    share_open,
-    share_read,
-    share_row_from_journal,
-    share_store,
-)
-from keystore import keystore
-from mpc.identity import Identity, encode_keygen_id
-from mpc.reshare import ReshareResult
-from reshare import webhook_events
-from reshare.engine import deletion_ledger
-from reshare.engine.lock import exclusively
-from reshare.engine.snapshot import Snapshot, take_snapshot
-from reshare.engine.status import update_status
+from keys.receipts import audit_heads
+from keys.sessions.batches import one_commit, together
+from keystore.directory import one_flush
+from reshare.engine.lock import exclusively, those_free
+from reshare.engine.snapshot import Snapshot, take_snapshots
+from reshare.engine.status import confirm_deletions, update_status
+from reshare.engine.step_runner import Results, StepRunner
 from reshare.evidence import acceptor_record, certificates
-from reshare.evidence.certificates import CertificateKind
-from reshare.models import Reshare
-from reshare.orders import sharing_orders
-from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Step, Verify
+from reshare.rule.steps import Database, Journal, Send
 from reshare.rule.table import Move, enabled
-from reshare.rule.types import Kind, Ledger, New, Old, Receipt
-from vertex.postgres.rows import execute, select, update
+from vertex.requests import bound_request_id, request_id
 
 log = structlog.get_logger()
-State = KeyShare.State
-Results = Mapping[bytes, ReshareResult]  # results of protocols that have just ended; the key is the attempt's `rid`
 
 
-# Maximum length in bytes of the hello messages in an ABORTED receipt. Longer ones are left out, because the length of a
-# receipt is limited.
-MAX_HELLOS = receipts.MAX_BYTES // 2
+@dataclass
+class _Key:
+    """The state of `advance` for one party and generation (`share`). `done` has the moves that were made."""
 
-
-class ErasureFailed(Exception):
-    """The error raised if traces of a share are left after its erase.
-
-    This party then signs no DELETED receipt, and an operator must find the cause.
-    """
+    share: tuple[bytes, bytes]
+    results: Results
+    request: str = field(default_factory=request_id)
+    done: set[Any] = field(init=False)
+    snapshot: Snapshot = field(init=False)
 
 
 def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> Snapshot:
@@ -64,24 +45,72 @@ def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> S
 
     Return the snapshot after the last step. `results` has the results of protocols that have just ended, by `rid`.
     """
-    with exclusively(identity, gid):
-        done: set[Any] = set()
-        snapshot = take_snapshot(identity, gid)
-        accepted = snapshot.view.acceptor.accepted
-        if accepted is not None and accepted.rid not in snapshot.view.facts.committed:
-            certificates.restore(identity, gid)
-            snapshot = take_snapshot(identity, gid)
-        while True:
-            while (move := _next(snapshot, done, results or {})) is not None:
-                done.add(_key(move))
-                try:
-                    StepRunner(snapshot, move, results or {}).run()
-                except acceptor_record.Stale:
-                    log.info("acceptor_record_changed", gid=gid.hex())
-                snapshot = take_snapshot(identity, gid)
-            if not update_status(snapshot):
-                return snapshot
-            snapshot = take_snapshot(identity, gid)
+    key = _Key((identity, gid), results or {})
+    if not together(_advance_free, key):
+        with exclusively(identity, gid):
+            _advance([key])
+    return key.snapshot
+
+
+def _advance_free(keys: list[_Key]) -> list[bool]:
+    """Advance the keys that no other worker handles now. Return whether each key is among them."""
+    by_share = {key.share: key for key in keys}  # two attempts can be about the same share
+    with those_free(list(by_share)) as free:
+        _advance([by_share[share] for share in free])
+    return [key.share in free and by_share[key.share] is key for key in keys]
+
+
+def _advance(keys: list[_Key]) -> None:
+    """Advance keys whose locks the caller holds."""
+    _read(keys)
+    for key in keys:
+        key.done, view = set(), key.snapshot.view
+        if view.acceptor.accepted is not None and view.acceptor.accepted.rid not in view.facts.committed:
+            certificates.restore(*key.share)
+            _read([key])
+    while keys:
+        moving = keys
+        while moving := _move(moving):
+            _read(moving)
+        waiting = []
+        with one_commit(keys):
+            for key in keys:
+                with bound_request_id(key.request):
+                    waiting += update_status(key.snapshot)
+        confirmed = confirm_deletions(waiting)
+        keys = [key for key in keys if any(row in confirmed for row in key.snapshot.rows.values())]
+        _read(keys)
+
+
+def _read(keys: list[_Key]) -> None:
+    for key, snapshot in zip(keys, take_snapshots([key.share for key in keys]), strict=True):
+        key.snapshot = snapshot
+
+
+def _move(keys: list[_Key]) -> list[_Key]:
+    """Perform the first permitted transition of each key. Return the keys that had one."""
+    runners = []
+    for key in keys:
+        if (move := _next(key.snapshot, key.done, key.results)) is not None:
+            key.done.add(_key(move))
+            runners.append((key, StepRunner(key.snapshot, move, key.results)))
+    while left := [(key, runner) for key, runner in runners if runner.steps]:
+        kind = type(max((runner.steps for _, runner in left), key=len)[0])
+        _perform(kind, [(key, runner) for key, runner in left if type(runner.steps[0]) is kind])
+    return [key for key, _ in runners]
+
+
+def _perform(kind: type, runners: list[tuple[_Key, StepRunner]]) -> None:
+    """Perform the next step of each runner, all of the same kind. Their effects are durable on return."""
+    head = audit_heads.publish_head() if kind is Send else []
+    with one_commit(runners) if kind in (Database, Send) else one_flush() if kind is Journal else nullcontext():
+        for key, runner in runners:
+            try:
+                with bound_request_id(key.request):
+                    runner.run_step(head)
+            except acceptor_record.Stale:
+                log.info("acceptor_record_changed", gid=key.snapshot.view.gid.hex())
+                runner.steps.clear()
 
 
 def _next(snapshot: Snapshot, done: Set[Any], results: Results) -> Move | None:
@@ -100,237 +129,3 @@ def _has_share_to_store(move: Move, snapshot: Snapshot, results: Results) -> boo
     if move.transition.name != "store" or move.attempt is None:
         return True
     return move.attempt.rid in results or move.attempt.rid in snapshot.view.new_keys
-
-
-class StepRunner:
-    """The object that performs the steps of one move. The effect of each step is durable when its method returns."""
-
-    def __init__(self, snapshot: Snapshot, move: Move, results: Results) -> None:
-        self._snapshot, self._move, self._results = snapshot, move, results
-        self._body: dict[str, Any] = {}
-        self._checks: dict[str, bool] = {}
-
-    def run(self) -> None:
-        """Perform every step of the move in order."""
-        methods: dict[type, Callable[[Any], None]] = {
-            Journal: self._journal,
-            Database: self._database,
-            Seal: self._seal,
-            Prove: self._prove,
-            Erase: self._erase,
-            Verify: self._verify,
-            Drop: self._drop,
-            Send: self._send,
-        }
-        step: Step
-        for step in self._move.steps:
-            methods[type(step)](step)
-
-    @property
-    def _rid(self) -> bytes:
-        return self._move.attempt.rid if self._move.attempt else b""
-
-    def _row(self, rid: bytes) -> Reshare:
-        return self._snapshot.rows[rid]
-
-    def _event(self, what: str, **data: Any) -> None:
-        audit.record(
-            action=f"reshare.{what}",
-            actor="system",
-            subject=str(self._row(self._rid).id) if self._rid else self._snapshot.view.gid.hex(),
-            data={"gid": self._snapshot.view.gid.hex(), "rid": self._rid.hex(), **data},
-        )
-
-    def _journal(self, step: Journal) -> None:
-        view = self._snapshot.view
-        execute("SELECT")  # raises an error if the connection, and the lock with it, was lost
-        # Withdraw an operator's earlier agreement before the journal records the restore. Otherwise, after a crash, the
-        # agreement could cover a restore that the operator did not know of.
-        if self._move.transition.name == "adopt":
-            sharing_orders.withdraw_restore_agreement(view.me, view.gid)
-        accepted = step.record.accepted
-        if accepted is not None and accepted != view.acceptor.accepted:
-            certificates.write(CertificateKind.COMMIT, identity=view.me, gid=view.gid, rid=accepted.rid)
-        acceptor_record.replace(view.me, view.gid, expected=view.acceptor, record=step.record)
-
-    def _database(self, step: Database) -> None:
-        changed: dict[str, Any] = {}
-        with transaction.atomic():
-            if step.old is not None and self._set_old(step.old):
-                changed["old_share"] = step.old
-                if self._move.transition.name == "give up":
-                    changed["statement"] = self._sign_given_up()
-            if step.new is not None and self._set_new(*step.new):
-                changed["new_share"] = step.new[1]
-            if step.ledger is not None and self._set_ledger(*step.ledger):
-                changed["ledger"] = step.ledger[1]
-            if changed:
-                self._event(self._move.transition.name.replace(" ", "_"), **changed)
-
-    def _sign_given_up(self) -> str:
-        """Return this party's signature (hex) on the statement that it has given up its share of this generation.
-
-        The audit event keeps this signature as proof after the share is deleted.
-        """
-        return self._identity().sign("given-up", self._snapshot.view.gid).hex()
-
-    def _identity(self) -> Identity:
-        for row in self._snapshot.rows.values():
-            return identity_open(row.identity)
-        return identity_open(*select(PartyIdentity, "public = %s", [self._snapshot.view.me]))
-
-    def _set_old(self, state: Old) -> bool:
-        share = self._snapshot.old_share
-        if share is None:
-            return False
-        fields: dict[str, Any] = {"state": state}
-        if state == Old.ERASED:
-            fields |= {"sealed_share": None, "data_key": None, "erased_at": timezone.now()}
-            fields["erasure"] = self._checks or share.erasure
-        elif state == Old.SUPERSEDED:  # wait while another process uses the share to sign
-            select(KeyShare, "id = %s FOR UPDATE", [share.id])
-        before = [share.id, _names(OLD_FROM[state])]
-        return bool(update(KeyShare, "id = %s AND state = ANY(%s)", before, fields))
-
-    def _set_new(self, rid: bytes, state: New) -> bool:
-        row = self._row(rid)
-        if state == New.QUARANTINED:
-            return self._quarantine(row)
-        if row.new_share is None:
-            return False
-        fields: dict[str, Any] = {"state": state}
-        if state == New.ACTIVE:
-            view = self._snapshot.view
-            certificates.write(CertificateKind.COMPLETION, identity=view.me, gid=view.gid, rid=rid)
-            fields["activated_at"] = timezone.now()
-        elif state == New.DISCARDED:
-            fields |= {"sealed_share": None, "data_key": None, "erased_at": timezone.now()}
-        return bool(
-            update(KeyShare, "id = %s AND state = ANY(%s)", [row.new_share.id, _names(NEW_FROM[state])], fields)
-        )
-
-    def _quarantine(self, row: Reshare) -> bool:
-        key = row.new_share or _new_share(row)
-        key.gid = row.new_gid
-        entry = journal_entry(key)
-        if entry is None or key.state != State.CREATED:
-            return False
-        row.new_share, changed = share_row_from_journal(entry)
-        update(Reshare, "id = %s", [row.id], {"new_share_id": row.new_share_id})
-        return changed
-
-    def _set_ledger(self, rid: bytes, state: Ledger) -> bool:
-        row = self._row(rid)
-        if row.old_share is None:
-            return False
-        deletion = deletion_ledger.own_row(row, row.old_share)
-        # A deletion is ready once this party has every STORED receipt. Only then may it become `confirmed`.
-        if state == Ledger.PENDING or (state == Ledger.CONFIRMED and deletion.ready_at is None):
-            return False
-        if not audit.deletion_mark(attempt=rid.hex(), party=self._snapshot.view.me, state=state):
-            return False
-        webhook_events.deletion_changed(row, deletion, state)
-        return True
-
-    def _seal(self, step: Seal) -> None:
-        row = self._row(step.rid)
-        result = self._results.get(step.rid)
-        if result is None or result.share is None:
-            return  # nothing to store: the keystore has this share already
-        key = row.new_share or _new_share(row)
-        if row.role == Reshare.Role.JOINING:
-            # A joining party does not know how many generations of shares came before. At least one did, so the new
-            # share belongs to generation 2 or later.
-            key.generation = max(key.generation, 2)
-            handed = ((encode_keygen_id(party), rules) for party, rules in sorted(result.rules.items()))
-            key.received_policies = decode_rules(handed, key)
-        share_store(
-            key=key,
-            share=result.share,
-            pairs=result.pairs,
-            digest=result.digest,
-            extra={"reshare": str(row.id), "rid": step.rid.hex(), "preimage": result.preimage.hex()},
-        )
-
-    def _prove(self, step: Prove) -> None:
-        row = self._row(step.rid)
-        if row.new_share is None or row.digest is None:
-            raise RuntimeError("the new share is not stored yet, so its possession can't be proved")
-        key = share_read(row.new_share.id)
-        self._body = {"proof": prove_possession(share_open(key), bytes(row.digest))}
-
-    def _erase(self, step: Erase) -> None:
-        if self._snapshot.old_share is not None:
-            self._checks = share_erase(self._snapshot.old_share)
-
-    def _verify(self, step: Verify) -> None:
-        failed = sorted(name for name, holds in self._checks.items() if not holds)
-        # A session key that still exists does not mean that the erase has failed. But this party signs DELETED only
-        # once that key is destroyed.
-        if [name for name in failed if name != "no_session_key_left"]:
-            raise ErasureFailed(f"share {step.gid.hex()} left traces. Find out why checks failed: {', '.join(failed)}")
-
-    def _drop(self, step: Drop) -> None:
-        row = self._row(step.rid)
-        share = row.new_share or _new_share(row)  # a share that was sealed just before a crash has no row
-        share.gid = share.gid or row.new_gid
-        if share.gid is not None:
-            checks = share_erase(share)
-            if not (checks["keys_destroyed"] and checks["ciphertext_does_not_open"] and checks["journal_copy_gone"]):
-                raise ErasureFailed(f"new share {share.id} left traces. Find out why checks failed: {checks}")
-
-    def _send(self, step: Send) -> None:
-        receipt = step.receipt
-        if receipt in self._snapshot.view.receipts:
-            return
-        row = self._snapshot.rows.get(receipt.rid)  # None if a restored database lacks the attempt's row
-        encoded = receipts.issue(
-            self._identity(),
-            kind=str(receipt.kind),
-            subject=receipt.rid,
-            gid=self._snapshot.view.gid,
-            k=receipt.k,
-            digest=receipt.digest or b"",
-            body=self._body_of(receipt, row) | {audit_heads.FIELD: audit_heads.publish_head()},
-        )
-        with transaction.atomic():
-            if receipts.store(encoded, receipts.parse(encoded), own=True):
-                self._event(str(receipt.kind).lower(), k=receipt.k)
-
-    def _body_of(self, receipt: Receipt, row: Reshare | None) -> dict[str, Any]:
-        match receipt.kind:
-            case Kind.PROMISED:
-                reported = [receipt.reported.k, receipt.reported.rid] if receipt.reported is not None else None
-                return {"mode": str(receipt.mode), "accepted": reported}
-            case Kind.STORED:
-                if not self._body:
-                    self._prove(Prove(receipt.rid))
-                return self._body
-            case Kind.ABORTED if row is not None and row.digest is None and row.hellos is not None:
-                return {"hellos": bytes(row.hellos)} if len(row.hellos) <= MAX_HELLOS else {}
-            case Kind.DELETED if row is not None:
-                share = self._snapshot.old_share
-                checks, store = share.erasure if share else {}, keystore()
-                return deletion_ledger.attestation(row, share, checks, kind=store.kind, method=store.method)
-        return {}
-
-
-def _names(states: Iterable[Old | New]) -> list[str]:
-    return list(map(str, states))
-
-
-def _new_share(row: Reshare) -> KeyShare:
-    """Return the unsaved database row of a party's new share.
-
-    If the party has an old share, the new one inherits its policy and belongs to the next generation.
-    """
-    old = row.old_share
-    return KeyShare(
-        id=row.new_key_id,
-        user_id=row.user_id,
-        identity=row.identity,
-        policy_id=old.policy_id if old else None,
-        predecessor=old,
-        generation=old.generation + 1 if old else 1,
-        scheme=row.scheme,
-    )

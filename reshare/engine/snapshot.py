@@ -3,9 +3,10 @@
 They are read from the database, the keystore with its journal, and the receipts.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from typing import Any
 
 from django.db.models import Model
 
@@ -22,7 +23,7 @@ from reshare.orders import sharing_orders
 from reshare.rule.facts import SIGNED_BY_NEW
 from reshare.rule.types import Attempt, Ballot, Deadline, Kind, Ledger, Mode, New, Old, Order, OrderKind, Receipt, Run
 from reshare.rule.view import View, unfinished
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import fetch, fetch_each
 
 OLD_STATES = [str(state) for state in Old]
 NEW_STATES = frozenset(str(state) for state in New)
@@ -43,7 +44,30 @@ class Snapshot:
 
 def take_snapshot(identity: bytes, gid: bytes) -> Snapshot:
     """Read everything that the commit rule must know about one party and one generation of shares (`gid`)."""
-    rows, ledger, now, has_orders = _attempts(identity, gid)
+    return take_snapshots([(identity, gid)])[0]
+
+
+def take_snapshots(shares: Sequence[tuple[bytes, bytes]]) -> list[Snapshot]:
+    """Take the snapshot of each party and generation. Their queries share the round trips to the database."""
+    query = """
+        SELECT {attempt:-hellos}, {identity}, {old}, {new}, deletion.state, clock_timestamp(),
+               EXISTS (SELECT FROM reshare_sharingorder AS given
+                        WHERE given.identity_id = identity.id AND given.gid = attempt.gid)
+          FROM reshare_reshare AS attempt
+          JOIN keys_partyidentity AS identity ON identity.id = attempt.identity_id
+          LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
+          LEFT JOIN keys_keyshare AS new ON new.id = new_share_id
+          LEFT JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND party = public
+         WHERE public = %s AND attempt.gid = %s AND rid IS NOT NULL
+    """
+    models: dict[str, type[Model]] = {"identity": PartyIdentity, "old": KeyShare, "new": KeyShare}
+    attempts = fetch_each(query, shares, attempt=Reshare, **models)
+    signed = receipts.find_by_gids(gid for _, gid in shares)
+    return [_snapshot(*share, found, held) for share, found, held in zip(shares, attempts, signed, strict=True)]
+
+
+def _snapshot(identity: bytes, gid: bytes, found: list[tuple[Any, ...]], held: list[receipts.Receipt]) -> Snapshot:
+    rows, ledger, now, has_orders = _attempts(found)
     shares = [row.old_share for row in rows.values() if row.old_share is not None]
     # After a restore of the database, the row may describe a time at which this party had no share yet.
     old_share = next((share for share in shares if share.state in OLD_STATES), None)
@@ -51,7 +75,7 @@ def take_snapshot(identity: bytes, gid: bytes) -> Snapshot:
         old_share = _old_share(identity, gid)
     record = acceptor_record.read(identity, gid)
     parties = {identity, *(bytes.fromhex(party) for row in rows.values() for party in row.old_parties)}
-    signed = [receipt for _, receipt in receipts.find_by_gid(gid, parties, rows)]
+    signed = [receipt for receipt in held if receipt.party in parties or receipt.subject in rows]
     counted = [
         receipt
         for rid, row in rows.items()
@@ -78,25 +102,12 @@ def take_snapshot(identity: bytes, gid: bytes) -> Snapshot:
     return Snapshot(replace(view, orders=_orders(view, rows, has_orders)), rows, old_share, now)
 
 
-def _attempts(identity: bytes, gid: bytes) -> tuple[dict[bytes, Reshare], dict[bytes, Ledger], datetime, bool]:
+def _attempts(found: list[tuple[Any, ...]]) -> tuple[dict[bytes, Reshare], dict[bytes, Ledger], datetime, bool]:
     """Return the party's attempts and the states of its rows in the deletion ledger, both by `rid`.
 
     Also return the present time, and whether there may be orders about this generation (`SharingOrder`).
     """
-    query = """
-        SELECT {attempt:-hellos}, {identity}, {old}, {new}, deletion.state, clock_timestamp(),
-               EXISTS (SELECT FROM reshare_sharingorder AS given
-                        WHERE given.identity_id = identity.id AND given.gid = attempt.gid)
-          FROM reshare_reshare AS attempt
-          JOIN keys_partyidentity AS identity ON identity.id = attempt.identity_id
-          LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
-          LEFT JOIN keys_keyshare AS new ON new.id = new_share_id
-          LEFT JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND party = public
-         WHERE public = %s AND attempt.gid = %s AND rid IS NOT NULL
-    """
     rows, ledger = {}, {}
-    models: dict[str, type[Model]] = {"identity": PartyIdentity, "old": KeyShare, "new": KeyShare}
-    found = fetch(query, [identity, gid], attempt=Reshare, **models)
     for row, party, old, new, state, *_ in found:
         row.identity, row.old_share, row.new_share = party, old, new
         for share in (old, new):

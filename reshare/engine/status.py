@@ -123,15 +123,14 @@ def missing_receipts(attempt: Attempt, view: View) -> int:
     return len(attempt.new) - count(Kind.STORED)
 
 
-def update_status(snapshot: Snapshot) -> bool:
+def update_status(snapshot: Snapshot) -> list[Reshare]:
     """Store the state, times, conflicts, alarms and deletion ledger of each attempt in which this party takes part.
 
     Set state, times and alarms in the snapshot's rows too.
-    This also suspends the shares of a restored keystore, and lets a policy or an approved move confirm a deletion that
-    has become ready. Then return True, because this party can vote now. At the end of an attempt, its move can confirm
-    the next one.
+    This also suspends the shares of a restored keystore. Return the attempts for `confirm_deletions`: those that are
+    ready for a decision, and those that have just left their place in a move to another key.
     """
-    confirmed = False
+    waiting = []
     _record_conflicts(snapshot)
     _update_suspension(snapshot)
     for attempt in snapshot.view.attempts:
@@ -154,7 +153,7 @@ def update_status(snapshot: Snapshot) -> bool:
         alarms = alarms_of(row, attempt, state, snapshot.view, now)
         if alarms != row.alarms:
             changes["alarms"] = alarms
-        with transaction.atomic():
+        with transaction.atomic(savepoint=False):
             if attempt.digest is not None:
                 deletion_ledger.update_from_receipts(row, attempt, snapshot.view)
             if changes:
@@ -171,8 +170,14 @@ def update_status(snapshot: Snapshot) -> bool:
             setattr(row, field, value)
         undecided = snapshot.view.ledger.get(attempt.rid) in (None, Ledger.PENDING)
         ready = undecided and attempt.rid in snapshot.view.facts.stored and state == State.VOTING
-        if ready and row.moved_id is None:
-            confirmed |= attempt_orders.confirm_by_policy(row.id)
-        if row.moved_id is not None and row.old_share is not None and (ready or has_ended):
-            confirmed |= moves.confirm_deletions(row.moved_id)
-    return confirmed
+        if row.old_share is not None and (ready or (has_ended and row.moved_id is not None)):
+            waiting.append(row)
+    return waiting
+
+
+def confirm_deletions(rows: list[Reshare]) -> list[Reshare]:
+    """Let policies and approved moves confirm deletions. Return the attempts in which the party can now vote."""
+    moved = moves.confirm_deletions(*(row.moved_id for row in rows if row.moved_id is not None))
+    return [
+        row for row in rows if (row.moved_id in moved if row.moved_id else attempt_orders.confirm_by_policy(row.id))
+    ]

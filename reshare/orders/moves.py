@@ -45,7 +45,7 @@ _READY = f"""
          WHERE moved.move_id = move.id AND refused = '' AND attempt.state = 'voting'
            AND own AND deletion.state = 'pending' AND ready_at IS NOT NULL
          ORDER BY attempt.public_key LIMIT ({_PLACES})) AS moved
-     WHERE move.id = (SELECT move_id FROM reshare_movedkey WHERE id = %s) AND move.state = 'approved'
+     WHERE move.id IN (SELECT move_id FROM reshare_movedkey WHERE id = ANY(%s)) AND move.state = 'approved'
 """  # noqa: S608 - both parts are constants
 _HAS_PLACE = f"SELECT FROM reshare_move AS move WHERE ({_PLACES}) > 0 AND id = %s AND state = 'approved'"
 _WITH_MOVE = "SELECT {move}, {key} FROM reshare_movedkey AS key JOIN reshare_move AS move ON move.id = move_id"
@@ -128,18 +128,16 @@ def _has_changed(shown: Mapping[str, Any], now: Mapping[str, Any] | None) -> boo
     return bool(shown["gid"]) and any(now[name] != shown[name] for name in ("exports", "policies"))
 
 
-def confirm_deletions(moved_id: int) -> bool:
-    """Confirm the deletions that a move allows now. `moved_id` is any of its keys (`MovedKey`).
-
-    Return whether the deletion of this key's share is among them.
+def confirm_deletions(*moved_ids: int) -> set[int]:
+    """Confirm all deletions that the moves of these keys (`MovedKey`) allow now. Return the ids of their keys.
 
     A key that has changed since the decision is left out, so that an operator decides about it.
 
     Call this outside of transactions, when all new shares of a key are stored, and when a reshare has ended. Each
     deletion has a transaction of its own. With several in one, two workers could wait for each other for ever.
     """
-    confirmed = False
-    ready = fetch(_READY, [AT_ONCE, UNANSWERED, moved_id], move=Move, moved=MovedKey)
+    confirmed = set()
+    ready = fetch(_READY, [AT_ONCE, UNANSWERED, list(moved_ids)], move=Move, moved=MovedKey) if moved_ids else []
     for move, key, deletion in ready:
         if leave_out_changed([key]):
             continue
@@ -148,11 +146,11 @@ def confirm_deletions(moved_id: int) -> bool:
                 # With this lock, nothing is confirmed after a pause, and two workers can't both take the last place.
                 execute("SELECT FROM reshare_move WHERE id = %s FOR NO KEY UPDATE", [move.id])
                 if not execute(_HAS_PLACE, [AT_ONCE, UNANSWERED, move.id]):
-                    return confirmed
+                    continue
                 audit.deletion_confirm(
                     deletion_id=deletion, actor=move.approved_by, reason=f"move {move}", proposed_by=move.proposed_by
                 )
-            confirmed |= key.pk == moved_id
+            confirmed.add(key.pk)
         except ApiError:  # another worker, or an operator, has just decided about it
             log.info("deletion_decided_meanwhile", deletion=str(deletion))
     return confirmed

@@ -225,6 +225,7 @@ def _open(
                 "parties": new,
                 "deletions": deletions,
                 "confirms": confirms,
+                "batch": str(moved.move_id) if moved is not None else None,
                 "permit": permit.to_data() if permit is not None else None,
                 **extra,
             },

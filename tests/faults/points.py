@@ -128,7 +128,7 @@ def _identity(*, identity: Any, **_: Any) -> SiteCall:
     return SiteCall("", identity.public.hex())
 
 
-PERFORMANCE = "reshare.engine.executor:StepRunner"
+PERFORMANCE = "reshare.engine.step_runner:StepRunner"
 SITES = {
     site.name: site
     for site in (

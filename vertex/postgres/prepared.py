@@ -49,11 +49,17 @@ class Connection(psycopg.Connection[Any]):
         Begin a transaction if the connection needs one, as a cursor does. Raise psycopg's errors.
         """
         self._add(sql, parameters)
-        result = self._send()
-        if not result.ntuples:
-            return result.command_tuples or 0, []
-        self._adapter.set_pgresult(result)
-        return result.ntuples, self._adapter.load_rows(0, result.ntuples, tuple)
+        result = self._send()[-1]
+        return result.ntuples or result.command_tuples or 0, self._rows(result)
+
+    def run_each(self, sql: str, parameters: Sequence[Sequence[Any]]) -> list[list[tuple[Any, ...]]]:
+        """Run a query once for each list of parameters, all in one packet. Return the rows of each run."""
+        results: list[PGresult] = []
+        for number, each in enumerate(parameters, 1):
+            self._add(sql, each)
+            if number == len(parameters) or not self.unsent[-1].name:
+                results += self._send()
+        return [self._rows(result) for result in results[-len(parameters) :]]
 
     def run_later(self, sql: str, parameters: Sequence[Any] = (), if_no_row: Exception | None = None) -> None:
         """Run a statement together with the transaction's next statement or its commit, which also raises its error.
@@ -118,8 +124,14 @@ class Connection(psycopg.Connection[Any]):
                 self._names[sql, types] = name
         return name
 
-    def _send(self) -> PGresult:
-        """Run the unsent statements, and return the last result. The server skips all statements after a failed one."""
+    def _rows(self, result: PGresult) -> list[tuple[Any, ...]]:
+        if not result.ntuples:
+            return []
+        self._adapter.set_pgresult(result)
+        return self._adapter.load_rows(0, result.ntuples, tuple)
+
+    def _send(self) -> list[PGresult]:
+        """Run the unsent statements, and return their results. The server skips all statements after a failed one."""
         statements, self.unsent = self.unsent, []
         try:
             results = self._results(statements)
@@ -130,7 +142,7 @@ class Connection(psycopg.Connection[Any]):
             self._checked(result)
             if statement.if_no_row and not result.command_tuples:
                 raise statement.if_no_row
-        return results[-1]
+        return results
 
     def _results(self, statements: list[_Statement]) -> list[PGresult]:
         """Send statements in one packet, and return their results (libpq's manual, "Pipeline Mode")."""

@@ -43,15 +43,15 @@ def execute_later(sql: str, parameters: Sequence[Any] = (), *, if_no_row: Except
     `if_no_row` is the statement's error if it finds or changes no row. Another statement must then follow before the
     commit. That one runs in any case, so the error must end the transaction.
     """
-    _run(sql, parameters, later=True, if_no_row=if_no_row)
+    _run(sql, parameters, "run_later", if_no_row=if_no_row)
 
 
-def _run(sql: str, parameters: Sequence[Any], *, later: bool = False, **options: Any) -> Any:
-    """Run a statement. Return the number of found or changed rows, and the rows. Raise Django's errors."""
+def _run(sql: str, parameters: Sequence[Any], method: str = "run", **options: Any) -> Any:
+    """Run a statement with this method of `prepared.Connection`. Raise Django's errors."""
     database: Any = connections[DEFAULT_DB_ALIAS]
     database.ensure_connection()
     try:
-        return (database.connection.run_later if later else database.connection.run)(sql, parameters, **options)
+        return getattr(database.connection, method)(sql, parameters, **options)
     except psycopg.Error:
         with database.wrap_database_errors:
             raise
@@ -68,6 +68,14 @@ def fetch(sql: str, parameters: Sequence[Any] = (), **models: type[Model]) -> li
         return _run(sql, parameters)[1]
     query, convert = _reader(sql, *models.items())
     return list(map(convert, _run(query, parameters)[1]))
+
+
+def fetch_each(sql: str, parameters: Sequence[Sequence[Any]], **models: type[Model]) -> list[list[tuple[Any, ...]]]:
+    """Return the result of `fetch` for each list of parameters. All queries take one round trip together."""
+    if not models:
+        return _run(sql, parameters, "run_each")
+    query, convert = _reader(sql, *models.items())
+    return [list(map(convert, rows)) for rows in _run(query, parameters, "run_each")]
 
 
 def select(model: type[M], condition: str, parameters: Sequence[Any], *, without: str = "") -> list[M]:

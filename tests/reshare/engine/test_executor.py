@@ -13,8 +13,9 @@ from keys.receipts import receipts
 from keys.shares.storage import share_key_exists
 from keystore import keystore
 from reshare.engine import lock
-from reshare.engine.executor import ErasureFailed, StepRunner, advance
+from reshare.engine.executor import advance
 from reshare.engine.lock import exclusively
+from reshare.engine.step_runner import ErasureFailed, StepRunner
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare
 from reshare.rule.types import Acceptor
@@ -267,7 +268,9 @@ def test_sealed_share_without_a_row_is_destroyed_if_the_attempt_fails(
 def test_step_is_not_taken_if_its_event_cannot_be_recorded(monkeypatch: pytest.MonkeyPatch) -> None:
     attempt = Attempt()
     attempt.begin()
-    monkeypatch.setattr("reshare.engine.executor.audit.record", lambda **_: (_ for _ in ()).throw(RuntimeError("full")))
+    monkeypatch.setattr(
+        "reshare.engine.step_runner.audit.record", lambda **_: (_ for _ in ()).throw(RuntimeError("full"))
+    )
     with pytest.raises(RuntimeError, match="full"):
         attempt.advance("a")
     assert old_states() == ["active"] * 3

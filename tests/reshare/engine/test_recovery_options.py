@@ -65,7 +65,7 @@ def test_hung_attempt_can_be_superseded_after_any_votes(voted: str) -> None:
     first.advance("c")
     for name in voted:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("reshare.engine.executor.StepRunner._erase", lambda *_: pytest.fail("not committed here"))
+            patch.setattr("reshare.engine.step_runner.StepRunner._erase", lambda *_: pytest.fail("not committed here"))
             first.advance(name)
         # Delete this party's CONFIRMED receipt, so that no other party receives it.
         ReceiptRow.objects.filter(kind="CONFIRMED").delete()
@@ -308,7 +308,7 @@ def test_overdue_deletions_raise_an_alarm() -> None:
     Reshare.objects.filter(committed_at__isnull=False).update(committed_at=late)
     assert attempt.row("a").state == "committed"
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("reshare.engine.executor.StepRunner._send", lambda *_: None)
+        patch.setattr("reshare.engine.step_runner.StepRunner._send", lambda *_: None)
         assert alarms(attempt) == ["deletions_overdue", "hung"]
     assert (gauge("hung"), gauge("deletions_overdue")) == (1, 1)
     attempt.advance("ab", times=3)

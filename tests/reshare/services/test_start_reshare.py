@@ -11,7 +11,7 @@ from keys.receipts import receipts
 from keys.sessions import services, worker
 from keys.sessions.lease import claim
 from mpc.errors import Abort
-from reshare.engine.executor import StepRunner
+from reshare.engine.step_runner import StepRunner
 from reshare.models import Reshare
 from reshare.orders import attempt_orders
 from reshare.protocol.session import ReshareHandler

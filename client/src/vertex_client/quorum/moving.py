@@ -17,7 +17,7 @@ from vertex_client.vertex import AsyncVertex
 
 S = TypeVar("S")
 T = TypeVar("T")
-AT_ONCE = 6  # maximum number of keys whose shares are made at the same time; more would only wait for each other
+AT_ONCE = 10  # maximum number of keys whose shares are made at the same time; a vertex votes for no more at a time
 IN_ONE_REQUEST = 1_000  # maximum number of keys in one request to a vertex
 UNDER_WAY = frozenset({"moving", "stored", "committed"})
 
