@@ -1,14 +1,16 @@
 """Batches: sessions that run at the same time in one worker, and share commits, disk flushes and requests (ADR 52).
 
-Each session has its own thread. At a shared step, it waits until the other sessions of its batch wait too. Then one
-thread performs the step for all that have reached it. If that fails, each session performs the step alone.
+Each session has its own thread, and the threads of a batch take turns. A shared step begins when no session has other
+work. One thread then performs it for all that have reached it. If that fails, each session performs the step alone.
 """
 
+import time
 from collections.abc import Callable, Hashable, Iterator, Sequence, Sized
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from threading import Condition, Event, Lock
+from queue import Empty, SimpleQueue
+from threading import Lock
 from typing import Any, TypeVar
 from uuid import UUID
 from weakref import WeakValueDictionary
@@ -24,83 +26,95 @@ from vertex.postgres.rows import execute_later
 log = structlog.get_logger()
 S, T = TypeVar("S"), TypeVar("T")
 Step = Callable[[list[Any]], Sequence[Any]]
-PATIENCE = 1.5  # seconds after which a step begins without the sessions that are still at work
+PATIENCE = 3.0  # seconds after which a session no longer waits for its turn, because another one may hang
 _ALONE = object()  # the result of a step that a session must perform by itself
+_OWN_WORK, _LOCAL_STEP, _REMOTE_STEP = range(3)  # the order of turns, in which most sessions reach the same step
 
 
-@dataclass
-class _Part:
-    """One session's part of a shared step."""
+@dataclass(eq=False)
+class _Member:
+    """A session in a batch, with its `item` and `result` of the last shared step. `has_turn` wakes its thread."""
 
+    batch: "_Batch"
     session: UUID
-    item: Any
-    result: Any = _ALONE
-    done: Event = field(default_factory=Event)
+    hurries: bool = False
+    goes_first: bool = False
+    item: Any = None
+    result: Any = None
+    has_turn: SimpleQueue[None] = field(default_factory=SimpleQueue)
 
 
-class Batch:
-    """The sessions of one batch: those at work, and those that wait for a shared step to begin."""
+class _Batch:
+    """The sessions of one batch: the one whose turn it is, those that wait for a turn, and those at shared steps."""
 
     def __init__(self) -> None:
-        self._changed = Condition()
-        self._working: set[UUID] = set()
-        self._waiting: dict[Step, list[_Part]] = {}
+        self._lock = Lock()
+        self._working: _Member | None = None
+        self._queue: dict[_Member, tuple[bool, int, float]] = {}  # with the rank, which ends with the time of arrival
+        self._steps: dict[tuple[Step, bool], list[_Member]] = {}
 
-    def work(self, *sessions: UUID) -> None:
-        """Let shared steps wait for these sessions."""
-        with self._changed:
-            self._working.update(sessions)
+    def pass_turn(self, member: _Member, waiting: Sequence[_Member] = (), work: int = _OWN_WORK) -> None:
+        """End a member's turn, if it has one. Let the members in `waiting` queue for a turn for this kind of work."""
+        with self._lock:
+            self._queue |= {each: (not each.goes_first, work, time.monotonic()) for each in waiting}
+            if self._working in (member, None):
+                self._give_turn(min(self._queue, key=self._queue.__getitem__, default=None))
 
-    def rest(self, session: UUID) -> None:
-        """Let no step wait for this session."""
-        with self._changed:
-            self._working.discard(session)
-            if not self._working:
-                self._changed.notify_all()
+    def _give_turn(self, member: _Member | None) -> None:
+        self._working = member
+        if member is not None:
+            del self._queue[member]
+            member.has_turn.put(None)
 
-    def take_part(self, step: Step, part: _Part, *, remote: bool) -> None:
-        """Return when the step has ended. The thread that reaches a step first performs it."""
-        with self._changed:
-            parts = self._waiting.setdefault(step, [])
-            if len(parts) == MAX_ROOMS:
-                parts = self._waiting[step] = []
-            parts.append(part)
-            self.rest(part.session)
-            if leads := len(parts) == 1:
-                self._gather(step, parts, remote=remote)
-        if leads:
-            self._perform(step, parts)
-        part.done.wait()
+    def wait_for_turn(self, member: _Member) -> None:
+        while True:
+            with suppress(Empty):
+                return member.has_turn.get(timeout=PATIENCE / 3)
+            with self._lock:
+                if member in self._queue and time.monotonic() >= self._queue[member][-1] + PATIENCE:
+                    self._give_turn(member)
 
-    def _gather(self, step: Step, parts: list[_Part], *, remote: bool) -> None:
-        """Wait until no other session can reach the step soon. Remote steps come last, so that all can catch up."""
-        if not self._changed.wait_for(
-            lambda: not (self._working or (remote and self._waiting.keys() - {step})), PATIENCE
-        ):
-            self._working.clear()  # a session that hangs delays the others only once
-        if self._waiting.get(step) is parts:
-            del self._waiting[step]
-        if not remote:
-            self._working.add(parts[0].session)
-
-    def _perform(self, step: Step, parts: list[_Part]) -> None:
-        parts.sort(key=lambda part: part.session)  # all transactions lock the rows of sessions in this order
+    def take_part(self, member: _Member, step: Step, *, remote: bool) -> None:
+        """Return when the step has ended. The member that reaches a step first performs it."""
+        name = step, member.hurries
+        with self._lock:
+            if len(self._steps.setdefault(name, [])) == MAX_ROOMS:
+                self._steps[name] = []
+            members = self._steps[name]
+            members.append(member)
+            leads = len(members) == 1
+        self.pass_turn(member, [member] if leads else [], _REMOTE_STEP if remote else _LOCAL_STEP)
+        self.wait_for_turn(member)
+        if not leads:
+            return
+        with self._lock:
+            if self._steps.get(name) is members:
+                del self._steps[name]
+        if remote:
+            self.pass_turn(member)
         try:
-            for part, result in zip(parts, step([part.item for part in parts]), strict=True):
-                part.result = result
-        except Exception as error:
-            if len(parts) == 1:
-                raise
-            log.warning("batch_split", step=step.__name__, sessions=len(parts), error=type(error).__name__)
+            _perform(step, members)
         finally:
-            self.work(*(part.session for part in parts))
-            for part in parts:
-                part.done.set()
+            self.pass_turn(member, members)
+            self.wait_for_turn(member)
 
 
-_batches: WeakValueDictionary[Hashable, Batch] = WeakValueDictionary()
+def _perform(step: Step, members: list[_Member]) -> None:
+    members.sort(key=lambda member: member.session)  # all transactions lock the rows of sessions in this order
+    try:
+        for member, result in zip(members, step([member.item for member in members]), strict=True):
+            member.result, member.goes_first = result, member.hurries
+    except Exception as error:
+        if len(members) == 1:
+            raise
+        log.warning("batch_split", step=step.__name__, sessions=len(members), error=type(error).__name__)
+    finally:
+        connection.close()
+
+
+_batches: WeakValueDictionary[Hashable, _Batch] = WeakValueDictionary()
 _finding = Lock()
-_member: ContextVar[tuple[Batch, UUID] | None] = ContextVar("member", default=None)
+_member: ContextVar[_Member | None] = ContextVar("member", default=None)
 
 
 @contextmanager
@@ -110,14 +124,22 @@ def member_of(name: Hashable | None, session: UUID) -> Iterator[None]:
         yield
         return
     with _finding:
-        batch = _batches.setdefault(name, Batch())
-    batch.work(session)
-    token = _member.set((batch, session))
+        member = _Member(_batches.setdefault(name, _Batch()), session)
+    connection.close()
+    member.batch.pass_turn(member, [member])
+    member.batch.wait_for_turn(member)
+    token = _member.set(member)
     try:
         yield
     finally:
         _member.reset(token)
-        batch.rest(session)
+        member.batch.pass_turn(member)
+
+
+def hurry() -> None:
+    """Let this thread's session go before the others of its batch, once its next shared step has ended."""
+    if (member := _member.get()) is not None:
+        member.hurries = True
 
 
 def together(step: Callable[[list[S]], Sequence[T]], item: S, *, remote: bool = False) -> T:
@@ -127,15 +149,12 @@ def together(step: Callable[[list[S]], Sequence[T]], item: S, *, remote: bool = 
     after an error. Set `remote` if it waits for other parties. The caller must hold no lock and no transaction.
     """
     if (member := _member.get()) is not None:
-        batch, session = member
-        part = _Part(session, item)
+        member.item, member.result = item, _ALONE
         connection.close()
-        batch.take_part(step, part, remote=remote)
-        if part.result is not _ALONE:
-            return part.result
-        connection.close()  # it may be broken
-        if remote:
-            batch.rest(session)
+        member.batch.take_part(member, step, remote=remote)
+        if member.result is not _ALONE:
+            return member.result
+        member.batch.pass_turn(member)  # this may be the session that hangs
     return step([item])[0]
 
 

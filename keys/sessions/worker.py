@@ -1,6 +1,5 @@
 """The functions by which a worker claims a session and runs it until the session ends or has to wait."""
 
-from contextlib import AbstractContextManager
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -12,7 +11,7 @@ from django.utils import timezone
 
 from keys import clock
 from keys.models import ProtocolSession
-from keys.sessions.batches import member_of
+from keys.sessions.batches import hurry, member_of
 from keys.sessions.driver import Driver, NotAllJoined, Parked, Refused, TimedOut
 from keys.sessions.handler import SessionHandler, handler_of, kinds_of
 from keys.sessions.lease import Lease, LeaseLost, claim, load_session
@@ -61,8 +60,9 @@ def run_next_session(queue: str, session_id: UUID | None = None) -> bool:
     if claimed is None:
         return False
     session, lease = claimed
+    batch = (session.params["batch"], session.relay) if session.params.get("batch") else None
     try:
-        with bound_request_id(session.operation.request_id if session.operation else ""):
+        with bound_request_id(session.operation.request_id if session.operation else ""), member_of(batch, session.id):
             while not _run_once(session, lease):
                 session = load_session(session.id)
     except LeaseLost:
@@ -90,14 +90,12 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
                     handler.begin_to_wait(session)
                 return waits
         if session.state in (State.READY, State.RUNNING):
-            with _in_batch(session, "protocol"):
-                _run_protocol(session, handler, lease)
+            _run_protocol(session, handler, lease)
             if not handler.durable:
                 return True
             session = load_session(session.id)
         if session.state == State.SETTLING:
-            with _in_batch(session, "receipts"):
-                _settle(session, handler, lease)
+            _settle(session, handler, lease)
     except Parked:
         return lease.park(poll_in=_pause(session))
     except LeaseLost:
@@ -107,12 +105,6 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
         connection.close()
         lease.give_back(poll_in=_pause(session))
     return True
-
-
-def _in_batch(session: ProtocolSession, phase: str) -> AbstractContextManager[None]:
-    """Join the session's batch. Each phase has its own, so that keys which can't sign don't wait for protocols."""
-    name = session.params.get("batch")
-    return member_of((name, session.relay, phase) if name else None, session.id)
 
 
 def _join(session: ProtocolSession, lease: Lease, *, wait: float) -> None:
@@ -193,6 +185,7 @@ def _settle(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> 
 
     Raises Parked if the session must wait for the other parties.
     """
+    hurry()  # the key can't sign between its commit and its completion
     if session.data_key is not None:  # the protocol has just succeeded
         seed_destroy(session, lease)
         _exchange(session, handler, lease)
