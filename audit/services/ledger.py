@@ -19,7 +19,7 @@ from audit.services.events import record
 from audit.services.people import PROPOSE, check_permission
 from audit.statement import DeletionStatement
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch, insert_if_new, select, update
+from vertex.postgres.rows import execute_later, insert_if_new, select, update, update_later
 
 _STATE = Deletion.State
 # The possible next states for each state. An aborted deletion can still become erased, because the reshare can complete
@@ -62,18 +62,17 @@ def deletion_open(
     return new if insert_if_new(new) else select(Deletion, "attempt = %s AND party = %s", [attempt, party])[0]
 
 
-def deletion_ready(*, deletion: Deletion, statement: dict[str, Any] | None = None) -> Deletion:
+def deletion_ready(*, deletion: Deletion, statement: dict[str, Any] | None = None) -> None:
     """Allow operators to confirm a deletion. Call this when all parties of the new quorum have stored their shares.
 
-    `statement` replaces the facts that operators see, unless they have decided already. Return the changed row."""
+    `statement` replaces the facts that operators see, unless they have decided already."""
     query = """
         UPDATE audit_deletion AS deletion SET ready_at = COALESCE(ready_at, %s),
                statement = CASE WHEN decided_at IS NULL THEN COALESCE(%s::jsonb, statement) ELSE statement END
-         WHERE id = %s RETURNING {deletion}
+         WHERE id = %s
     """
     facts = None if statement is None else json.dumps(DeletionStatement.parse(statement).to_data())
-    [(changed,)] = fetch(query, [timezone.now(), facts, deletion.pk], deletion=Deletion)
-    return changed
+    execute_later(query, [timezone.now(), facts, deletion.pk])
 
 
 def deletion_mark(*, attempt: str, party: bytes, state: str) -> bool:
@@ -166,7 +165,7 @@ def _decide(deletion: Deletion, state: str, actor: str, reason: str) -> None:
     now = timezone.now()
     fields = {"state": state, f"{state}_at": now, "decided_by": actor, "decided_at": now, "reason": reason}
     vars(deletion).update(fields)
-    update(Deletion, "id = %s", [deletion.id], fields | {"exports_destroyed": deletion.exports_destroyed})
+    update_later(deletion, fields | {"exports_destroyed": deletion.exports_destroyed})
 
 
 def _record(action: str, deletion: Deletion, actor: str, **data: Any) -> None:

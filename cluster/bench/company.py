@@ -18,7 +18,10 @@ PARTIES = 4  # vertices a, b, c hold the old shares; a, b, d the new ones
 KEYS = 1_000
 MINUTES_BAR, PAUSE_BAR = 15.0, 3_000.0
 # The times at which a vertex confirmed the deletion of its old shares, and at which its new shares could sign.
-VOTES = "SELECT public_key, decided_at FROM audit_deletion JOIN keys_keyshare ON key_id = keys_keyshare.id WHERE own"
+VOTES = """
+    SELECT public_key, decided_at FROM audit_deletion JOIN keys_keyshare ON key_id = keys_keyshare.id
+     WHERE own AND decided_at IS NOT NULL
+"""
 NEW = "SELECT public_key, activated_at FROM keys_keyshare WHERE generation = 2 AND activated_at IS NOT NULL"
 
 

@@ -21,8 +21,8 @@ from mpc.identity import Identity
 
 # Measure EACH signatures over REST, then EACH in memory, and repeat this ROUNDS times. So changes of the machine's
 # speed affect both.
-ROUNDS, EACH = 6, 20
-IDLE = 3.0  # seconds in which the idle cluster is measured
+ROUNDS, EACH = 15, 20
+IDLE = 2.0  # seconds in which the idle cluster is measured, three times
 RATIO_BAR, POLICY_BAR = 4.0, 4.5
 # The example transaction of EIP-155. It transfers one ether.
 TRANSACTION = "ec098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a764000080018080"
@@ -103,7 +103,14 @@ def _compared(
 
 
 def idle_load() -> dict[str, float]:
-    """Return the share of a core that each kind of process uses while the cluster is idle."""
+    """Return the share of a core that each kind of process uses while the cluster is idle.
+
+    Take the quietest of several measurements, so that no work of earlier calls or of a clean-up is subtracted later.
+    """
+    return min((_load() for _ in range(3)), key=lambda load: sum(load.values()))
+
+
+def _load() -> dict[str, float]:
     begun, before = time.monotonic(), cpu_of_children()
     time.sleep(IDLE)
     after, seconds = cpu_of_children(), time.monotonic() - begun

@@ -16,7 +16,7 @@ from keys.receipts.audit_heads import head_in
 from mpc.hashing import TH
 from mpc.identity import Identity, verify
 from mpc.wire import MAX_K
-from vertex.postgres.rows import execute, fetch, fetch_each
+from vertex.postgres.rows import execute_later, fetch, fetch_each
 
 TAG = "receipt"
 MAX_BYTES = 262_144
@@ -178,4 +178,4 @@ def _payload(encoded: bytes) -> Receipt:
 def store_statement(*, subject: bytes, digest: bytes, preimage: bytes) -> None:
     """Store the verified description (`preimage`) of a key generation or a reshare attempt, under its hash `digest`."""
     statement = "INSERT INTO keys_statement (subject, digest, preimage) VALUES (%s, %s, %s) ON CONFLICT DO NOTHING"
-    execute(statement, [subject, digest, preimage])
+    execute_later(statement, [subject, digest, preimage])

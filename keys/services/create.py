@@ -16,6 +16,7 @@ from keys.selectors import keygen_id
 from keys.shares.storage import identity_create
 from keystore import keystore
 from vertex.errors import ApiError
+from vertex.postgres.rows import fetch, insert
 from vertex.requests import bound_request_id
 
 
@@ -31,25 +32,23 @@ def key_create(*, operation_id: UUID) -> KeyShare | None:
 
     Return None if the call has ended. If the user has too many keys without a share, fail the call and return None.
     """
-    operation = (
-        Operation.objects.select_for_update(of=("self",))
-        .select_related("user")
-        .filter(id=operation_id, state=Operation.State.PENDING)
-        .first()
-    )
-    if operation is None or operation.user is None:
+    query = """
+        SELECT {call}, {owner} FROM keys_operation AS call JOIN keys_apiuser AS owner ON owner.id = user_id
+         WHERE call.id = %s AND (state = 'pending') IS TRUE FOR UPDATE OF call FOR NO KEY UPDATE OF owner
+    """  # the user is locked, so that simultaneous calls can't exceed the limit
+    found = fetch(query, [operation_id], call=Operation, owner=ApiUser)
+    if not found:
         return None
-    # Lock the user, so that simultaneous calls can't exceed the limit.
-    ApiUser.objects.select_for_update(no_key=True).get(id=operation.user.id)
+    [(operation, user)] = found
     most = settings.VERTEX_MAX_UNUSED_KEYS
-    if KeyShare.objects.filter(user=operation.user, gid=None).count() >= most:
+    if KeyShare.objects.filter(user=user, gid=None).count() >= most:
         text = f"this user has {most} keys without a share: generate or join with one of them instead"
         operations.finish(operation_id=operation.id, error=ApiError("too_many_unused_keys", text))
         return None
     identity = identity_create()
     try:
         with bound_request_id(operation.request_id):
-            return _create(operation, operation.user, identity)
+            return _create(operation, user, identity)
     except BaseException:  # the identity's row is rolled back, so destroy the data key that encrypted the identity
         keystore().keys.destroy(identity.data_key or "")
         raise
@@ -58,7 +57,8 @@ def key_create(*, operation_id: UUID) -> KeyShare | None:
 def _create(operation: Operation, user: ApiUser, identity: PartyIdentity) -> KeyShare:
     scheme, name = operation.arguments["scheme"], operation.arguments.get("name", "")
     policy = user.default_policy_id
-    key = KeyShare.objects.create(user=user, identity=identity, scheme=scheme, name=name, policy_id=policy)
+    key = KeyShare(user=user, identity=identity, scheme=scheme, name=name, policy_id=policy)
+    insert(key)
     result = {"key_id": str(key.id), "keygen_id": keygen_id(key)}
     operations.finish(operation_id=operation.id, result=result)
     data = {"scheme": scheme, "name": name, "keygen_id": result["keygen_id"]}

@@ -9,6 +9,8 @@ from collections.abc import Callable, Hashable, Iterator, Sequence, Sized
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from itertools import groupby
+from operator import itemgetter
 from queue import Empty, SimpleQueue
 from threading import Lock
 from typing import Any, TypeVar
@@ -21,7 +23,7 @@ from django.db import connection, transaction
 from audit import services as audit
 from keystore.directory import one_flush
 from relay.wire import MAX_ROOMS
-from vertex.postgres.rows import execute_later
+from vertex.postgres.rows import execute_later, fetch_each
 
 log = structlog.get_logger()
 S, T = TypeVar("S"), TypeVar("T")
@@ -146,9 +148,10 @@ def together(step: Callable[[list[S]], Sequence[T]], item: S, *, remote: bool = 
     """Perform a step together with other sessions of this thread's batch. Return the result for `item`.
 
     `step` takes the items of all these sessions, and returns their results in the same order. It must be safe to repeat
-    after an error. Set `remote` if it waits for other parties. The caller must hold no lock and no transaction.
+    after an error. Set `remote` if it waits for other parties. The caller must hold no lock. In a transaction, it
+    performs the step alone.
     """
-    if (member := _member.get()) is not None:
+    if (member := _member.get()) is not None and not connection.in_atomic_block:
         member.item, member.result = item, _ALONE
         connection.close()
         member.batch.take_part(member, step, remote=remote)
@@ -179,3 +182,10 @@ def flush_all(writes: list[Callable[[], T]]) -> list[T]:
     """Swap entries of the journal with one flush of its directory. This is a step for `together`."""
     with one_flush():
         return [write() for write in writes]
+
+
+def execute_all(statements: list[tuple[str, list[Any]]]) -> list[bool]:
+    """Run statements with one commit, and return whether each returned a row. This is a step for `together`."""
+    with one_commit(statements):
+        alike = groupby(statements, key=itemgetter(0))
+        return [bool(rows) for sql, each in alike for rows in fetch_each(sql, [values for _, values in each])]

@@ -15,7 +15,15 @@ from django.db.models import Model
 from django.db.models.functions import Now
 
 from keys.models import KeyShare, Operation, PartyIdentity, ProtocolSession
-from vertex.postgres.rows import execute, execute_later, fetch, now_plus, update, update_statement
+from keys.sessions.batches import execute_all, together
+from vertex.postgres.rows import (
+    attach,
+    execute_later,
+    fetch,
+    now_plus,
+    update,
+    update_statement,
+)
 
 MAX_AT_ONCE = 32  # maximum number of one user's sessions that run at one time: half of a worker's threads
 # Without `IS TRUE`, PostgreSQL would look for one session among all unfinished ones, and not by its id.
@@ -42,10 +50,10 @@ class Lease:
         With ``later``, the transaction's next statement raises it (`execute_later`).
         """
         own = f"{HELD} AND {condition}"
-        statement = update_statement(ProtocolSession, own, [self.session_id, self.fence], fields)
+        sql, values = update_statement(ProtocolSession, own, [self.session_id, self.fence], fields)
         if later:
-            execute_later(*statement, if_no_row=LeaseLost(self.session_id))
-        elif not execute(*statement):
+            execute_later(sql, values, if_no_row=LeaseLost(self.session_id))
+        elif not together(execute_all, (f"{sql} RETURNING fence", values)):
             raise LeaseLost(str(self.session_id))
 
     def extend(self) -> None:
@@ -73,11 +81,6 @@ class Lease:
             return True
         self.update(woken=False)
         return False
-
-    def clear_woken(self) -> None:
-        """Clear the flag `woken`. Then handle everything that may have set it: orders, and messages in the room."""
-        query = "UPDATE keys_protocolsession SET woken = false WHERE id = %s AND fence = %s AND woken"
-        execute(query, [self.session_id, self.fence])
 
     def wait_for_room(self, *, size: int | None) -> bool:
         """Release the session until its room is full. Return True.
@@ -145,6 +148,7 @@ def _load(claimed: str, parameters: list[Any]) -> ProtocolSession | None:
     models: dict[str, type[Model]] = {"session": ProtocolSession, "share": KeyShare, "identity": PartyIdentity}
     session: ProtocolSession
     for session, share, identity, operation in fetch(claimed + _LOADED, parameters, **models, operation=Operation):
-        session.share, session.share.identity, session.operation = share, identity, operation
+        attach(session, share=share, operation=operation)
+        attach(share, identity=identity)
         return session
     return None

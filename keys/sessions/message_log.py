@@ -7,16 +7,15 @@ A record in the keystore shows whether a database restore has removed a part of 
 import os
 from collections import defaultdict
 from functools import partial
-from typing import Any
 
 from keys.models import ProtocolSession, SessionMessage
-from keys.sessions.batches import flush_all, one_commit, together
+from keys.sessions.batches import execute_all, flush_all, together
 from keys.sessions.lease import HELD, Lease, LeaseLost
 from keys.shares.session_keys import NOTHING_SENT, SessionRecord, record_read, record_write
 from keystore import JournalChanged, KeyGone, Tampered, keystore
 from mpc.hashing import TH
 from mpc.protocol import Frame
-from vertex.postgres.rows import fetch_each, select
+from vertex.postgres.rows import select
 
 # Store the messages of a round, if the worker still has the session's lease.
 _STORE = f"""
@@ -139,7 +138,7 @@ class SessionLog:
         sealed = [keys.wrap(ref, each.body, self._aad(place)) for each, place in zip(frames, places, strict=True)]
         senders, receivers = [each.sender for each in frames], [each.receiver for each in frames]
         mine = [self._session.id, self._lease.fence]
-        if not together(_store_all, [number, *mine, outbound, number, senders, receivers, sealed]):
+        if not together(execute_all, (_STORE, [number, *mine, outbound, number, senders, receivers, sealed])):
             raise LeaseLost(str(self._session.id))
         self._stored[outbound][number].extend(frames)
 
@@ -154,9 +153,3 @@ class SessionLog:
             return keystore().keys.unwrap(str(self._session.data_key), sealed, self._aad(place))
         except (KeyGone, Tampered) as error:
             raise RolledBack(f"session {self._session.id}: its log can't be decrypted") from error
-
-
-def _store_all(rounds: list[list[Any]]) -> list[bool]:
-    """Store one round of each session with one commit. Return whether each session's worker still has the lease."""
-    with one_commit(rounds):
-        return [bool(stored) for stored in fetch_each(_STORE, rounds)]

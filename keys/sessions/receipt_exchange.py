@@ -96,7 +96,8 @@ def _store_answer(
         "settled": sorted({*session.settled, *settled}),
     }
     if any(getattr(session, name) != value for name, value in fields.items()):
-        lease.update(**fields, poll_at=None)
+        # After new receipts, the worker reads the orders and the room again. That covers all reasons to wake it.
+        lease.update(**fields, poll_at=None, **({"woken": False} if new else {}))
     return new, fields
 
 

@@ -6,7 +6,7 @@ from uuid import UUID
 
 import structlog
 from django.conf import settings
-from django.db import InterfaceError, OperationalError, connection
+from django.db import InterfaceError, OperationalError, connection, transaction
 from django.utils import timezone
 
 from keys import clock
@@ -93,7 +93,8 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
             _run_protocol(session, handler, lease)
             if not handler.durable:
                 return True
-            session = load_session(session.id)
+            cursor, session = session.cursor, load_session(session.id)
+            session.cursor = cursor  # it is stored with the first receipts
         if session.state == State.SETTLING:
             _settle(session, handler, lease)
     except Parked:
@@ -157,10 +158,7 @@ def _run_driver(session: ProtocolSession, handler: SessionHandler, lease: Lease)
             session.state = State.RUNNING
         elif session.state == State.RUNNING and not handler.durable:
             raise worker_lost_error()
-        result = Driver(session, handler, lease).run()
-        if handler.durable:
-            lease.update(cursor=session.cursor)
-        return result
+        return Driver(session, handler, lease).run()
     except (Parked, LeaseLost):
         raise
     except NotAllJoined:
@@ -190,7 +188,6 @@ def _settle(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> 
         seed_destroy(session, lease)
         _exchange(session, handler, lease)
     while True:
-        lease.clear_woken()
         if handler.advance(session):
             if finish_settling(session, handler, lease):
                 return
@@ -231,8 +228,9 @@ def _exchange(session: ProtocolSession, handler: SessionHandler, lease: Lease, *
 def seed_destroy(session: ProtocolSession, lease: Lease) -> None:
     """Destroy the encryption key of a session whose protocol has ended, and delete its seed and messages."""
     session_material_destroy(session)
-    lease.update(sealed_seed=None, data_key=None)
-    execute("DELETE FROM keys_sessionmessage WHERE session_id = %s", [session.id])
+    with transaction.atomic():
+        lease.update(later=True, sealed_seed=None, data_key=None)
+        execute("DELETE FROM keys_sessionmessage WHERE session_id = %s", [session.id])
     session.sealed_seed = session.data_key = None
 
 

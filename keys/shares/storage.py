@@ -197,7 +197,9 @@ def share_row_from_journal(record: Mapping[str, Any]) -> tuple[KeyShare, bool]:
     key_id = uuid.UUID(record["key_id"])
     updated = update(KeyShare, "id = %s AND state = 'created'", [key_id], fields)
     if not updated and not select(KeyShare, "id = %s", [key_id]):
-        identity = PartyIdentity.objects.get(public=bytes.fromhex(record["identity"]))
+        identity = next(iter(select(PartyIdentity, "public = %s", [bytes.fromhex(record["identity"])])), None)
+        if identity is None:
+            raise PartyIdentity.DoesNotExist
         predecessor = next(iter(select(KeyShare, "id = %s", [record["predecessor"]])), None)
         new = KeyShare(
             id=key_id,

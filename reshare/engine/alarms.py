@@ -40,7 +40,8 @@ def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, view: View, 
         found |= {Alarm.HUNG, Alarm.DELETIONS_OVERDUE}
     if state == State.COMPLETE and _passed(row.completed_at, settings.VERTEX_CLEAN_BY, now):
         found.add(Alarm.DELETIONS_OVERDUE)
-    if any(attempt.rid in (c.first.rid, c.second.rid) for c in conflicts(view.attempts, view.receipts)):
+    pairs = conflicts(view.attempts, view.receipts) if view.facts.conflicted else ()
+    if any(attempt.rid in (pair.first.rid, pair.second.rid) for pair in pairs):
         found.add(Alarm.EQUIVOCATION)
     if view.acceptor.restored and state not in (State.CLEAN, State.ABORTED, State.SUPERSEDED):
         found.add(Alarm.RESTORED)

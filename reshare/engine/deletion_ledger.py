@@ -82,7 +82,10 @@ def own_row(row: Reshare, share: KeyShare) -> Deletion:
 
 def open_row(row: Reshare, party: bytes, share: KeyShare | None, stored: Iterable[bytes] = ()) -> Deletion:
     """Create the row of an old party's share in the deletion ledger, unless another worker has just done so."""
-    [user] = select(ApiUser, "id = %s", [(share or row).user_id])
+    asker = share or row
+    if not type(asker).user.is_cached(asker):
+        [asker.user] = select(ApiUser, "id = %s", [asker.user_id])
+    user = asker.user
     return audit.deletion_open(
         attempt=row.attempt,
         party=party,

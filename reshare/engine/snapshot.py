@@ -20,10 +20,11 @@ from mpc.reshare import ReshareStatement
 from reshare.evidence import acceptor_record, other_attempts, preimages
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
+from reshare.rule import guards
 from reshare.rule.facts import SIGNED_BY_NEW
 from reshare.rule.types import Attempt, Ballot, Deadline, Kind, Ledger, Mode, New, Old, Order, OrderKind, Receipt, Run
 from reshare.rule.view import View, unfinished
-from vertex.postgres.rows import fetch, fetch_each
+from vertex.postgres.rows import attach, fetch, fetch_each
 
 OLD_STATES = [str(state) for state in Old]
 NEW_STATES = frozenset(str(state) for state in New)
@@ -95,11 +96,13 @@ def _snapshot(identity: bytes, gid: bytes, found: list[tuple[Any, ...]], held: l
         receipts=frozenset([*counted, *more]),
         runs={rid: Run(row.run) for rid, row in rows.items() if row.run},
         overdue=frozenset(_overdue(rows.values(), now)),
-        # This party signs DELETED only if no session key is left that could reveal the erased share. So look for such
-        # keys once the share is erased.
-        session_keys_left=old_share is not None and old_share.state == Old.ERASED and session_keys_left(old_share),
     )
-    return Snapshot(replace(view, orders=_orders(view, rows, has_orders)), rows, old_share, now)
+    # Search for session keys only while they matter, which is when this party would sign DELETED without them.
+    attests = record.accepted is not None and any(guards.attest(view, each, record.accepted) for each in view.attempts)
+    keys_left = attests and old_share is not None and session_keys_left(old_share)
+    return Snapshot(
+        replace(view, orders=_orders(view, rows, has_orders), session_keys_left=keys_left), rows, old_share, now
+    )
 
 
 def _attempts(found: list[tuple[Any, ...]]) -> tuple[dict[bytes, Reshare], dict[bytes, Ledger], datetime, bool]:
@@ -109,10 +112,10 @@ def _attempts(found: list[tuple[Any, ...]]) -> tuple[dict[bytes, Reshare], dict[
     """
     rows, ledger = {}, {}
     for row, party, old, new, state, *_ in found:
-        row.identity, row.old_share, row.new_share = party, old, new
+        attach(row, identity=party, old_share=old, new_share=new)
         for share in (old, new):
             if share is not None:
-                share.identity = party
+                attach(share, identity=party)
         rows[row.rid] = row
         if state is not None:
             ledger[row.rid] = Ledger(state)

@@ -17,7 +17,7 @@ from reshare.orders import attempt_orders, moves
 from reshare.rule.facts import conflicts
 from reshare.rule.types import Attempt, Kind, Ledger, OrderKind
 from reshare.rule.view import View
-from vertex.postgres.rows import update
+from vertex.postgres.rows import update_later
 
 log = structlog.get_logger()
 State = Reshare.State
@@ -47,7 +47,7 @@ def _record_conflicts(snapshot: Snapshot) -> None:
     For each party and each kind of contradiction, record one pair of receipts as proof.
     """
     found: dict[bytes, dict[tuple[str, ...], list[Any]]] = {}
-    for conflict in conflicts(snapshot.view.attempts, snapshot.view.receipts):
+    for conflict in conflicts(snapshot.view.attempts, snapshot.view.receipts) if snapshot.view.facts.conflicted else ():
         party, pair = encode_keygen_id(conflict.party), sorted([conflict.first, conflict.second], key=repr)
         proof = [party, *([str(each.kind), each.k, each.rid.hex()] for each in pair)]
         for rid in {each.rid for each in pair}:
@@ -157,7 +157,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
             if attempt.digest is not None:
                 deletion_ledger.update_from_receipts(row, attempt, snapshot.view)
             if changes:
-                update(Reshare, "id = %s", [row.id], changes)
+                update_later(row, changes)
             if "state" in changes:
                 webhook_events.state_changed(row, state)
                 data: dict[str, Any] = {"rid": row.attempt, "gid": snapshot.view.gid.hex()}

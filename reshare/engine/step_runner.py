@@ -34,7 +34,7 @@ from reshare.orders import sharing_orders
 from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Verify
 from reshare.rule.table import Move
 from reshare.rule.types import Kind, Ledger, New, Old, Receipt
-from vertex.postgres.rows import execute, select, update
+from vertex.postgres.rows import execute, execute_later, select, update, update_later
 
 State = KeyShare.State
 Results = Mapping[bytes, ReshareResult]  # results of protocols that have just ended; the key is the attempt's `rid`
@@ -142,7 +142,7 @@ class StepRunner:
             fields |= {"sealed_share": None, "data_key": None, "erased_at": timezone.now()}
             fields["erasure"] = self._checks or share.erasure
         elif state == Old.SUPERSEDED:  # wait while another process uses the share to sign
-            select(KeyShare, "id = %s FOR UPDATE", [share.id])
+            execute_later("SELECT FROM keys_keyshare WHERE id = %s FOR UPDATE", [share.id])
         before = [share.id, _names(OLD_FROM[state])]
         return bool(update(KeyShare, "id = %s AND state = ANY(%s)", before, fields))
 
@@ -170,7 +170,7 @@ class StepRunner:
         if entry is None or key.state != State.CREATED:
             return False
         row.new_share, changed = share_row_from_journal(entry)
-        update(Reshare, "id = %s", [row.id], {"new_share_id": row.new_share_id})
+        update_later(row, {"new_share_id": row.new_share_id})
         return changed
 
     def _set_ledger(self, rid: bytes, state: Ledger) -> bool:

@@ -17,7 +17,7 @@ from reshare.models import MovedKey, Reshare
 from reshare.orders.wake import wake_worker
 from reshare.rule.types import OrderKind
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch, update
+from vertex.postgres.rows import fetch, update_later
 
 State = Reshare.State
 
@@ -26,7 +26,7 @@ def add_order(row: Reshare, kind: OrderKind, *, actor: str, reason: str) -> None
     """Add an order to an attempt's row, which the caller must have locked in its transaction."""
     if kind not in row.orders:
         row.orders |= {str(kind): {"actor": actor, "at": timezone.now().isoformat(), "reason": reason}}
-        update(Reshare, "id = %s", [row.id], {"orders": row.orders})
+        update_later(row, {"orders": row.orders})
     wake_worker(row)
 
 

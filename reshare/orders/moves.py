@@ -11,14 +11,14 @@ from uuid import UUID
 
 import structlog
 from django.db import transaction
-from django.db.models import Model, Prefetch, prefetch_related_objects
+from django.db.models import Prefetch
 
 from audit import services as audit
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies.content import policies_with_rules
 from reshare.models import Move, MovedKey
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute, fetch
+from vertex.postgres.rows import attach, execute, execute_later, fetch, fetch_each
 
 log = structlog.get_logger()
 AT_ONCE = 10  # maximum number of a move's keys between commit and completion
@@ -85,20 +85,19 @@ def _check_not_paused(move: Move) -> None:
 def own_facts(shares: Iterable[UUID | None]) -> dict[UUID | None, dict[str, Any]]:
     """Return the facts about this vertex's shares that can change after a request, by the id of the share."""
     query = """
-        SELECT {share}, {owner}, {own}, {standard}, (SELECT count(*) FROM keys_shareexport WHERE share_id = share.id)
-          FROM keys_keyshare AS share JOIN keys_apiuser AS owner ON owner.id = user_id
-          LEFT JOIN keys_policy AS own ON own.id = policy_id
-          LEFT JOIN keys_policy AS standard ON standard.id = default_policy_id
-         WHERE share.id = ANY(%s)
+        SELECT {share:-sealed_share-parties}, {owner}, (SELECT count(*) FROM keys_shareexport WHERE share_id = share.id)
+          FROM keys_keyshare AS share JOIN keys_apiuser AS owner ON owner.id = user_id WHERE share.id = %s
     """
-    models: dict[str, type[Model]] = {"share": KeyShare, "owner": ApiUser, "own": Policy, "standard": Policy}
-    rows = fetch(query, [[share for share in shares if share is not None]], **models)
-    policies = {policy.id: policy for _, _, *held, _ in rows for policy in held if policy is not None}
-    prefetch_related_objects(list(policies.values()), Prefetch("rules", Rule.objects.order_by("name")))
+    found = fetch_each(query, [[share] for share in shares if share is not None], share=KeyShare, owner=ApiUser)
+    rows = [row for each in found for row in each]
+    ids = {policy for share, owner, _ in rows for policy in (share.policy_id, owner.default_policy_id) if policy}
+    policies = (
+        Policy.objects.prefetch_related(Prefetch("rules", Rule.objects.order_by("name"))).in_bulk(ids) if ids else {}
+    )
     facts = {}
-    for share, owner, _, _, copies in rows:
-        share.user, share.policy = owner, policies.get(share.policy_id)
-        owner.default_policy = policies.get(owner.default_policy_id)
+    for share, owner, copies in rows:
+        attach(share, user=owner, policy=policies.get(share.policy_id))
+        attach(owner, default_policy=policies.get(owner.default_policy_id))
         facts[share.id] = {
             "gid": bytes(share.gid).hex() if share.gid is not None else "",
             "in_use": share.state in _USABLE and not share.suspended,
@@ -144,7 +143,7 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
         try:
             with transaction.atomic():
                 # With this lock, nothing is confirmed after a pause, and two workers can't both take the last place.
-                execute("SELECT FROM reshare_move WHERE id = %s FOR NO KEY UPDATE", [move.id])
+                execute_later("SELECT FROM reshare_move WHERE id = %s FOR NO KEY UPDATE", [move.id])
                 if not execute(_HAS_PLACE, [AT_ONCE, UNANSWERED, move.id]):
                     continue
                 audit.deletion_confirm(

@@ -1,6 +1,7 @@
 """The protocol session of a reshare: the data stored between its rounds, and the exchange of receipts after them."""
 
 from datetime import timedelta
+from functools import partial
 from typing import Any, ClassVar, cast
 
 from django.conf import settings
@@ -11,10 +12,11 @@ from django.utils import timezone
 from audit import services as audit
 from keys.caller import check_caller
 from keys.calls import operations
-from keys.models import KeyShare, PartyIdentity, ProtocolSession
+from keys.models import ApiUser, KeyShare, PartyIdentity, ProtocolSession
 from keys.policies.check import Permit, check_again
 from keys.policies.content import encode_rules
 from keys.receipts import receipts
+from keys.sessions.batches import commit_all, together
 from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.shares import bans
@@ -34,7 +36,7 @@ from reshare.orders.moves import check_still_approved
 from reshare.protocol.hello import completion_receipts, highest_k
 from reshare.protocol.old_quorum import old_quorum_of
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch, now_plus, select, update
+from vertex.postgres.rows import attach, fetch, now_plus, select, update
 
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
 
@@ -47,7 +49,7 @@ class ReshareHandler(SessionHandler):
     restores_room_for: ClassVar[timedelta] = timedelta(days=30)
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[ReshareResult]:
-        row = _read_row(session)
+        row = _known_row(session)
         identity, old = row.identity, row.old_share
         may_deal = old is not None and old.state in (KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
         known = old_quorum_of(old) if old is not None and not may_deal else None
@@ -134,19 +136,19 @@ class ReshareHandler(SessionHandler):
                 audit.record(action="reshare.began", actor="system", subject=str(row.id), data=data)
 
     def _keep_promises(self, session: ProtocolSession, promises: Promises) -> None:
-        _check_may_deal(session)
         row = session.reshare
         ballot = (bytes(row.rid or b""), bytes(row.gid or b""), row.k, "dealing")
-        with transaction.atomic():
-            for party, encoded in promises.receipts.items():
-                try:
-                    receipt = receipts.parse(encoded)
-                except receipts.BadReceipt as error:
-                    raise Blame({party}, "round 1: a dealer's PROMISED receipt is invalid") from error
-                promised = (receipt.subject, receipt.gid, receipt.k, receipt.body.get("mode"))
-                if receipt.party != party or receipt.kind != receipts.PROMISED or promised != ballot:
-                    raise Blame({party}, "round 1: a dealer's PROMISED receipt is about another attempt")
-                receipts.store(encoded, receipt)
+        verified = {}
+        for party, encoded in promises.receipts.items():
+            try:
+                verified[encoded] = receipt = receipts.parse(encoded)
+            except receipts.BadReceipt as error:
+                raise Blame({party}, "round 1: a dealer's PROMISED receipt is invalid") from error
+            promised = (receipt.subject, receipt.gid, receipt.k, receipt.body.get("mode"))
+            if receipt.party != party or receipt.kind != receipts.PROMISED or promised != ballot:
+                raise Blame({party}, "round 1: a dealer's PROMISED receipt is about another attempt")
+        together(commit_all, partial(receipts.store_all, verified))
+        _check_may_deal(session)
 
     def finish(self, session: ProtocolSession, lease: Lease, result: ReshareResult) -> None:
         row = session.reshare
@@ -156,11 +158,11 @@ class ReshareHandler(SessionHandler):
                 raise Abort("this vertex knows another digest of this attempt, so a party has signed two digests")
             receipts.store_statement(subject=result.rid, digest=result.digest, preimage=result.preimage)
             lease.update(round=6)
-        advance(bytes(row.identity.public), bytes(row.gid or b""), results={result.rid: result})
-        row = _read_row(session)
+        snapshot = advance(bytes(row.identity.public), bytes(row.gid or b""), results={result.rid: result})
+        row = snapshot.rows[result.rid]
         answer = row.old_share_id if row.role == Role.DEPARTING else row.new_share_id
         with transaction.atomic():
-            lease.update(state=ProtocolSession.State.SETTLING)
+            lease.update(later=session.operation_id is not None, state=ProtocolSession.State.SETTLING)
             if session.operation_id:
                 operations.finish(operation_id=session.operation_id, result={"key_id": str(answer)})
 
@@ -199,6 +201,8 @@ class ReshareHandler(SessionHandler):
         try:
             early = receipts.parse(receipt)
         except receipts.BadReceipt:
+            return
+        if early.kind not in (receipts.ABORTED, receipts.FAILED):
             return
         row = _read_row(session)
         if early.kind == receipts.ABORTED and row.rid is None:
@@ -247,17 +251,21 @@ def _known_row(session: ProtocolSession) -> Reshare:
 
 
 def _read_row(session: ProtocolSession) -> Reshare:
-    """Read the session's reshare from the database, with its identity and shares. Set `session.reshare` to it."""
+    """Read the session's reshare from the database, with its identity, shares and user. Set `session.reshare` to it."""
     query = """
-        SELECT {attempt:-hellos}, {identity}, {old}, {new} FROM reshare_reshare AS attempt
+        SELECT {attempt:-hellos}, {identity}, {old}, {new}, {owner} FROM reshare_reshare AS attempt
+          JOIN keys_apiuser AS owner ON owner.id = attempt.user_id
           JOIN keys_partyidentity AS identity ON identity.id = identity_id
           LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
           LEFT JOIN keys_keyshare AS new ON new.id = new_share_id
          WHERE session_id = %s
     """
     models: dict[str, type[Model]] = {"identity": PartyIdentity, "old": KeyShare, "new": KeyShare}
-    [(row, identity, old, new)] = fetch(query, [session.id], attempt=Reshare, **models)
-    row.identity, row.old_share, row.new_share, session.reshare = identity, old, new, row
+    [(row, identity, old, new, user)] = fetch(query, [session.id], attempt=Reshare, **models, owner=ApiUser)
+    attach(row, identity=identity, old_share=old, new_share=new)
+    attach(session, reshare=row)
+    for share in filter(None, (old, new, session.share)):
+        attach(share, identity=identity, user=user)
     return row
 
 

@@ -163,7 +163,8 @@ def _problem(share: KeyShare, facts: Mapping[str, Any]) -> str:
 
 def move_line(move: Move) -> dict[str, Any]:
     """Return the data of a move without its keys."""
-    decision = Decision.objects.filter(kind=MoveKeys.name, subject=str(move.id)).order_by("-created_at").first()
+    decisions = Decision.objects.filter(kind=MoveKeys.name, subject=str(move.id))
+    decision = decisions.only("id").order_by("-created_at").first()
     return {
         "move_id": str(move.id),
         "state": move.state,

@@ -60,4 +60,6 @@ def open_deletion(own: bool = True, party: bytes = PARTIES[0], owner: str | None
 
 
 def ready_deletion(**options: Any) -> Deletion:
-    return deletion_ready(deletion=open_deletion(**options))
+    deletion = open_deletion(**options)
+    deletion_ready(deletion=deletion)
+    return Deletion.objects.get(pk=deletion.pk)

@@ -196,7 +196,8 @@ def test_a_changed_statement_voids_the_proposal() -> None:
     deletion = ready_deletion()
     before = current_hash(deletion)
     confirm(deletion, "operator:olga")
-    deletion = deletion_ready(deletion=deletion, statement=statement(exports=EXPORTS))
+    deletion_ready(deletion=deletion, statement=statement(exports=EXPORTS))
+    deletion.refresh_from_db()
     with assert_refused("bad_request_params", deletion):
         confirm(deletion, "operator:anna", statement_hash=before, acknowledged=True)
     again = confirm(deletion, "operator:anna", acknowledged=True)
@@ -355,7 +356,8 @@ def test_ready_again_keeps_the_first_time_and_the_decided_statement() -> None:
     deletion = ready_deletion()
     first = deletion.ready_at
     deletion = confirm(deletion, "admin")
-    later = deletion_ready(deletion=deletion, statement=statement(exports=EXPORTS))
+    deletion_ready(deletion=deletion, statement=statement(exports=EXPORTS))
+    later = Deletion.objects.get(pk=deletion.pk)
     assert later.ready_at == first
     assert later.statement["exports"] == []
 

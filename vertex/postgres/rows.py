@@ -87,6 +87,11 @@ def select(model: type[M], condition: str, parameters: Sequence[Any], *, without
     return [row for (row,) in fetch(query, parameters, found=model)]
 
 
+def attach(row: Model, **related: Model | None) -> None:
+    """Give a row the rows to which its foreign keys point, without the checks of an assignment."""
+    row._state.fields_cache.update(related)
+
+
 def insert(row: Model, **computed: Sql) -> None:
     """Insert a new row as `execute_later` does. Django's signals are not sent.
 
@@ -112,6 +117,11 @@ def update(model: type[Model], condition: str, parameters: Sequence[Any], fields
     Name a foreign key by its column, such as `share_id`.
     """
     return execute(*update_statement(model, condition, parameters, fields))
+
+
+def update_later(row: Model, fields: dict[str, Any]) -> None:
+    """Set fields of one row in the database, as `execute_later` does."""
+    execute_later(*update_statement(type(row), "id = %s", [row.pk], fields))
 
 
 def update_statement(
