@@ -37,7 +37,7 @@ def one_flush() -> Iterator[None]:
         yield
     finally:
         _unflushed.reset(token)
-        with _translate_os_errors():
+        with _translate_os_errors:
             for directory in directories:
                 os.fsync(directory)
 
@@ -64,7 +64,7 @@ class Directory:
         self._remove_stale()
 
     def read(self, name: str) -> bytes | None:
-        with _translate_os_errors():
+        with _translate_os_errors:
             try:
                 fd = self._open(name, os.O_RDONLY)
             except FileNotFoundError:
@@ -77,7 +77,7 @@ class Directory:
 
     def create(self, name: str, data: bytes) -> bool:
         """Write a new file. Return False if a file of that name exists. Readers never see a partial file."""
-        with _translate_os_errors():
+        with _translate_os_errors:
             try:
                 with self._temporary_file(name, data) as temporary:
                     os.link(temporary, _checked(name), src_dir_fd=self._new, dst_dir_fd=self._fd, follow_symlinks=False)
@@ -88,7 +88,7 @@ class Directory:
         return True
 
     def replace(self, name: str, data: bytes) -> None:
-        with _translate_os_errors(), locked(self._fd, _checked(name)):
+        with _translate_os_errors, locked(self._fd, _checked(name)):
             self._rename_over(name, data)
             os.fsync(self._fd)
 
@@ -97,7 +97,7 @@ class Directory:
 
         If `change` returns None, keep the file and return False. `wipe` also overwrites the old data on the disk.
         """
-        with _translate_os_errors(), locked(self._fd, _checked(name)):
+        with _translate_os_errors, locked(self._fd, _checked(name)):
             new = change(self.read(name))
             if new is None:
                 return False
@@ -121,7 +121,7 @@ class Directory:
         Overwriting also destroys the data under any other hard link to the file. Temporary files of this name that a
         crash has left are destroyed too.
         """
-        with _translate_os_errors(), locked(self._fd, _checked(name)):
+        with _translate_os_errors, locked(self._fd, _checked(name)):
             with suppress(FileNotFoundError):
                 os.rename(name, _temporary_name(name), src_dir_fd=self._fd, dst_dir_fd=self._old)
             os.fsync(self._fd)  # the name must be gone before the data are, so that a crash leaves no invalid file
@@ -133,7 +133,7 @@ class Directory:
 
     def exists(self, name: str) -> bool:
         """Return whether there is a file of this name, or one whose destruction has begun and not ended."""
-        with _translate_os_errors():
+        with _translate_os_errors:
             try:
                 os.stat(_checked(name), dir_fd=self._fd, follow_symlinks=False)
             except FileNotFoundError:
@@ -143,7 +143,7 @@ class Directory:
 
     def names(self, prefix: str = "") -> list[str]:
         """Return the names of all files that start with `prefix`, sorted."""
-        with _translate_os_errors():
+        with _translate_os_errors:
             self._check_present()
             return sorted(name for name in _list(self._fd) if name.startswith(prefix) and _NAME.match(name))
 
@@ -154,7 +154,7 @@ class Directory:
 
     def _open_part(self, name: str) -> int:
         """Open a subdirectory, and create it if it is missing."""
-        with _translate_os_errors():
+        with _translate_os_errors:
             with suppress(FileExistsError):
                 os.mkdir(name, 0o700, dir_fd=self._fd)
             return os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=self._fd)
@@ -191,7 +191,7 @@ class Directory:
 
     def _remove_stale(self) -> None:
         """Remove what a crash has left: partial files, and files whose destruction had begun."""
-        with _translate_os_errors():
+        with _translate_os_errors:
             for name in _list(self._old):
                 _overwrite_and_unlink(name, self._old)
             for name in _list(self._new):
@@ -234,13 +234,18 @@ def _list(directory: int) -> list[str]:
         os.close(fd)
 
 
-@contextmanager
-def _translate_os_errors() -> Iterator[None]:
-    """Turn an OSError into KeystoreUnavailable."""
-    try:
-        yield
-    except OSError as error:
-        raise KeystoreUnavailable(f"the keystore's directory: {error.strerror or error}") from error
+class _OsErrors:
+    """A context that turns an OSError into KeystoreUnavailable. A generator would take as long as most calls."""
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if isinstance(error, OSError):
+            raise KeystoreUnavailable(f"the keystore's directory: {error.strerror or error}") from error
+
+
+_translate_os_errors = _OsErrors()
 
 
 def is_wiped(data: bytes) -> bool:

@@ -38,6 +38,9 @@ class Config:
     places: VaultPlaces
     insecure_http: bool
 
+    def __hash__(self) -> int:
+        return hash(self.path)  # each use of the keystore needs the hash, and that of all fields is slow
+
 
 def keystore() -> Keystore:
     """Return this vertex's keystore.

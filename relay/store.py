@@ -37,7 +37,7 @@ from relay.wire import (
 )
 
 UNWATCHED = 0.5  # seconds in which most exchanges end; only longer ones notice that their client has disconnected
-LINGER = 0.1  # seconds for which a request waits for its other rooms after the first has an answer
+LINGER = 0.4  # seconds for which a request waits for its other rooms after the first has an answer
 _SLOT = msgspec.msgpack.Decoder(tuple[str, int, str, str])
 
 

@@ -23,7 +23,7 @@ from keys.services.key_export import export_request
 from keys.services.key_import import import_request
 from keys.services.keygen import keygen_request
 from keys.services.signing import sign_request
-from keys.sessions import driver, evidence, receipt_exchange, rooms, services, session_queue, worker
+from keys.sessions import driver, evidence, relays, rooms, services, session_queue, worker
 from keys.shares.storage import identity_create
 from mpc.identity import encode_keygen_id
 from mpc.importing import ImportedKey
@@ -349,7 +349,7 @@ def vertex(transactional_db: None, tmp_path: Path, settings: Any, monkeypatch: p
     settings.VERTEX_EXPORT = True
     settings.VERTEX_KEYSTORE, settings.VERTEX_RELAY_URL = str(tmp_path / "keystore"), RELAY
     made = Vertex(MemoryRelay())
-    for module in (services, receipt_exchange, driver, evidence, rooms):
+    for module in (services, relays, evidence, rooms):
         monkeypatch.setattr(module, "relay", lambda url: made.relay)
     monkeypatch.setattr(driver, "PARK_AFTER", 0.0)
     monkeypatch.setattr(worker, "SETTLE_WAIT", 0.0)

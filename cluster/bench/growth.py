@@ -5,6 +5,7 @@ The requests are made in turns, so that changes of the machine's speed affect bo
 
 import re
 import secrets
+import statistics
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -26,7 +27,7 @@ from cluster.vertex import Vertex
 PARTIES = 3  # the vertices with few and with many rows, and the one that signs with both
 SMALL, LARGE = Size(1_000, 1_000, 1_000), Size(100_000, 1_000_000, 10_000_000)
 BAR = 1.2  # the large database may take at most this many times as long as the small one
-RUNS, SIGNATURES, SWEEPS, RECONCILES = 20, 60, 3, 2
+RUNS, SIGNATURES, SWEEPS, RECONCILES = 30, 100, 5, 2
 # Requests of an API user, of the admin and of an operator. `examples` has the ids.
 REQUESTS = {
     "user": (
@@ -94,11 +95,15 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
 
 
 def _compared(name: str, calls: Sequence[Callable[[], float]], *, runs: int) -> Figure:
-    """Make both calls in turns, and compare the shortest time of each. Other work on the machine affects it least."""
+    """Make both calls in turns, and take the median of the turns' ratios.
+
+    The shortest times can't be compared, because a shared machine has single moments in which it is much faster.
+    """
     times = [[call() for call in calls] for _ in range(runs)]
-    small, large = (1000 * min(each) for each in zip(*times, strict=True))
-    say(f"{small:8.1f} {large:10.1f} {large / small:6.2f}  {name}")
-    return Figure(f"growth {name}", large / small, "", BAR, {"small": small, "large": large})
+    ratio = statistics.median(large / small for small, large in times)
+    small, large = (1000 * statistics.median(each) for each in zip(*times, strict=True))
+    say(f"{small:8.1f} {large:10.1f} {ratio:6.2f}  {name}")
+    return Figure(f"growth {name}", ratio, "", BAR, {"small": small, "large": large})
 
 
 class Side:

@@ -16,7 +16,7 @@ from uuid import UUID
 import msgspec
 import redis
 from django.conf import settings
-from django.db import connection, transaction
+from django.db import OperationalError, connection, transaction
 from django.db.models.functions import Now
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -206,7 +206,11 @@ def _wait_for_end(operation: Operation, seconds: float) -> Operation:
     deadline = time.monotonic() + seconds
     while operation.state == State.PENDING and (left := deadline - time.monotonic()) > 0:
         wait_for(operation.id, seconds=min(left, _READ_AGAIN))
-        operation = _again(operation)
+        try:
+            operation = _again(operation)
+        except OperationalError:  # the work may be done, so a broken connection must not cost its answer
+            connection.close()
+            operation = _again(operation)
     return operation
 
 

@@ -26,7 +26,8 @@ from relay.wire import MAX_ROOMS
 from vertex.postgres.rows import execute_later, fetch_each
 
 log = structlog.get_logger()
-S, T = TypeVar("S"), TypeVar("T")
+S = TypeVar("S")
+T = TypeVar("T")
 Step = Callable[[list[Any]], Sequence[Any]]
 PATIENCE = 3.0  # seconds after which a session no longer waits for its turn, because another one may hang
 _ALONE = object()  # the result of a step that a session must perform by itself

@@ -97,7 +97,8 @@ def _store_answer(
     }
     if any(getattr(session, name) != value for name, value in fields.items()):
         # After new receipts, the worker reads the orders and the room again. That covers all reasons to wake it.
-        lease.update(**fields, poll_at=None, **({"woken": False} if new else {}))
+        fields |= {"woken": False} if new else {}
+        lease.update(**fields, poll_at=None)
     return new, fields
 
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from relay.wire import Exchanged
+from relay.wire import Exchanged, RoomAnswer, RoomExchanges
 
 HOP = frozenset({"connection", "keep-alive", "transfer-encoding", "content-length", "host"})
 TIMEOUT = 30.0  # seconds; longer than the relay lets a request wait
@@ -65,12 +65,13 @@ class Proxy:
         self._server.shutdown()
         self._server.server_close()
 
-    def draw(self, path: str) -> Disturbance:
-        """Decide at random how a call with this path is disturbed. Return 1 (yes) or 0 (no) for each disturbance, and
-        the delay in seconds.
+    def draw(self, rooms: list[str]) -> Disturbance:
+        """Decide at random how a call about these rooms is disturbed.
+
+        Return 1 (yes) or 0 (no) for each disturbance, and the delay in seconds.
         """
         wanted = self.disturbance
-        if wanted == HONEST or f"/rooms/{wanted.rooms}" not in path:
+        if wanted == HONEST or not any(room.startswith(wanted.rooms) for room in rooms):
             return HONEST
         with self._lock:
             drawn = {
@@ -80,7 +81,7 @@ class Proxy:
             drawn["delay"] = self._random.random() * wanted.delay
             if wanted.partition or any(drawn.values()):
                 self.struck += 1
-        return replace(HONEST, partition=wanted.partition, **drawn)
+        return replace(HONEST, partition=wanted.partition, rooms=wanted.rooms, **drawn)
 
     def forward(self, method: str, path: str, headers: dict[str, str], body: bytes) -> tuple[int, str, bytes]:
         """Forward a request to the relay, and return the status, content type and body of the relay's answer."""
@@ -92,12 +93,20 @@ class Proxy:
         finally:
             connection.close()
 
-    def altered(self, answer: bytes, drawn: Disturbance) -> bytes:
+    def altered(self, answer: bytes, rooms: list[str], drawn: Disturbance) -> bytes:
         """Return the relay's answer. Reorder its messages or flip one bit if `drawn` contains these disturbances."""
         try:
-            exchanged = msgspec.msgpack.decode(answer, type=Exchanged)
+            found = msgspec.msgpack.decode(answer, type=Exchanged | list[RoomAnswer])
         except msgspec.MsgspecError:
             return answer
+        if isinstance(found, Exchanged):
+            return msgspec.msgpack.encode(self._altered(found, drawn))
+        for index, room in enumerate(rooms):
+            if found[index].exchanged and room.startswith(drawn.rooms):
+                found[index] = RoomAnswer(self._altered(found[index].exchanged, drawn))
+        return msgspec.msgpack.encode(found)
+
+    def _altered(self, exchanged: Exchanged, drawn: Disturbance) -> Exchanged:
         messages = list(exchanged.messages)
         with self._lock:
             if drawn.reorder:
@@ -108,7 +117,14 @@ class Proxy:
                 if bad:
                     bad[self._random.randrange(len(bad))] ^= 1 << self._random.randrange(8)
                 messages[place] = msgspec.structs.replace(messages[place], body=bytes(bad))
-        return msgspec.msgpack.encode(msgspec.structs.replace(exchanged, messages=tuple(messages)))
+        return msgspec.structs.replace(exchanged, messages=tuple(messages))
+
+
+def _rooms_of(path: str, body: bytes) -> list[str]:
+    """Return the ids of the rooms that a request is about."""
+    if path.startswith("/relay/exchanges"):
+        return [each.room for each in msgspec.msgpack.decode(body, type=RoomExchanges)]
+    return path.split("/")[3:4] if path.startswith("/relay/rooms/") else []
 
 
 class _Server(ThreadingHTTPServer):
@@ -128,8 +144,9 @@ def _handler(proxy: Proxy) -> type[BaseHTTPRequestHandler]:
             """Suppress the access log, because paths contain secret room ids."""
 
         def _any(self) -> None:
-            drawn = proxy.draw(self.path)
             body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
+            rooms = _rooms_of(self.path, body)
+            drawn = proxy.draw(rooms)
             headers = {name: value for name, value in self.headers.items() if name.lower() not in HOP}
             time.sleep(drawn.delay)
             if drawn.partition or drawn.lose_request:
@@ -146,7 +163,7 @@ def _handler(proxy: Proxy) -> type[BaseHTTPRequestHandler]:
                 self._hang_up()
                 return
             if status == 200 and "msgpack" in kind and (drawn.corrupt or drawn.reorder):
-                answer = proxy.altered(answer, drawn)
+                answer = proxy.altered(answer, rooms, drawn)
             self.send_response(status)
             self.send_header("Content-Type", kind)
             self.send_header("Content-Length", str(len(answer)))

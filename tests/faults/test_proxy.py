@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from relay.client import Message, Relay, RelayUnavailable
-from relay.wire import Exchanged
+from relay.wire import Exchanged, RoomAnswer
 from tests.faults.proxy import HONEST, Disturbance, Proxy
 
 ME, YOU = "aa" * 32, "bb" * 32
@@ -101,3 +101,10 @@ def test_one_bit_of_a_message_is_corrupted(proxy: Proxy) -> None:
     pairs = [(bad, good) for bad, good in zip(exchange(proxy), MESSAGES, strict=True) if bad != good]
     [(bad, good)] = pairs
     assert sum((x ^ y).bit_count() for x, y in zip(bad.body, good.body, strict=True)) == 1
+
+
+def test_only_the_chosen_room_of_a_shared_request_is_corrupted(proxy: Proxy) -> None:
+    proxy.disturbance, rooms = Disturbance(corrupt=1.0, rooms="f"), [ROOM, "f" + ROOM[1:]]
+    honest = RoomAnswer(Exchanged(MESSAGES, "", None))
+    altered = proxy.altered(msgspec.msgpack.encode([honest, honest]), rooms, proxy.draw(rooms))
+    assert [each == honest for each in msgspec.msgpack.decode(altered, type=list[RoomAnswer])] == [True, False]

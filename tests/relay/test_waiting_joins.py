@@ -14,6 +14,7 @@ import httpx
 import pytest
 
 from relay.client import Message, Relay, RelayRefused
+from relay.wire import MAX_WAIT, ExchangeQuery, RoomExchange
 from tests.relay.conftest import LimitedServer, Party, room_of
 from tests.relay.test_exchange import LONG, SOON
 
@@ -114,16 +115,29 @@ def test_nobody_can_send_a_message_of_another_party_while_joining(relay: Relay, 
         alice.join(relay.create_room(2), messages=[hello(bob)])
 
 
+@pytest.mark.parametrize("route", ["exchange", "exchanges"])
 def test_waiting_requests_don_t_keep_their_messages(
-    server: LimitedServer, relay: Relay, alice: Party, bob: Party
+    server: LimitedServer, relay: Relay, alice: Party, bob: Party, route: str
 ) -> None:
-    """Post one large message many times, with requests that then wait."""
+    """Post 120 MiB with requests that then wait. They come in turn, so that each can use the memory of the last."""
+
+    def memory() -> int:
+        return int(Path(f"/proc/{server.child.pid}/statm").read_text().split()[1]) * mmap.PAGESIZE
+
+    def post(*messages: Message) -> object:
+        if route == "exchange":
+            return relay.exchange(room, party=alice.id, wait=MAX_WAIT, messages=messages)
+        return relay.exchange_all([RoomExchange(room, ExchangeQuery(alice.id, wait=MAX_WAIT), messages)])
+
     room = room_of(alice, bob, kind="keygen")
-    large = Message("protocol", 1, alice.id, "", bytes(4 << 20))
-    with ThreadPoolExecutor(40) as pool:
-        waiting = [pool.submit(relay.exchange, room, party=alice.id, wait=3000, messages=[large]) for _ in range(40)]
-        time.sleep(2.5)
-        used = int(Path(f"/proc/{server.child.pid}/statm").read_text().split()[1]) * mmap.PAGESIZE
+    large = Message("protocol", 1, alice.id, "", bytes(2 << 20))
+    before, cursor, waiting = memory(), "", []
+    with ThreadPoolExecutor(60) as pool:
+        for number in range(60):
+            waiting.append(pool.submit(post, large, Message("count", number, alice.id, "", b"")))
+            cursor = relay.exchange(room, party=bob.id, after=cursor, wait=LONG).cursor
+        grown = memory() - before
+        relay.exchange(room, party=bob.id, messages=[Message("end", 0, bob.id, "", b"")])
         for each in waiting:
-            each.result(timeout=SOON)
-    assert used < 150 << 20
+            each.result()
+    assert grown < 60 << 20
