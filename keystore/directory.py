@@ -25,21 +25,20 @@ _NEW, _OLD = "new~", "old~"
 _STALE_SECONDS = 600
 # The first bytes of an overwritten file. Valid files never begin with them.
 _WIPED = bytes(8)
-_unflushed: ContextVar[set[int] | None] = ContextVar("unflushed", default=None)  # descriptors of directories
+_unflushed: ContextVar["set[Directory] | None"] = ContextVar("unflushed", default=None)
 
 
 @contextmanager
 def one_flush() -> Iterator[None]:
     """Flush each directory once for all calls of `update` in the `with` block. They are durable only at its end."""
-    directories: set[int] = set()
+    directories: set[Directory] = set()
     token = _unflushed.set(directories)
     try:
         yield
     finally:
         _unflushed.reset(token)
-        with _translate_os_errors:
-            for directory in directories:
-                os.fsync(directory)
+        for directory in directories:
+            directory.flush()
 
 
 class Directory:
@@ -62,8 +61,21 @@ class Directory:
             raise KeystoreClosed("the keystore's directories must belong to the vertex's user and have mode 0700")
         self._new, self._old = self._open_part(_NEW), self._open_part(_OLD)
         self._remove_stale()
+        self.flush()  # a process may have died between a write and its flush
+
+    def flush(self) -> None:
+        """Make the names of all files durable. If that fails, nothing can be read until it has succeeded."""
+        try:
+            with _translate_os_errors:
+                os.fsync(self._fd)
+        except KeystoreUnavailable:
+            self._flush_failed = True
+            raise
+        self._flush_failed = False
 
     def read(self, name: str) -> bytes | None:
+        if self._flush_failed:
+            self.flush()
         with _translate_os_errors:
             try:
                 fd = self._open(name, os.O_RDONLY)
@@ -105,9 +117,9 @@ class Directory:
             try:
                 self._rename_over(name, new)
                 if wipe or (unflushed := _unflushed.get()) is None:
-                    os.fsync(self._fd)
+                    self.flush()
                 else:
-                    unflushed.add(self._fd)
+                    unflushed.add(self)
                 if displaced is not None:
                     _overwrite(displaced)
             finally:

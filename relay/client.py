@@ -17,10 +17,12 @@ import msgspec
 from relay.connection import Connection, ConnectionFailed, idle_connections
 from relay.wire import (
     INBOX,
+    MAX_ROOMS,
     MAX_WAIT,
     ROOM,
     Error,
     Exchanged,
+    ExchangeQuery,
     Inbox,
     Joined,
     Message,
@@ -30,7 +32,20 @@ from relay.wire import (
     RoomExchange,
 )
 
-__all__ = ["Exchanged", "Inbox", "Joined", "Message", "News", "Relay", "RelayRefused", "RelayUnavailable"]
+__all__ = [
+    "MAX_ROOMS",
+    "MAX_WAIT",
+    "ExchangeQuery",
+    "Exchanged",
+    "Inbox",
+    "Joined",
+    "Message",
+    "News",
+    "Relay",
+    "RelayRefused",
+    "RelayUnavailable",
+    "RoomExchange",
+]
 
 TIMEOUT = 5.0  # seconds without any data after which a call fails, not counting the wait for messages
 MAX_ERR_MSG = 500  # characters of an error message that are kept

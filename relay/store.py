@@ -18,7 +18,7 @@ from relay import settings as lives
 from relay.errors import Refusal
 from relay.scripts import Scripts
 from relay.settings import Settings, full_life
-from relay.signatures import Signatures
+from relay.signatures import SLOT_SIZE, Signatures
 from relay.wakes import Waiter, Wakes
 from relay.wire import (
     MAX_NEWS,
@@ -166,27 +166,28 @@ class Store:
                     last = monotonic() >= deadline or waiter.disconnected or self._wakes.ending
                     if not last and names[index] not in woken:
                         continue
-                    answer = await self._answer(api_key, asked[index], last=last)
+                    # Once the answer is full, only post: want more messages than a room can have.
+                    want = self._settings.max_messages + 1 if space < 0 else 0 if last else asked[index].query.want
+                    answer = await self._answer(api_key, asked[index], want)
                     asked[index] = replace(asked[index], messages=())
                     if answer is not None:
-                        space -= sum(len(each.body) for each in answer.exchanged.messages) if answer.exchanged else 0
+                        found = answer.exchanged.messages if answer.exchanged else ()
+                        space -= sum(SLOT_SIZE + len(each.body) for each in found)
                         if space >= 0 or answer.error or end == math.inf:
                             answers[index] = answer
                         end = min(end, monotonic() + LINGER)
                         del deadlines[index]
-                if not deadlines or monotonic() >= end:
+                if not deadlines or space < 0 or monotonic() >= end:
                     return answers
                 await waiter.sleep(min(end, *deadlines.values()) - monotonic(), unwatched=UNWATCHED)
 
-    async def _answer(self, api_key: str, asked: RoomExchange, *, last: bool) -> RoomAnswer | None:
+    async def _answer(self, api_key: str, asked: RoomExchange, want: int) -> RoomAnswer | None:
         """Post to one room of a request, and return the room's answer. Return None if the room must still wait."""
         try:
-            found = await self._exchange(
-                api_key, asked.room, asked.query, 0 if last else asked.query.want, asked.messages
-            )
+            found = await self._exchange(api_key, asked.room, asked.query, want, asked.messages)
         except Refusal as refusal:
             return RoomAnswer(None, refusal.status, Error(refusal.message, refusal.err_type))
-        return RoomAnswer(found) if last or found.messages or found.refused else None
+        return RoomAnswer(found) if found.messages or found.refused or not want else None
 
     async def _exchange(
         self, api_key: str, uuid: str, query: ExchangeQuery, want: int, messages: Sequence[Message]

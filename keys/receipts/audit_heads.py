@@ -23,6 +23,7 @@ from keys import vertex_identity
 from keys.models import PeerHead
 from keystore import JournalChanged, keystore
 from mpc.identity import encode_keygen_id
+from vertex.liveness import set_reconciled
 from vertex.locks import database_lock
 from vertex.postgres.rows import execute, fetch, update
 
@@ -63,6 +64,7 @@ def publish_head() -> list[Any]:
             try:
                 if last is None or _log_contains(last):
                     return _publish(last)
+                set_reconciled(False)  # the database was restored, and the next head removes the sign of that
                 if (published := _report_cut(last)) is not None:
                     return published
             except JournalChanged:  # another worker has published a head meanwhile

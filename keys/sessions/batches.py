@@ -6,7 +6,7 @@ work. One thread then performs it for all that have reached it. If that fails, e
 
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence, Sized
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from itertools import groupby
@@ -18,18 +18,20 @@ from uuid import UUID
 from weakref import WeakValueDictionary
 
 import structlog
-from django.db import connection, transaction
+from django.db import InterfaceError, OperationalError, connection, transaction
+from psycopg.errors import DeadlockDetected, LockNotAvailable
 
 from audit import services as audit
 from keystore.directory import one_flush
-from relay.wire import MAX_ROOMS
-from vertex.postgres.rows import execute_later, fetch_each
+from relay.client import MAX_ROOMS
+from vertex.postgres.rows import execute, execute_later, fetch_each
 
 log = structlog.get_logger()
 S = TypeVar("S")
 T = TypeVar("T")
 Step = Callable[[list[Any]], Sequence[Any]]
 PATIENCE = 3.0  # seconds after which a session no longer waits for its turn, because another one may hang
+LOCK_WAIT = 500  # milliseconds that a shared step waits for a lock of the database
 _ALONE = object()  # the result of a step that a session must perform by itself
 _OWN_WORK, _LOCAL_STEP, _REMOTE_STEP = range(3)  # the order of turns, in which most sessions reach the same step
 
@@ -108,11 +110,19 @@ def _perform(step: Step, members: list[_Member]) -> None:
         for member, result in zip(members, step([member.item for member in members]), strict=True):
             member.result, member.goes_first = result, member.hurries
     except Exception as error:
-        if len(members) == 1:
-            raise
+        if len(members) == 1 or _may_be_committed(error):
+            for member in members:
+                member.result = error
+            return
         log.warning("batch_split", step=step.__name__, sessions=len(members), error=type(error).__name__)
     finally:
         connection.close()
+
+
+def _may_be_committed(error: Exception) -> bool:
+    """Return whether the database itself has failed. Then no session repeats the step, but each is replayed later."""
+    is_busy = isinstance(error.__cause__, LockNotAvailable | DeadlockDetected)
+    return isinstance(error, OperationalError | InterfaceError) and not is_busy
 
 
 _batches: WeakValueDictionary[Hashable, _Batch] = WeakValueDictionary()
@@ -145,6 +155,12 @@ def hurry() -> None:
         member.hurries = True
 
 
+def step_aside() -> None:
+    """Let the other sessions of this thread's batch go on. Call this before a wait that concerns only this session."""
+    if (member := _member.get()) is not None:
+        member.batch.pass_turn(member)
+
+
 def together(step: Callable[[list[S]], Sequence[T]], item: S, *, remote: bool = False) -> T:
     """Perform a step together with other sessions of this thread's batch. Return the result for `item`.
 
@@ -156,30 +172,42 @@ def together(step: Callable[[list[S]], Sequence[T]], item: S, *, remote: bool = 
         member.item, member.result = item, _ALONE
         connection.close()
         member.batch.take_part(member, step, remote=remote)
+        if isinstance(member.result, Exception):
+            raise member.result
         if member.result is not _ALONE:
             return member.result
-        member.batch.pass_turn(member)  # this may be the session that hangs
+        step_aside()  # this may be the session that hangs
     return step([item])[0]
 
 
 @contextmanager
+def short_waits(keys: Sized) -> Iterator[None]:
+    """If there are several keys, raise OperationalError when any statement waits for a lock for `LOCK_WAIT`."""
+    with ExitStack() as stack:
+        if len(keys) > 1:
+            execute(f"SET lock_timeout = {LOCK_WAIT}")
+            stack.callback(execute, "RESET lock_timeout")
+        yield
+
+
+@contextmanager
 def one_commit(keys: Sized) -> Iterator[None]:
-    """Join the transactions of several keys. Raise OperationalError if one key's rows stay locked for half a second."""
+    """Join the transactions of several keys. Raise OperationalError if one key's rows stay locked for `LOCK_WAIT`."""
     if len(keys) < 2:
         yield
         return
     with transaction.atomic(), audit.recorded_last():
-        execute_later("SET LOCAL lock_timeout = 500")
+        execute_later(f"SET LOCAL lock_timeout = {LOCK_WAIT}")
         yield
 
 
-def commit_all(writes: list[Callable[[], T]]) -> list[T]:
+def commit_all(writes: Sequence[Callable[[], T]]) -> list[T]:
     """Write to the database with one commit. This is a step for `together`."""
     with one_commit(writes):
         return [write() for write in writes]
 
 
-def flush_all(writes: list[Callable[[], T]]) -> list[T]:
+def flush_all(writes: Sequence[Callable[[], T]]) -> list[T]:
     """Swap entries of the journal with one flush of its directory. This is a step for `together`."""
     with one_flush():
         return [write() for write in writes]

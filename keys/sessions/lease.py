@@ -56,13 +56,14 @@ class Lease:
         elif not together(execute_all, (f"{sql} RETURNING fence", values)):
             raise LeaseLost(str(self.session_id))
 
-    def extend(self) -> None:
-        """Let the lease last for another `VERTEX_LEASE` seconds from now.
+    def extend(self, **fields: Any) -> None:
+        """Let the lease last for another `VERTEX_LEASE` seconds from now, and update these fields of the session.
 
         Raises LeaseLost if the session has ended or another worker has claimed it.
         """
-        self.update(lease_until=now_plus(settings.VERTEX_LEASE))
-        self.renewed = time.monotonic()
+        begun = time.monotonic()
+        self.update(**fields, lease_until=now_plus(settings.VERTEX_LEASE))
+        self.renewed = begun
 
     def renew(self) -> None:
         """Extend the lease if a third of its time has passed."""

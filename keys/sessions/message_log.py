@@ -5,8 +5,11 @@ A record in the keystore shows whether a database restore has removed a part of 
 """
 
 import os
+import time
 from collections import defaultdict
 from functools import partial
+
+from django.conf import settings
 
 from keys.models import ProtocolSession, SessionMessage
 from keys.sessions.batches import execute_all, flush_all, together
@@ -17,10 +20,11 @@ from mpc.hashing import TH
 from mpc.protocol import Frame
 from vertex.postgres.rows import select
 
-# Store the messages of a round, if the worker still has the session's lease.
+# Store the messages of a round, and extend the session's lease, if the worker still has it.
 _STORE = f"""
     WITH session AS (
-        UPDATE keys_protocolsession SET round = %s WHERE {HELD} RETURNING id)
+        UPDATE keys_protocolsession SET round = %s, lease_until = now() + %s * interval '1 second'
+         WHERE {HELD} RETURNING id)
     INSERT INTO keys_sessionmessage (session_id, outbound, round, sender, receiver, sealed)
     SELECT session.id, %s, %s, sender, receiver, sealed
       FROM session, unnest(%s::bytea[], %s::bytea[], %s::bytea[]) AS message (sender, receiver, sealed)
@@ -137,9 +141,10 @@ class SessionLog:
         places = [self._place(outbound, number, each.sender, each.receiver) for each in frames]
         sealed = [keys.wrap(ref, each.body, self._aad(place)) for each, place in zip(frames, places, strict=True)]
         senders, receivers = [each.sender for each in frames], [each.receiver for each in frames]
-        mine = [self._session.id, self._lease.fence]
+        mine, begun = [settings.VERTEX_LEASE, self._session.id, self._lease.fence], time.monotonic()
         if not together(execute_all, (_STORE, [number, *mine, outbound, number, senders, receivers, sealed])):
             raise LeaseLost(str(self._session.id))
+        self._lease.renewed = begun
         self._stored[outbound][number].extend(frames)
 
     def _place(self, outbound: bool, round: int, sender: bytes, receiver: bytes) -> bytes:

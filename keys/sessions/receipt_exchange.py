@@ -98,7 +98,7 @@ def _store_answer(
     if any(getattr(session, name) != value for name, value in fields.items()):
         # After new receipts, the worker reads the orders and the room again. That covers all reasons to wake it.
         fields |= {"woken": False} if new else {}
-        lease.update(**fields, poll_at=None)
+        lease.extend(**fields, poll_at=None)
     return new, fields
 
 

@@ -10,9 +10,8 @@ from urllib.parse import urlsplit
 from django.conf import settings
 
 from keys.models import Inbox, ProtocolSession
-from keys.sessions.batches import together
-from relay.client import Exchanged, Message, Relay
-from relay.wire import MAX_WAIT, ExchangeQuery, RoomExchange
+from keys.sessions.batches import step_aside, together
+from relay.client import MAX_WAIT, Exchanged, ExchangeQuery, Message, Relay, RoomExchange
 from vertex.errors import ApiError
 from vertex.outbound import relay_authorities
 
@@ -81,14 +80,20 @@ def exchange(session: ProtocolSession, messages: Sequence[Message], *, after: st
     asked = _Exchange(session, messages, after, want, time.monotonic() + wait)
     while (answer := together(_exchange_all, asked, remote=True)) is None:
         asked.messages = ()
+        if time.monotonic() > asked.until:  # the relay must not keep a session here by answering only the others
+            step_aside()
+            return _exchange_alone(asked)
     if isinstance(answer, Exception):
         raise answer
     return answer
 
 
+def _exchange_alone(asked: _Exchange) -> Exchanged:
+    return relay(asked.session.relay).exchange(asked.session.room, messages=asked.messages, **asked.query())
+
+
 def _exchange_all(asked: list[_Exchange]) -> Sequence[Exchanged | Exception | None]:
-    first, client = asked[0], relay(asked[0].session.relay)
     if len(asked) == 1:
-        return [client.exchange(first.session.room, messages=first.messages, **first.query())]
+        return [_exchange_alone(asked[0])]
     rooms = [RoomExchange(each.session.room, ExchangeQuery(**each.query()), tuple(each.messages)) for each in asked]
-    return client.exchange_all(rooms)
+    return relay(asked[0].session.relay).exchange_all(rooms)

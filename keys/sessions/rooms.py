@@ -10,6 +10,7 @@ from django.conf import settings
 
 from keys import clock
 from keys.models import KeyShare, ProtocolSession
+from keys.sessions.batches import step_aside
 from keys.sessions.relays import inbox, relay
 from mpc.hashing import TH
 from relay.client import Joined, Message, RelayRefused, RelayUnavailable
@@ -129,6 +130,7 @@ def restore_room(session: ProtocolSession) -> None:
     """
     if session.room_size is None:
         raise RelayRefused("room_not_found", "the relay has lost the room, whose size is unknown")
+    step_aside()
     relay(session.relay).join(
         session.room,
         party=bytes(session.share.identity.public).hex(),

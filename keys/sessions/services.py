@@ -19,6 +19,7 @@ from audit import services as audit
 from keys.calls import abandoned, operations
 from keys.models import KeyShare, Operation, ProtocolSession
 from keys.sessions import session_queue
+from keys.sessions.batches import step_aside
 from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.handler import handler_of, queue_of
 from keys.sessions.lease import Lease
@@ -314,6 +315,7 @@ def leave(session: ProtocolSession, *, refused: str | None = None) -> None:
     parties.
     """
     client, party = relay(session.relay), bytes(session.share.identity.public).hex()
+    step_aside()
     connection.close()
     try:
         if refused:

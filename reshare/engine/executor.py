@@ -15,7 +15,7 @@ from typing import Any
 import structlog
 
 from keys.receipts import audit_heads
-from keys.sessions.batches import one_commit, together
+from keys.sessions.batches import one_commit, short_waits, step_aside, together
 from keystore.directory import one_flush
 from reshare.engine.lock import exclusively, those_free
 from reshare.engine.snapshot import Snapshot, take_snapshots
@@ -47,6 +47,7 @@ def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> S
     """
     key = _Key((identity, gid), results or {})
     if not together(_advance_free, key):
+        step_aside()
         with exclusively(identity, gid):
             _advance([key])
     return key.snapshot
@@ -55,7 +56,7 @@ def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> S
 def _advance_free(keys: list[_Key]) -> list[bool]:
     """Advance the keys that no other worker handles now. Return whether each key is among them."""
     by_share = {key.share: key for key in keys}  # two attempts can be about the same share
-    with those_free(list(by_share)) as free:
+    with those_free(list(by_share)) as free, short_waits(keys):
         _advance([by_share[share] for share in free])
     return [key.share in free and by_share[key.share] is key for key in keys]
 

@@ -267,7 +267,9 @@ def test_vertex_detects_changes_of_its_own_log(vertex: Vertex, name: str, at: st
     found = chain_head()[0]
     if at == "start":
         assert not audit_heads.check_own_log()
+    set_reconciled(True)
     after = audit_heads.publish_head()
+    assert reconciled() is (at == "start"), "a restore under a running worker must start a new comparison"
     assert recorded_cuts() == [(4, found)], "recorded once"
     assert after[2] > shared[2]
     assert after[0] > found, "later heads must include the event about the change"

@@ -4,15 +4,19 @@ import os
 import stat
 import threading
 from functools import partial
+from unittest.mock import Mock
+from uuid import uuid4
 
 import pytest
-from django.db import transaction
+from django.db import OperationalError, transaction
 
 from audit import services as audit
 from audit.models import Event
-from keys.sessions import batches
+from keys.sessions import batches, relays
 from keys.sessions.batches import commit_all, flush_all, hurry, together
-from keystore import keystore
+from keys.shares.session_keys import SessionRecord, record_write
+from keystore import KeystoreUnavailable, keystore
+from relay.client import RelayRefused
 from relay.wire import MAX_ROOMS
 from tests.batches import in_batch
 from tests.life import Vertex
@@ -96,3 +100,35 @@ def test_sessions_share_the_flush_of_the_journal_and_go_on_only_after_it(
     )
     in_batch(partial(swap, "a"), partial(swap, "b"))
     assert seen == ["file", "file", "directory", "goes on", "goes on"]
+
+
+def test_no_session_goes_on_if_the_flush_fails(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fsync(fd: int) -> None:
+        if stat.S_ISDIR(os.fstat(fd).st_mode):
+            raise OSError("the disk has failed")
+
+    writes = [partial(record_write, uuid4(), SessionRecord("key", 1), known=None) for _ in range(2)]
+    keystore()
+    monkeypatch.setattr(os, "fsync", fsync)
+    results = in_batch(*(partial(together, flush_all, each) for each in writes))
+    assert [type(each) for each in results] == [KeystoreUnavailable] * 2
+
+
+def test_step_whose_commit_is_uncertain_is_not_repeated() -> None:
+    step = Mock(side_effect=OperationalError("the connection is lost"), __name__="step")
+    assert in_batch(*[partial(together, step, 0)] * 2) == [step.side_effect] * 2
+    assert step.call_count == 1
+
+
+@pytest.mark.parametrize(
+    "answer", [RelayRefused("not_found", "no such route"), [None, None]], ids=["earlier version", "withholds answers"]
+)
+def test_sessions_ask_alone_if_the_relay_does_not_serve_them_together(
+    monkeypatch: pytest.MonkeyPatch, answer: object
+) -> None:
+    client, session = Mock(exchange_all=Mock(side_effect=[answer])), Mock()
+    session.share.identity.public = bytes(32)
+    monkeypatch.setattr(relays, "relay", lambda url: client)
+    ask = partial(relays.exchange, session, [], after="", wait=0, want=1)
+    assert in_batch(ask, ask) == [client.exchange.return_value] * 2
+    assert client.exchange_all.call_count == 1

@@ -91,7 +91,10 @@ def test_share_that_fails_at_any_step_changes_no_outcome(
 
 
 @pytest.mark.parametrize("locked", ["by a worker", "in its row"])
-def test_busy_share_stops_no_other(attempt: Attempt, locked: str) -> None:
+@pytest.mark.parametrize("is_ahead", [False, True], ids=["at the same step", "at another step"])
+def test_busy_share_stops_no_other(attempt: Attempt, locked: str, is_ahead: bool) -> None:
+    if is_ahead:
+        attempt.advance("b")
     is_held, has_ended = threading.Event(), threading.Event()
 
     def hold() -> None:
