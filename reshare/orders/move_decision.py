@@ -90,6 +90,8 @@ def _leave_in_one_move(move: Move) -> None:
     mine = move.keys.filter(refused="")
     older = MovedKey.objects.filter(share__in=mine.values("share"), refused="").exclude(move=move)
     older = older.filter(move__state__in=(State.APPROVED, State.PAUSED))
+    # A share that came to this vertex with a move is still named in that move.
+    older = older.exclude(attempts__state__in=(Reshare.State.COMPLETE, Reshare.State.CLEAN))
     moving = list(older.filter(attempts__state__in=_BEGUN).values_list("share", flat=True))
     replaced = list(older.exclude(share__in=moving).values_list("id", flat=True))
     mine.filter(share__in=moving).update(refused="this key is in an older move, which has begun")

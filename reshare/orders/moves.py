@@ -146,6 +146,8 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
                 execute_later("SELECT FROM reshare_move WHERE id = %s FOR NO KEY UPDATE", [move.id])
                 if not execute(_HAS_PLACE, [AT_ONCE, UNANSWERED, move.id]):
                     continue
+                if not execute("SELECT FROM audit_deletion WHERE id = %s FOR UPDATE SKIP LOCKED", [deletion]):
+                    continue  # a wait would hold up the whole move; the key's own worker tries again
                 audit.deletion_confirm(
                     deletion_id=deletion, actor=move.approved_by, reason=f"move {move}", proposed_by=move.proposed_by
                 )

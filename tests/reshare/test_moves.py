@@ -1,11 +1,13 @@
 """Tests of moves: many keys that go to other vertices after one decision at each vertex."""
 
 import os
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any
 
 import pytest
 from django.conf import settings as configured
+from django.db import connections, transaction
 from django.utils import timezone
 
 from audit import services as audit
@@ -373,3 +375,28 @@ def test_key_in_use_by_another_user_is_unknown(vertex: Vertex) -> None:
     with pytest.raises(ApiError, match="does not exist"):
         ask(old[0], wanted(old[1], old, old))
     assert KeyShare.objects.filter(moves__isnull=False).count() == 0
+
+
+def test_key_that_came_with_a_move_can_move_again(vertex: Vertex) -> None:
+    old = vertex.keygen("abc", 2)
+    new = [*old[:2], vertex.party("d")]
+    first = [approve(ask(party, wanted(party, old, new))) for party in new][-1]
+    made = new_parties(new, reshare(vertex, new[:2], new[2:], 2))
+    second = approve(ask(made[2], wanted(made[2], made, made)))
+    assert (stages(first), stages(second)) == (["moved"], ["waiting"])
+
+
+def test_locked_deletion_does_not_hold_up_the_others(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    keys = [vertex.keygen("ab", 2) for _ in range(2)]
+    move = approve(ask(keys[0][0], *(wanted(key[0], key, key) for key in keys)))
+    with monkeypatch.context() as patch:
+        patch.setattr(moves, "AT_ONCE", 0)
+        for key in keys:
+            reshare(vertex, key, [], 2)
+    locked, free = move.keys.all()
+    with ThreadPoolExecutor(1) as pool, transaction.atomic():
+        Deletion.objects.select_for_update().get(key_id=locked.share_id)
+        confirming = pool.submit(moves.confirm_deletions, free.id)
+        pool.submit(connections.close_all)
+        assert confirming.result(timeout=10) == {free.id}
+    assert moves.confirm_deletions(locked.id) == {locked.id}
