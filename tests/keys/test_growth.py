@@ -103,10 +103,11 @@ def test_signature_scans_no_table(vertex: Vertex, parties: list[Party], monkeypa
             plans.extend(f"{line} for {sql}" for (line,) in driver.execute(f"EXPLAIN {sql}", params))
             driver.execute("RESET enable_seqscan")
 
-    def explain_written(sql: str, params: Any, **options: Any) -> Any:
+    def explain_written(sql: str, params: Any, method: str = "run", **options: Any) -> Any:
         connection.ensure_connection()
-        explain(sql, params)
-        return run_statement(sql, params, **options)
+        for each in params if method == "run_each" else [params]:
+            explain(sql, each)
+        return run_statement(sql, params, method, **options)
 
     def explain_others(execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:
         explain(sql, params)
