@@ -4,7 +4,6 @@ The rest of the room's state is in Redis. The process reads it when the room is 
 """
 
 import asyncio
-import hashlib
 import secrets
 from collections import Counter
 from collections.abc import Sequence
@@ -48,17 +47,17 @@ class Room:
         self.api_keys: dict[str, str] = {}  # the name of the API key that acts for each party
         self.changes = 0  # `Wakes.changes` before the state was read
         self._log: list[_Posted | None] = []
-        self._hashes: dict[tuple[str, int, str, str], bytes] = {}  # by slot
+        self._hashes: dict[tuple[str, int, str, str], int] = {}  # by slot
         self._cursors: Counter[str] = Counter()  # by party
         self._bytes: Counter[str] = Counter()  # by API key
 
     def post(self, api_key: str, messages: Sequence[Message]) -> list[Message]:
         """Store the messages, and return those that are new. Store nothing if one of them is refused."""
-        new, hashes = [], dict[tuple[str, int, str, str], bytes]()
+        new, hashes = [], dict[tuple[str, int, str, str], int]()
         for message in messages:
             slot = (message.session, message.round, message.sender, message.receiver)
-            digest = hashlib.sha256(message.body).digest()
-            known = self._hashes.get(slot) or hashes.get(slot)
+            digest = hash(message.body)  # a sender that finds a collision only hides its own message
+            known = self._hashes.get(slot, hashes.get(slot))
             if known is None:
                 hashes[slot] = digest
                 new.append(message)
