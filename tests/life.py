@@ -7,13 +7,15 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
-from django.db import connections
+from django.db import connection, connections
 from django.utils import timezone
 from msgspec.structs import replace
 
@@ -33,6 +35,7 @@ from reshare.models import Reshare
 from reshare.tasks import advance_task
 from tests.decided import with_approval
 from vertex.celery import app
+from vertex.postgres.rows import execute
 
 RELAY = "http://relay.test"
 State = ProtocolSession.State
@@ -341,6 +344,20 @@ def in_parallel(calls: Sequence[Callable[[], object]]) -> None:
         thread.start()
     for thread in threads:
         thread.join()
+
+
+def start_blocked(call: Callable[[], object]) -> Future[None]:
+    """Start a call in another thread. Return as soon as it waits for a lock of this thread's transaction."""
+
+    def call_and_close() -> None:
+        with closing(connection):
+            call()
+
+    result = ThreadPoolExecutor(1).submit(call_and_close)
+    while not execute("SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY(pg_blocking_pids(pid))"):
+        assert not result.done(), "the call did not wait for a lock"
+        time.sleep(0.01)
+    return result
 
 
 @pytest.fixture

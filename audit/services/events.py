@@ -67,7 +67,10 @@ def recorded_last() -> Iterator[None]:
 
 
 def append(action: str, actor: str, subject: str, data: list[str]) -> None:
-    """Write events to the log. The database locks the log, and computes the hashes (migration `0005_append`)."""
+    """Write events to the log. The database locks the log, and computes the hashes (migration `0005_append`).
+
+    Before that, it checks the foreign keys of the transaction's new rows, because these checks lock other rows.
+    """
     execute_later("SELECT audit_append(%s, %s, %s, %s::text[])", [action, actor, subject, data])
 
 

@@ -20,7 +20,7 @@ from keys.policies.builtin import KINDS, Approval, Count
 from keys.policies.external import NoServerApproval, ask_server
 from keys.policies.request import Action, GuardedCall
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import execute_later, fetch
 
 CountId = tuple[UUID, str, int]  # a count's rule, subject and period
 
@@ -203,26 +203,26 @@ def refusal_now(key: KeyShare, action: Action, fields: Mapping[str, Any]) -> str
 def _bindings(key: KeyShare, *, lock: bool = False) -> list[Binding]:
     """Return the rules of a key's policy and of its user's, ordered by the names of policies and rules.
 
-    With ``lock``, lock the policies until the commit.
+    With ``lock``, nobody can change the policies or give the user another one until the commit.
     """
-    if key.policy_id is None and key.user.default_policy_id is None:
+    if not lock and key.policy_id is None and key.user.default_policy_id is None:
         return []
-    query = """
-        SELECT id FROM keys_policy
-         WHERE id = %s OR id = (SELECT default_policy_id FROM keys_apiuser WHERE id = %s) ORDER BY name
-    """
-    ids = [policy for (policy,) in fetch(query + "FOR NO KEY UPDATE" * lock, [key.policy_id, key.user_id])]
+    # The weakest lock suffices, because `user_policy_set` takes the strongest.
+    query = "SELECT default_policy_id FROM keys_apiuser WHERE id = %s"
+    [(default,)] = fetch(query + " FOR KEY SHARE" * lock, [key.user_id])
+    ids = [policy for policy in (key.policy_id, default) if policy is not None]
     if not ids:
         return []
-    # Read the rules in a second statement. The first can't see a rule that was added while it waited for the lock.
-    # There are one or two ids. PostgreSQL reuses its plan for `IN`, but not for `= ANY`.
+    both = [ids[0], ids[-1]]  # PostgreSQL reuses its plan for `IN`, but not for `= ANY`
+    if lock:  # in a statement of its own, because it can't see a rule that was added while it waited
+        execute_later("SELECT FROM keys_policy WHERE id IN (%s, %s) ORDER BY name FOR NO KEY UPDATE", both)
     query = """
         SELECT {policy}, {rule}, statement_timestamp() FROM keys_policy AS policy
           JOIN keys_policy_rules AS held ON held.policy_id = policy.id
           JOIN keys_rule AS rule ON rule.id = held.rule_id
          WHERE policy.id IN (%s, %s) ORDER BY policy.name, rule.name
     """
-    return [Binding(*row) for row in fetch(query, [ids[0], ids[-1]], policy=Policy, rule=Rule)]
+    return [Binding(*row) for row in fetch(query, both, policy=Policy, rule=Rule)]
 
 
 def _each_rule_once(bindings: Iterable[Binding], *, external: bool) -> list[Binding]:

@@ -51,11 +51,7 @@ from vertex.errors import ApiError
 from vertex.postgres.rows import execute, fetch, select
 
 RELEASED = 4  # value of a session's `round` once its signature share may have been sent
-_LOCKED_SHARE = """
-    SELECT {share:-sealed_share-parties-erasure}, {user} FROM keys_keyshare AS share
-      JOIN keys_apiuser AS "user" ON "user".id = user_id
-     WHERE share.id = %s FOR NO KEY UPDATE OF share
-"""
+_LOCKED_SHARE = "SELECT {share:-sealed_share-parties-erasure} FROM keys_keyshare share WHERE id = %s FOR NO KEY UPDATE"
 
 
 @dataclass(frozen=True)
@@ -268,7 +264,7 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
     From now on the signature counts for the limits of policies.
     """
     with denials_recorded(), transaction.atomic():
-        [(key, key.user)] = fetch(_LOCKED_SHARE, [session.share_id], share=KeyShare, user=ApiUser)
+        [(key,)] = fetch(_LOCKED_SHARE, [session.share_id], share=KeyShare)
         require(key, "sign")
         check_api_key(session.operation)
         asked = items_of(session)

@@ -2,7 +2,6 @@
 
 import json
 import threading
-import time
 from functools import partial
 from typing import Any
 
@@ -17,8 +16,7 @@ from keys.policies.check import Denied, Permit, policy_check, use_permits
 from keys.policies.request import ACTIONS, GuardedCall
 from tests.api import Api, error_of
 from tests.keys.policed import SIGN, Fields, bind, decide_waiting_call, passes, policy_of, rule
-from tests.life import Vertex, in_parallel
-from vertex.postgres.rows import execute
+from tests.life import Vertex, in_parallel, start_blocked
 
 
 def test_call_must_pass_the_policies_of_both_key_and_user(key: KeyShare) -> None:
@@ -168,23 +166,19 @@ def test_a_call_is_checked_again_when_it_takes_effect(key: KeyShare) -> None:
     assert "message" in refused(permit)
 
 
-def test_rule_that_is_added_while_a_call_waits_for_the_policy_is_checked(vertex: Vertex) -> None:
+@pytest.mark.parametrize("change", ["a further rule of the key", "the first policy of the user"])
+def test_policy_that_changes_while_a_call_takes_effect_is_checked(vertex: Vertex, change: str) -> None:
     share = vertex.party("a").share
-    bind(share, rule("rate", calls=3, seconds=60))
+    prefix = rule("message_prefix", prefixes=["01"])
+    default = policy_of(prefix, name="default")
+    if change == "a further rule of the key":
+        bind(share, rule("rate", calls=3, seconds=60))
     permit = policy_check(key=share, action="sign", fields=SIGN)
-    prefix, refused = rule("message_prefix", prefixes=["01"]), []
-
-    def use() -> None:
-        with pytest.raises(Denied) as denied, transaction.atomic():
-            use_permits([permit])
-        refused.append(denied.value.reason)
-
     with transaction.atomic():
-        services.policy_rule_add(policy_id=share.policy_id, rule_id=prefix.id, actor="admin")
-        waiting = threading.Thread(target=in_parallel, args=([use],))
-        waiting.start()
-        while not execute("SELECT FROM pg_locks WHERE NOT granted"):
-            assert waiting.is_alive(), "the call did not wait for the policy"
-            time.sleep(0.01)
-    waiting.join()
-    assert refused == ["the message begins with none of the allowed prefixes"]
+        if share.policy_id:
+            services.policy_rule_add(policy_id=share.policy_id, rule_id=prefix.id, actor="admin")
+        else:
+            services.user_policy_set(user_id=share.user_id, policy_id=default.id, actor="admin")
+        call = start_blocked(transaction.atomic(lambda: use_permits([permit])))
+    with pytest.raises(Denied, match="the message begins with none of the allowed prefixes"):
+        call.result()

@@ -11,15 +11,16 @@ from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
-from django.db import OperationalError
+from django.db import OperationalError, transaction
 from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Event
-from keys.models import KeyShare, Operation, PairState, ProtocolSession, Stop
-from keys.services.signing import SignHandler, pair_check, release
+from keys.models import ApiUser, KeyShare, Operation, PairState, ProtocolSession, Stop
+from keys.services.signing import SignHandler, pair_check, release, sign_request
 from keys.sessions import worker
 from keys.sessions.lease import Lease, LeaseLost
+from keys.sessions.rooms import Room
 from keys.sessions.services import room_full
 from keys.sessions.worker import api_error
 from keys.shares.bans import destroy_banned_pairs
@@ -30,7 +31,7 @@ from mpc.errors import Abort, Blame, CheckFailed
 from mpc.protocol import Release
 from mpc.sign import PairCheck
 from tests.keys.session_runs import signing_session
-from tests.life import Vertex, in_parallel
+from tests.life import Vertex, in_parallel, start_blocked
 from tests.mpc.simulator import identity, key
 from tests.reshare.attempts import old_share, public
 from vertex.errors import ApiError
@@ -251,3 +252,18 @@ def test_waiting_signature_ends_if_its_api_key_was_revoked_while_it_joined(verte
     vertex.run_signers()
     operation.refresh_from_db()
     assert (operation.state, (operation.result or {})["err_type"]) == ("failed", "access_denied")
+
+
+@pytest.mark.parametrize("locked", [KeyShare, ApiUser])
+def test_call_to_sign_does_not_deadlock_with_a_change_of_its_share_or_user(vertex: Vertex, locked: Any) -> None:
+    """A reshare, a new policy and a new API key all lock such a row, and then record an event."""
+    [party, _] = vertex.keygen("ab", 2, "ed25519")
+    room, operation = vertex.room(2), Operation(user=party.user, action="ed25519.sign", deadline=timezone.now())
+    fields = {"key_id": party.key_id, "msg": b"", "room": Room(room, None, operation.deadline)}
+    with transaction.atomic():
+        list(locked.objects.select_for_update())
+        call = start_blocked(lambda: sign_request(user=party.user, operation=operation, scheme="ed25519", **fields))
+        audit.record(action="policy.attached", actor="admin", subject="", data={})
+    call.result()
+    newest = Event.objects.order_by("-seq").values_list("action", flat=True)[:2]
+    assert list(newest) == ["sign.requested", "policy.attached"]

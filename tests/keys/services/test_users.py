@@ -3,13 +3,17 @@
 from collections.abc import Callable
 from typing import Any
 
-from django.db import connection
+from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
+from audit import services as audit
 from audit.models import Event
-from keys.models import ApiKey, ApiUser
+from keys.caller import check_caller
+from keys.models import ApiKey, ApiUser, Operation
+from keys.services.users import api_key_create, api_key_revoke
 from tests.api import Api, error_of, row_counts
 from tests.keys.views.test_keys import new_key
+from tests.life import start_blocked
 
 UNKNOWN_USER = "00000000-0000-4000-8000-000000000000"
 
@@ -123,3 +127,15 @@ def test_admin_can_list_all_keys_and_those_of_a_user(admin: Api, alice: Api, bob
     assert not [query for query in queries if "sealed_share" in query["sql"]], "the list needs no sealed shares"
     for user, lines in ((alice.user, [line]), (bob.user, [])):
         assert admin.call(f"GET /admin/list-all-user-keys?user_id={user.id}").json() == {"keys": lines}
+
+
+def test_revocation_of_several_api_keys_does_not_deadlock_with_a_signature(transactional_db: None) -> None:
+    user = ApiUser.objects.create(name="alice")
+    first, _ = api_key_create(user_id=user.id, actor="admin")
+    second, _ = api_key_create(user_id=user.id, actor=f"user:{user.id}", caller=first.public_id)
+    with transaction.atomic():
+        check_caller(Operation(token=second.public_id))
+        revocation = start_blocked(lambda: api_key_revoke(api_key=first.public_id, actor="admin"))
+        audit.record(action="sign.released", actor="system", subject="", data={})
+    revocation.result()
+    assert not ApiKey.objects.filter(revoked_at=None).exists()
