@@ -91,13 +91,14 @@ def api_key_create(
     If the user makes the call with an API key (`caller`), the new key expires no later than that key. Anybody else
     needs a decision of two people if the user has key shares.
     """
-    user, issued_to = _locked(user_id), actor  # locked, so that the user can't be deleted meanwhile
+    user, issued_to = _locked(user_id), actor  # so that neither user nor `caller` can be removed meanwhile
     if actor == f"user:{user_id}":
         if user.api_keys.filter(issued_to__startswith=MADE_WITH).count() >= MAX_OWN_KEYS:
             text = f"you have made {MAX_OWN_KEYS} API keys: use one of them. Revoked ones are deleted after some time"
             raise ApiError("bad_request_params", text)
-        ends = ApiKey.objects.values_list("expires_at", flat=True).filter(public_id=caller).first()
-        expires_at = min((end for end in (expires_at, ends) if end is not None), default=None)
+        valid = user.api_keys.filter(revoked_at=None)
+        maker = get_or_refuse(valid, "access_denied", "the API key that made this call was revoked", public_id=caller)
+        expires_at = min((end for end in (expires_at, maker.expires_at) if end is not None), default=None)
         issued_to = MADE_WITH + caller
     elif _holds_shares(user):
         decision = _valid_decision(user_id, actor, caller) or _decide(user_id, actor, caller)
@@ -184,6 +185,8 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
         keys = keys.filter(user_id=user_id)
     if not keys.exists():
         raise ApiError("api_key_not_found", "there is no such API key")
+    # Wait for API keys that are being made. The stronger lock of `_locked` could deadlock with a signature.
+    list(ApiUser.objects.select_for_update(of=("self",), no_key=True).filter(api_keys__public_id=public_id))
     family = [public_id]
     for each in family:  # the loop also visits the ids that it appends
         made = ApiKey.objects.filter(issued_to=MADE_WITH + each).exclude(public_id=caller)

@@ -1,8 +1,10 @@
 """Tests of API users and their keys over REST."""
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import Any
 
+import pytest
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
@@ -14,6 +16,7 @@ from keys.services.users import api_key_create, api_key_revoke
 from tests.api import Api, error_of, row_counts
 from tests.keys.views.test_keys import new_key
 from tests.life import start_blocked
+from vertex.errors import ApiError
 
 UNKNOWN_USER = "00000000-0000-4000-8000-000000000000"
 
@@ -138,4 +141,20 @@ def test_revocation_of_several_api_keys_does_not_deadlock_with_a_signature(trans
         revocation = start_blocked(lambda: api_key_revoke(api_key=first.public_id, actor="admin"))
         audit.record(action="sign.released", actor="system", subject="", data={})
     revocation.result()
+    assert not ApiKey.objects.filter(revoked_at=None).exists()
+
+
+@pytest.mark.parametrize("first", ["creation", "revocation"])
+def test_no_api_key_survives_that_a_thief_makes_during_the_revocation(transactional_db: None, first: str) -> None:
+    user = ApiUser.objects.create(name="alice")
+    stolen, _ = api_key_create(user_id=user.id, actor="admin")
+    calls: dict[str, Callable[[], object]] = {
+        "creation": lambda: api_key_create(user_id=user.id, actor=f"user:{user.id}", caller=stolen.public_id),
+        "revocation": lambda: api_key_revoke(api_key=stolen.public_id, actor="admin"),
+    }
+    with transaction.atomic():
+        calls.pop(first)()
+        second = start_blocked(*calls.values())
+    with nullcontext() if first == "creation" else pytest.raises(ApiError, match="was revoked"):
+        second.result()
     assert not ApiKey.objects.filter(revoked_at=None).exists()
