@@ -15,6 +15,7 @@ from vertex_client.quorum import MoveProgress
 
 from cluster.cluster import CHECKOUT, Cluster
 from reshare.services.verify_moves import BadProof, verify
+from tests.cluster.outside import until
 
 NAMES = "abcd"
 
@@ -123,9 +124,11 @@ def test_failed_move_is_tried_again(quorum: Quorum) -> None:
     key, stopped = quorum.keygen("ed25519", 2, ["a", "b", "c"]), quorum.vertices["b"]
     stopped.stop(reason="test")
     try:
-        assert move(quorum, [key], "c", "d").stages == {"failed": 1}
+        failed = move(quorum, [key], "c", "d")
     finally:
         stopped.start(reason="test")
+    assert failed.stages == {"failed": 1}
+    assert "b: vertex_stopped" in failed.failures[key.public_key]
     assert move(quorum, [key], "c", "d").stages == {"moved": 1}
 
 
@@ -147,3 +150,14 @@ def test_all_shares_of_a_vertex_are_refreshed_with_one_decision(quorum: Quorum) 
     key = quorum.keygen("ed25519", 2, ["a", "b"])
     assert move(quorum, [key], "a", "a").stages == {"moved": 1}
     assert quorum.find(key.public_key).generation == 2
+
+
+def test_vertex_that_has_joined_with_a_move_is_asked_about_the_next_refresh(quorum: Quorum) -> None:
+    key = quorum.keygen("ed25519", 2, ["a", "b", "c"])
+    assert move(quorum, [key], "c", "d").stages == {"moved": 1}
+    until(lambda: [quorum.find(key.public_key).states.get(name) for name in "abd"], ["active"] * 3)
+    asked = set[str]()
+    for progress in quorum.move([quorum.find(key.public_key)], "a", "a", timeout=100):
+        asked.update(progress.undecided)
+        approve(quorum, progress)
+    assert (asked, progress.stages) == ({"a", "b", "d"}, {"moved": 1})

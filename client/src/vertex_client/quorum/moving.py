@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from vertex_client.answers import Move, MovedKey, NewKey
-from vertex_client.errors import QuorumError
+from vertex_client.errors import NOT_WAITED_FOR, QuorumError
 from vertex_client.quorum.changing import POLL, Changing
 from vertex_client.quorum.keys import Key, current_generation, group_by_generation
 from vertex_client.quorum.together import Answers
@@ -203,7 +203,9 @@ class Moving(Changing):
             wanted = {(plan.key_ids[name], plan.new_parties) for plan in mine}
             known, covered = [], set()
             async for move in self._moves(name):
-                if found := {(key.key_id, key.keygen_ids) for key in move.keys if key.stage != "refused"} & wanted:
+                # A key that has joined a quorum keeps its id, so its finished move looks like a refresh of it.
+                unfinished = [key for key in move.keys if key.stage not in ("refused", "moved")]
+                if found := {(key.key_id, key.keygen_ids) for key in unfinished} & wanted:
                     known.append(move)
                     covered |= found
             missing = [plan for plan in mine if (plan.key_ids[name], plan.new_parties) not in covered]
@@ -239,10 +241,18 @@ class Moving(Changing):
             try:
                 await self._store_shares(plan.key, plan.to, plan.key.threshold, away, joined=plan.joined)
             except QuorumError as error:
-                failures[plan.key.public_key] = str(next(iter(error.failures.values())))
+                failures[plan.key.public_key] = _cause(error)
 
         first = sorted(plans, key=lambda plan: len(plan.key.names) > plan.key.threshold)
         await _few_at_once(reshare, first)
+
+
+def _cause(error: QuorumError) -> str:
+    """Return the error of one vertex. Prefer a vertex that has refused to one that only saw the protocol fail."""
+    name, failure = min(
+        error.failures.items(), key=lambda each: each[1].err_type in ("executor_result", NOT_WAITED_FOR)
+    )
+    return f"{name}: {failure}"
 
 
 def _lost_party(key: Key, leaving: str) -> bool:
