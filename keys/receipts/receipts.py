@@ -135,12 +135,18 @@ def store(encoded: bytes, receipt: Receipt, *, own: bool = False) -> bool:
 
 def store_all(verified: Mapping[bytes, Receipt], *, own: bool = False) -> list[bytes]:
     """Do `store` for several receipts, which are given by their encodings. Return those that were stored."""
+    verified = dict(in_storing_order(verified.items()))
     rows = []
     for encoded, receipt in verified.items():
         signed, head = [receipt.subject, receipt.kind, receipt.party], head_in(receipt.body)
         published = [head.seq, head.hash, head.number] if head is not None else [None] * 3
         rows.append([*signed, fingerprint(encoded), receipt.gid, encoded, *signed, MAX_PER_SIGNER, own, *published])
     return [encoded for encoded, stored in zip(verified, fetch_each(_STORE, rows), strict=True) if stored]
+
+
+def in_storing_order(verified: Iterable[tuple[bytes, Receipt]]) -> list[tuple[bytes, Receipt]]:
+    """Sort receipts, because two transactions deadlock if they store the same ones in different orders."""
+    return sorted(verified, key=lambda each: (each[1].subject, each[1].party, each[1].kind))
 
 
 def find(subject: bytes) -> list[tuple[bytes, Receipt]]:

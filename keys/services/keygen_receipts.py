@@ -62,7 +62,7 @@ def receive(*, key: KeyShare, bundle: Bundle, actor: str) -> int:
         audit.record_refusal(action="receipts.refused", actor=actor, subject=str(key.id), data=data)
         raise
     with transaction.atomic():
-        new = sum(receipts.store(encoded, receipt) for encoded, receipt in parsed)
+        new = len(receipts.store_all(dict(parsed)))
         if statement is not None and bundle.preimage is not None:
             receipts.store_statement(subject=sid, digest=statement.digest, preimage=bundle.preimage)
         if new:

@@ -61,7 +61,7 @@ def receive(*, rid: bytes, bundle: Bundle, actor: str) -> int:
     with transaction.atomic():
         new = sum(
             receipts.store(encoded, receipt)
-            for encoded, receipt in parsed
+            for encoded, receipt in receipts.in_storing_order(parsed)
             if receipt.subject == rid or other_attempts.below_receipt_limit(receipt)
         )
         if statement is not None and bundle.preimage is not None:

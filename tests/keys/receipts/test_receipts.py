@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from django.db import transaction
 
 from keys.models import Receipt, Statement
 from keys.receipts import receipts
@@ -21,7 +22,7 @@ from keys.receipts.receipts import (
 )
 from keys.receipts.storage_proofs import issue_keygen_receipt, prove_possession, stored_parties, verify_possession
 from mpc.identity import Identity
-from tests.life import Vertex
+from tests.life import Vertex, start_blocked
 from tests.mpc.simulator import identity, key
 
 RID, GID, DIGEST = bytes([1] * 32), bytes([2] * 32), bytes([3] * 32)
@@ -168,3 +169,15 @@ class TestStored:
         first = issue_keygen_receipt(identity=identity("a"), share=share, sid=RID, digest=DIGEST)
         assert issue_keygen_receipt(identity=identity("a"), share=share, sid=RID, digest=GID) == first
         assert parse(first).digest == DIGEST
+
+
+@pytest.mark.parametrize("order", ["ab", "ba"])
+def test_workers_that_store_the_same_receipts_do_not_deadlock(transactional_db: None, order: str) -> None:
+    given = {encoded: parse(encoded) for encoded in map(receipt, order)}
+    first, second = receipts.in_storing_order(given.items())
+    with transaction.atomic():
+        store(*first)
+        other = start_blocked(transaction.atomic(lambda: receipts.store_all(given)))
+        store(*second)
+    other.result()
+    assert Receipt.objects.count() == 2
