@@ -17,7 +17,8 @@ from vertex.requests import request_id
 _ACTION = re.compile(r"[a-z_]+(\.[a-z_]+)+\Z")
 _ACTOR = re.compile(r"(admin|system|user:[0-9a-f-]{36}|operator:.{1,150})\Z")
 _MAX_DATA = 65_536
-_held: ContextVar[list[tuple[str, str, str, list[str]]] | None] = ContextVar("held", default=None)
+_Event = tuple[str, str, str, list[str]]  # the arguments of `append`
+_held: ContextVar[list[_Event] | None] = ContextVar("held", default=None)
 
 
 def record(*, action: str, actor: str, subject: str, data: dict[str, Any]) -> None:
@@ -44,26 +45,31 @@ def record_each(*, action: str, actor: str, subject: str, data: Sequence[dict[st
     texts = [chain.canonical(each) for each in data]
     if any(len(text) > _MAX_DATA for text in texts):
         raise ValueError(f"the data of an event must have at most {_MAX_DATA} characters")
+    _append_or_hold((action, actor, subject, texts))
+
+
+def _append_or_hold(event: _Event) -> None:
     if (held := _held.get()) is not None:
-        held.append((action, actor, subject, texts))
+        held.append(event)
     else:
-        append(action, actor, subject, texts)
+        append(*event)
 
 
 @contextmanager
 def recorded_last() -> Iterator[None]:
     """Append the events of the `with` block at its end, so that a transaction with many changes locks the log last.
 
-    Don't roll back to a savepoint in the block, because its events would stay.
+    An error drops the block's events. So a savepoint in the block needs a block of its own, which passes its events on
+    only if it succeeds.
     """
-    held: list[tuple[str, str, str, list[str]]] = []
+    held: list[_Event] = []
     token = _held.set(held)
     try:
         yield
     finally:
         _held.reset(token)
     for event in held:
-        append(*event)
+        _append_or_hold(event)
 
 
 def append(action: str, actor: str, subject: str, data: list[str]) -> None:

@@ -151,6 +151,7 @@ def key_policy_set(*, key_id: UUID, policy_id: UUID | None, actor: str) -> Decis
 
 
 @transaction.atomic
+@audit.recorded_last()
 def received_rules_attach(*, key_id: UUID, actor: str) -> Policy:
     """Create a policy with a share's present rules and those that the old quorum's parties sent, and attach it.
 
@@ -166,6 +167,7 @@ def received_rules_attach(*, key_id: UUID, actor: str) -> Policy:
 
 
 @transaction.atomic
+@audit.recorded_last()
 def rules_attach_before_joining(
     *, about: str, received: Sequence[Mapping[str, Any]], keys: Iterable[UUID], actor: str
 ) -> None:
@@ -345,7 +347,9 @@ def _named(arguments: Mapping[str, Any]) -> Policy | None:
 
 
 def _key(key_id: UUID) -> KeyShare:
-    keys = KeyShare.objects.select_for_update(of=("self",)).select_related("policy", "user__owner")
+    """Return a key. Lock all shares of its party now, because a signature locks its share before the policies."""
+    list(KeyShare.objects.select_for_update(of=("self",)).filter(identity__shares=key_id).order_by("created_at"))
+    keys = KeyShare.objects.select_related("policy", "user__owner")
     return get_or_refuse(keys, "key_id_not_exists", "there is no such key", id=key_id)
 
 

@@ -200,11 +200,12 @@ def share_row_from_journal(record: Mapping[str, Any]) -> tuple[KeyShare, bool]:
         identity = next(iter(select(PartyIdentity, "public = %s", [bytes.fromhex(record["identity"])])), None)
         if identity is None:
             raise PartyIdentity.DoesNotExist
-        predecessor = next(iter(select(KeyShare, "id = %s", [record["predecessor"]])), None)
+        # With this lock, a change of the party's policy happens either before this row is made, or for this row too.
+        predecessor = next(iter(select(KeyShare, "id = %s FOR KEY SHARE", [record["predecessor"]])), None)
         new = KeyShare(
             id=key_id,
             user_id=record["user"],
-            policy_id=record["policy"],
+            policy_id=_newest_policy(record, predecessor),
             predecessor=predecessor,
             name=predecessor.title if predecessor is not None else "",
             identity=identity,
@@ -231,6 +232,14 @@ def share_row_from_journal(record: Mapping[str, Any]) -> tuple[KeyShare, bool]:
                 share_id=key_id, peer=bytes.fromhex(party), defaults={"banned_at": fields["backed_up_at"]}
             )
     return share_read(key_id), bool(updated)
+
+
+def _newest_policy(record: Mapping[str, Any], predecessor: KeyShare | None) -> uuid.UUID | str | None:
+    """Return the id of a new share's policy, which may have changed since the journal's record was written.
+
+    If the old share is still active, the database was restored from before the reshare, and the record is newer.
+    """
+    return record["policy"] if predecessor is None or predecessor.state == State.ACTIVE else predecessor.policy_id
 
 
 def share_read(key_id: uuid.UUID) -> KeyShare:

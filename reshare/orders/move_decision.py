@@ -98,6 +98,7 @@ def _leave_in_one_move(move: Move) -> None:
     MovedKey.objects.filter(id__in=replaced).update(refused=f"the move {move.id} replaces this one")
 
 
+@audit.recorded_last()
 def _attach_policies(move: Move, actor: str) -> None:
     """Attach the policies of the old quorum to the keys with which this vertex joins it.
 

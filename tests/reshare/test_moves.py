@@ -24,10 +24,11 @@ from reshare.services import move_keys
 from reshare.services.move_keys import WantedKey, move_detail, move_request
 from reshare.services.start_reshare import existing_request
 from tests.decided import abort, confirm, decide
-from tests.life import Party, Vertex
+from tests.life import Party, Vertex, start_blocked
 from tests.reshare.requests import new_parties, new_quorum, refresh, request_fields, reshare
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
+from vertex.postgres.rows import execute
 
 
 def wanted(party: Party, old: list[Party], new: list[Party], threshold: int = 2) -> WantedKey:
@@ -182,6 +183,19 @@ def test_joining_key_keeps_its_own_rules(vertex: Vertex) -> None:
     move = approve(ask(joining, wanted(joining, old, [*old, joining])))
     kinds = {rule["kind"] for each in policies_with_rules(joining.share) for rule in each["rules"]}
     assert (stages(move), kinds) == (["waiting"], {"allowed_actions", "message_prefix"})
+
+
+def test_approval_that_attaches_rules_does_not_deadlock_with_a_signature(vertex: Vertex) -> None:
+    old, joining = vertex.keygen("ab", 2, "ed25519"), vertex.party("d", "ed25519")
+    bind_all(old)
+    bind(joining, "rate", calls=1, seconds=1)
+    move = ask(joining, wanted(joining, old, [*old, joining]))
+    with transaction.atomic():
+        execute("SELECT FROM keys_rule FOR KEY SHARE")  # as a signature does that begins a rule's count
+        approved = start_blocked(lambda: approve(move))
+        audit.record(action="sign.released", actor="system", subject="", data={})
+    approved.result()
+    assert (move.state, stages(move)) == ("approved", ["waiting"])
 
 
 def test_received_policy_without_rules_does_not_count(vertex: Vertex) -> None:

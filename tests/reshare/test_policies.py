@@ -1,22 +1,28 @@
 """Tests of policies during the life of a key: refused calls change nothing, and new shares keep their policies."""
 
+from functools import partial
 from typing import Any
 
 import pytest
+from django.db import transaction
 
 from audit.models import Decision, Refusal
 from keys import stopping
 from keys.calls.sealed_secrets import AnswerKey
-from keys.models import KeyShare, ProtocolSession, ShareExport
+from keys.models import KeyShare, PairState, Policy, ProtocolSession, ShareExport
 from keys.policies import services
+from keys.policies.check import Permit, use_permits
+from keys.policies.request import GuardedCall
 from keys.services import backup, batch_signing
+from keys.shares.storage import journal_entry, share_row_from_journal, share_store
+from reshare.engine import step_runner
 from reshare.models import Reshare
 from reshare.protocol import session as kind
 from reshare.services import delete_share
 from reshare.services.start_reshare import departing_request, existing_request, joining_request, refresh_request
 from tests.audit.logged import refused_calls
 from tests.decided import with_approval
-from tests.life import Party, Vertex
+from tests.life import Party, Vertex, start_blocked
 from tests.reshare.requests import new_quorum, refresh, request_fields, reshare
 from vertex.errors import ApiError
 
@@ -140,6 +146,58 @@ def test_policy_attached_during_a_reshare_applies_to_the_new_share(vertex: Verte
     assert successor(parties[0]).policy_id == parties[0].share.policy_id is not None
     services.key_policy_set(key_id=parties[0].key_id, policy_id=None, actor="admin")
     assert successor(parties[0]).policy_id is None
+
+
+@pytest.mark.parametrize("change", ["attached", "detached and deleted"])
+def test_new_share_gets_a_policy_that_changes_before_its_row_exists(
+    vertex: Vertex, monkeypatch: pytest.MonkeyPatch, change: str
+) -> None:
+    parties = vertex.keygen("ab", 2, "ed25519")
+    if change != "attached":
+        bind(parties[0], "allowed_actions", actions=["refresh"])
+
+    def store_and_change(*, key: KeyShare, **stored: Any) -> None:
+        share_store(key=key, **stored)
+        if key.predecessor_id != parties[0].key_id:
+            return
+        if change == "attached":
+            bind(parties[0], "allowed_actions", actions=["refresh"])
+        else:
+            services.key_policy_set(key_id=parties[0].key_id, policy_id=None, actor="admin")
+            services.policy_delete(policy_id=Policy.objects.get().id, actor="admin")
+
+    monkeypatch.setattr(step_runner, "share_store", store_and_change)
+    refresh(vertex, parties)
+    assert (successor(parties[0]).state, successor(parties[0]).policy) == ("active", Policy.objects.first())
+
+
+def test_new_share_gets_a_policy_that_is_attached_while_its_row_is_made(vertex: Vertex) -> None:
+    parties = vertex.keygen("ab", 2, "ed25519")
+    [row, _] = reshare(vertex, parties, [], 2)
+    record = journal_entry(successor(parties[0]))
+    assert record is not None
+    Reshare.objects.filter(id=row.id).update(new_share=None)
+    PairState.objects.filter(share=successor(parties[0])).delete()
+    successor(parties[0]).delete()
+    with transaction.atomic():
+        bind(parties[0], "allowed_actions", actions=["refresh"])
+        stored = start_blocked(lambda: share_row_from_journal(record))
+    stored.result()
+    assert successor(parties[0]).policy == Policy.objects.get()
+
+
+def test_policy_attached_by_an_old_key_id_does_not_deadlock_with_a_signature(vertex: Vertex) -> None:
+    parties = vertex.keygen("ab", 2, "ed25519")
+    refresh(vertex, parties)
+    policy = services.policy_create(name="of user and key", rules=[], actor="admin")
+    services.user_policy_set(user_id=parties[0].user.id, policy_id=policy.id, actor="admin")
+    attach = partial(services.key_policy_set, key_id=parties[0].key_id, policy_id=policy.id, actor="admin")
+    with transaction.atomic():
+        signing = KeyShare.objects.select_for_update(no_key=True).get(predecessor=parties[0].key_id)
+        attached = start_blocked(attach)
+        use_permits([Permit(GuardedCall.from_fields(signing, "sign", {"msg": b""}))])
+    attached.result()
+    assert successor(parties[0]).policy == policy
 
 
 def test_reshare_to_parties_without_the_rules_needs_approval(vertex: Vertex) -> None:
