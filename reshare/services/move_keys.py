@@ -216,9 +216,10 @@ def _key_progress(
     """Return a key's progress, given its last attempt. `left` are the parties that have not erased their shares."""
     old = row.facts["old"]["parties"]
     stage = _STAGES.get(state, "failed") if state is not None else "waiting"
-    refused = (
-        "" if stage in ("committed", "moved") else row.refused or (lapsed if stage in ("waiting", "failed") else "")
-    )
+    refused = (row.refused or lapsed) if stage in ("waiting", "failed") else ""
+    if row.refused and stage in ("moving", "stored"):
+        why = row.refused.removesuffix(": ask again")
+        refused = f"{why}. Its reshare is still open, and completes if enough vertices confirm the deletion"
     stage = "refused" if refused else stage
     return {
         "key_id": row.facts["key_id"],

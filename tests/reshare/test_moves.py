@@ -139,7 +139,8 @@ def test_rule_added_after_the_reshare_keeps_the_old_share(vertex: Vertex, monkey
     monkeypatch.undo()
     moves.confirm_deletions(move.keys.get().id)
     assert Deletion.objects.get(own=True, key_id=old[0].key_id).state == "pending"
-    assert move_detail(move)["keys"][0]["reason"] == moves.CHANGED
+    reason = move_detail(move)["keys"][0]["reason"]
+    assert reason.startswith("the key has changed since operators were shown it. Its reshare is still open")
 
 
 def test_key_that_is_moving_already_stays_in_its_older_move(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
