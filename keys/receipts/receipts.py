@@ -135,13 +135,13 @@ def store(encoded: bytes, receipt: Receipt, *, own: bool = False) -> bool:
 
 def store_all(verified: Mapping[bytes, Receipt], *, own: bool = False) -> list[bytes]:
     """Do `store` for several receipts, which are given by their encodings. Return those that were stored."""
-    verified = dict(in_storing_order(verified.items()))
-    rows = []
-    for encoded, receipt in verified.items():
+    rows = {}
+    for encoded, receipt in in_storing_order(verified.items()):
         signed, head = [receipt.subject, receipt.kind, receipt.party], head_in(receipt.body)
         published = [head.seq, head.hash, head.number] if head is not None else [None] * 3
-        rows.append([*signed, fingerprint(encoded), receipt.gid, encoded, *signed, MAX_PER_SIGNER, own, *published])
-    return [encoded for encoded, stored in zip(verified, fetch_each(_STORE, rows), strict=True) if stored]
+        rows[encoded] = [*signed, fingerprint(encoded), receipt.gid, encoded, *signed, MAX_PER_SIGNER, own, *published]
+    stored = dict(zip(rows, fetch_each(_STORE, list(rows.values())), strict=True))
+    return [encoded for encoded in verified if stored[encoded]]
 
 
 def in_storing_order(verified: Iterable[tuple[bytes, Receipt]]) -> list[tuple[bytes, Receipt]]:
