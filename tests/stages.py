@@ -38,13 +38,13 @@ class Stage:
 STAGES = (
     Stage("test", "unit", 300, "", ("-n", "2", "--dist=worksteal")),
     Stage("test", "end-to-end", 100, "end_to_end", ("--timeout=300",)),
-    Stage("check", "life cycle", 150, "reshare", ("-n", "2", "--dist=worksteal")),
-    Stage("check", "attacks", 120, "mpc/attacks/test_table.py", ("-n", "2")),
-    Stage("check", "model", 150, "reshare/model", ("-n", "2", "--timeout=300")),
-    Stage("check", "cluster", 700, "cluster", ("--timeout=300",)),
-    Stage("check", "faults", 250, "faults", ("--timeout=900",)),
-    Stage("check", "fuzz", 150, "fuzz", ("--timeout=300",)),
-    Stage("check", "image", 200, "image", ("--timeout=900",)),
+    Stage("check", "life cycle", 185, "reshare", ("-n", "2", "--dist=worksteal")),
+    Stage("check", "attacks", 100, "mpc/attacks/test_table.py", ("-n", "2")),
+    Stage("check", "model", 130, "reshare/model", ("-n", "2", "--timeout=300")),
+    Stage("check", "cluster", 800, "cluster", ("--timeout=300",)),
+    Stage("check", "faults", 190, "faults", ("--timeout=900",)),
+    Stage("check", "fuzz", 160, "fuzz", ("--timeout=300",)),
+    Stage("check", "image", 235, "image", ("--timeout=900",)),
     Stage("drill", "drill", 600, "drill", ("--timeout=900",)),
 )
 
