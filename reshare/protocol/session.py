@@ -1,7 +1,9 @@
 """The protocol session of a reshare: the data stored between its rounds, and the exchange of receipts after them."""
 
+from contextlib import suppress
 from datetime import timedelta
 from functools import partial
+from itertools import compress
 from typing import Any, ClassVar, cast
 
 from django.conf import settings
@@ -36,7 +38,7 @@ from reshare.orders.moves import check_still_approved
 from reshare.protocol.hello import completion_receipts, highest_k
 from reshare.protocol.old_quorum import old_quorum_of
 from vertex.errors import ApiError
-from vertex.postgres.rows import attach, fetch, now_plus, select, update
+from vertex.postgres.rows import attach, fetch, fetch_each, now_plus, select, update
 
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
 
@@ -127,8 +129,7 @@ class ReshareHandler(SessionHandler):
             limits = {"began_at": now_plus(), "store_by": hello.store_by, "vote_by": hello.vote_by}
             begun = {"rid": hello.rid, "hellos": hello.hellos, "run": run, "state": State.RUNNING, **limits}
             rows = update(Reshare, "id = %s AND rid IS NULL", [row.id], begun | preimages.attempt_columns(hello))
-            for encoded in {each for known in hello.receipts.values() for each in known}:
-                _keep_from_hello(encoded)
+            _keep_from_hellos({each for known in hello.receipts.values() for each in known})
             if rows:
                 row.rid = hello.rid
                 webhook_events.state_changed(row, State.RUNNING)
@@ -294,15 +295,15 @@ def _check_bans(row: Reshare) -> None:
         bans.refuse_banned_by_keystore(share, [bytes.fromhex(party) for party in row.new_parties])
 
 
-def _keep_from_hello(encoded: bytes) -> None:
-    """Store a receipt from a hello message if it is valid and about a known attempt.
+def _keep_from_hellos(received: set[bytes]) -> None:
+    """Store the receipts from hello messages that are valid and about a known attempt.
 
-    Ignore every other receipt, because the sender can put anything into its hello message.
+    Ignore all other receipts, because a sender can put anything into its hello message.
     """
-    try:
-        receipt = receipts.parse(encoded)
-        row = Reshare.objects.filter(rid=receipt.subject).first()
-        if row is not None and receipt.party.hex() in {*row.old_parties, *row.new_parties}:
-            receipts.store(encoded, receipt)
-    except receipts.BadReceipt:
-        return
+    verified = {}
+    for encoded in received:
+        with suppress(receipts.BadReceipt):
+            verified[encoded] = receipts.parse(encoded)
+    query = "SELECT FROM reshare_reshare WHERE rid = %s AND old_parties || new_parties ? %s LIMIT 1"
+    known = fetch_each(query, [[each.subject, each.party.hex()] for each in verified.values()])
+    receipts.store_all(dict(compress(verified.items(), known)))

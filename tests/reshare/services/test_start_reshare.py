@@ -14,12 +14,12 @@ from mpc.errors import Abort
 from reshare.engine.step_runner import StepRunner
 from reshare.models import Reshare
 from reshare.orders import attempt_orders
-from reshare.protocol.session import ReshareHandler
+from reshare.protocol.session import ReshareHandler, _keep_from_hellos
 from reshare.services import start_reshare
 from reshare.services.start_reshare import existing_request, joining_request, refresh_request
 from tests.life import Killed, Party, Vertex
 from tests.mpc.simulator import Network, identity, key, reshare_parties
-from tests.reshare.attempts import Attempt, old_quorum, old_share, old_states, public
+from tests.reshare.attempts import Attempt, old_quorum, old_share, old_states, public, signed_receipt
 from tests.reshare.requests import new_quorum, old_party, request_fields
 from vertex.errors import ApiError
 
@@ -180,6 +180,16 @@ def test_abort_of_an_attempt_without_this_party_is_ignored(vertex: Vertex, old: 
     receive_early(row, abort_receipt("b", network.checkpoints[public("b")][0]))
     row.refresh_from_db()
     assert row.rid is None
+
+
+def test_receipts_in_hellos_are_kept_only_from_parties_of_known_attempts(vertex: Vertex, old: list[Party]) -> None:
+    attempt = Attempt("abd")
+    attempt.begin()
+    wanted = {signed_receipt(attempt, "c", receipts.DELETED), signed_receipt(attempt, "d", receipts.COMPLETED)}
+    stranger = signed_receipt(attempt, "x", receipts.DELETED)
+    unknown = signed_receipt(attempt, "c", receipts.DELETED, subject=bytes(32))
+    _keep_from_hellos({*wanted, stranger, unknown, b"garbage"})
+    assert {bytes(row.encoded) for row in Receipt.objects.all()} == wanted
 
 
 class TestOrders:
