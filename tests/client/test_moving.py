@@ -1,9 +1,14 @@
-"""Test that the client moves no key twice, even if some vertices don't know yet that it has moved."""
+"""Tests of how the client combines what different vertices say about a move."""
 
+from typing import Any
+
+import httpx
 import pytest
-from vertex_client import Key, Share
+from vertex_client import AsyncQuorum, Key, Share
 from vertex_client.answers import MovedKey
-from vertex_client.quorum.moving import has_moved
+from vertex_client.quorum.moving import MoveProgress, has_moved
+
+from tests.client.vertices import Cluster
 
 FROM_ABC = {"old": {"parties": {"id-a": "a", "id-b": "b", "id-c": "c"}}}
 
@@ -26,3 +31,28 @@ def key(names: str, *parties: str) -> Key:
 def test_key_that_has_moved_is_recognised(held: Key, stage: str, joining: str, expected: bool) -> None:
     latest = MovedKey("k", "02", ("id-a", "id-b", "id-d"), FROM_ABC, stage, None, (), None)  # type: ignore[arg-type]
     assert has_moved(held, latest, "c", joining) is expected
+
+
+def vertex_that_says(*stages: str) -> dict[str, Any]:
+    """Return the answers of a vertex with one approved move. Its key goes through these stages."""
+    line = {"move_id": "m", "state": "approved", "decision_id": "d", "vertices": {}}
+    line |= {"created_at": "2026-11-25T12:00:00Z", "approved_at": "2026-11-25T12:00:00Z"}
+    moved = {"key_id": "k", "public_key": "02", "keygen_ids": [], "facts": FROM_ABC, "rid": "ab", "waits_for": []}
+    keys = [moved | {"stage": stage, "reason": "it has changed" if stage == "refused" else None} for stage in stages]
+    details = [line | {"stages": {}, "keys": [each]} for each in keys]
+    return {"/moves": {"results": [line], "next": None}, "/moves/m": details}
+
+
+def test_reason_is_shown_while_a_key_waits_for_a_vertex_that_has_left_it_out() -> None:
+    async def move(quorum: AsyncQuorum) -> list[MoveProgress]:
+        return [each async for each in quorum.move([key("abc", "id-a", "id-b", "id-c")], "c", "d")]
+
+    cluster = Cluster(
+        a=vertex_that_says("stored"),
+        b=vertex_that_says("refused"),
+        c={"/moves": httpx.ConnectError("c is down")},
+        d=vertex_that_says("stored", "stored", "stored", "moved"),
+    )
+    *_, waiting, ended = cluster.run(move)
+    assert waiting == MoveProgress([], {"stored": 1}, {}, {"02": "b: it has changed"})
+    assert ended == MoveProgress([], {"moved": 1}, {}, {})

@@ -4,7 +4,7 @@ import asyncio
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from vertex_client.answers import Move, MovedKey, NewKey
@@ -146,7 +146,10 @@ class Moving(Changing):
                 tried = begun.done()  # before that, the vertices may still report earlier failures
                 if tried:
                     begun.result()  # raises the error, if there was one
-                now = _progress(await self._latest(joining), {key.public_key for key in keys}, failures, tried=tried)
+                states = await self._latest(joining)
+                now = _progress(states, {key.public_key for key in keys}, failures, tried=tried)
+                if tried and "stored" in now.stages:
+                    now = replace(now, failures={**await self._left_out(keys, states, away), **now.failures})
                 if now != last:
                     yield now
                 last, ended = now, tried and now.ended
@@ -172,6 +175,18 @@ class Moving(Changing):
         """Return the newest state of each key that a vertex was asked to move."""
         moves = [move async for move in self._moves(name)]
         return list({key.public_key: key for move in moves for key in move.keys}.values())
+
+    async def _left_out(self, keys: Sequence[Key], states: Sequence[MovedKey], away: Sequence[str]) -> dict[str, str]:
+        """Return the reasons why old vertices don't vote for keys whose new shares are stored, by public key."""
+        stored = {key.public_key for key in states if key.stage == "stored"} & {key.public_key for key in keys}
+        old = [name for key in keys if key.public_key in stored for name in key.names if name not in away]
+        found = await self.call_each(old, lambda name, _: self._latest(name))
+        return {
+            key.public_key: f"{name}: {key.reason}"
+            for name, latest in found.answers.items()
+            for key in latest
+            if key.stage == "refused" and key.public_key in stored
+        }
 
     async def _moves(self, name: str) -> AsyncIterator[Move]:
         """Yield the moves that a vertex's operators have not rejected, the oldest first."""
