@@ -137,7 +137,8 @@ class Driver:
         proves equivocation.
         """
         unread, self._unread = self._unread, []
-        self._unread_bytes, self._unread_of = 0, Counter()
+        self._unread_bytes = 0
+        self._unread_of.clear()
         taken = {frame.slot: frame for frame in inbound}
         for frame in unread:
             if frame.round > step.round:
