@@ -22,6 +22,8 @@ def main() -> int:
     parts = ("cpu", "rest", "service", "move", *ALONE)
     text = f"run only this part. {', '.join(ALONE)} are not run without this option"
     parser.add_argument("--only", choices=parts, help=text)
+    text = "seconds between the signatures beside the move of `company` (default: they follow each other at once)"
+    parser.add_argument("--sign-every", type=float, default=0.0, help=text)
     arguments = parser.parse_args()
     # Turn SIGTERM into KeyboardInterrupt, so that the cluster stops its servers.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -47,7 +49,8 @@ def main() -> int:
                 for figure in move.measure(cluster):
                     figure.show()
             if alone:
-                for figure in alone.measure(cluster):
+                options = {"sign_every": arguments.sign_every} if alone is company else {}
+                for figure in alone.measure(cluster, **options):
                     figure.show()
     return 0
 

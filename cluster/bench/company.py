@@ -11,6 +11,7 @@ import psycopg
 from vertex_client import Key, Quorum
 from vertex_client.config import load
 
+from cluster.bench.cpu import yardstick
 from cluster.bench.figures import Figure, quantile, say
 from cluster.cluster import Cluster
 
@@ -25,10 +26,11 @@ VOTES = """
 NEW = "SELECT public_key, activated_at FROM keys_keyshare WHERE generation = 2 AND activated_at IS NOT NULL"
 
 
-def measure(cluster: Cluster) -> Iterator[Figure]:
+def measure(cluster: Cluster, *, sign_every: float = 0.0) -> Iterator[Figure]:
     """Yield the time in which all keys move with one decision at each vertex, and the time in which a key can't sign.
 
     A 2-of-3 key can't sign from the second vote to delete an old share until two new shares are active.
+    Meanwhile, another key begins a signature every `sign_every` seconds, or as soon as the last one has ended.
     """
     with ExitStack() as stack:
         quorum = stack.enter_context(Quorum(load(cluster=cluster.write_description().parent)))
@@ -36,8 +38,9 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         pool = stack.enter_context(ThreadPoolExecutor(PARTIES))
         say(f"{KEYS} keys are generated")
         other, *keys = pool.map(lambda _: quorum.keygen("ecdsa", 2, names[:3]), range(KEYS + 1))
+        yield yardstick()
         moved, signed = Event(), list[float]()
-        signing = pool.submit(_sign_until, moved, quorum, other, signed)
+        signing = pool.submit(_sign_until, moved, sign_every, quorum, other, signed)
         say("they move, while another key signs")
         begun = time.monotonic()
         try:
@@ -51,13 +54,15 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         pauses = _pauses(keys, [vertex.database_url for vertex in cluster.vertices[:PARTIES]])
         more = {"n": len(pauses), "p50": statistics.median(pauses), "max": max(pauses)}
         yield Figure("pause p95 of a moved key", quantile(pauses, 0.95), "ms", PAUSE_BAR, more)
+        yield yardstick()
 
 
-def _sign_until(end: Event, quorum: Quorum, key: Key, signed: list[float]) -> None:
+def _sign_until(end: Event, every: float, quorum: Quorum, key: Key, signed: list[float]) -> None:
     while not end.is_set():
         begun = time.monotonic()
         quorum.sign(key, b"a payment")
         signed.append(time.monotonic() - begun)
+        end.wait(every - signed[-1])
 
 
 def move_all(quorum: Quorum, keys: Sequence[Key], leaving: str, joining: str) -> None:
