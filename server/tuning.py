@@ -7,8 +7,6 @@ from contextlib import suppress
 from pathlib import Path
 
 _HUGE_PAGE, _MADV_COLLAPSE = 2 << 20, 25
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8  # options of glibc's `mallopt`
-_SCRATCH = 8 << 20  # bytes that are kept for temporary arrays
 
 
 def tune_process() -> None:
@@ -18,22 +16,8 @@ def tune_process() -> None:
     # Otherwise a thread that wakes takes the core from the one with the interpreter's lock, and then waits for it.
     with suppress(OSError):  # a sandbox may forbid it
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
-    with suppress(AttributeError):  # other C libraries have no `mallopt`
-        _share_heap()
     with suppress(OSError):
         _use_huge_pages()
-
-
-def _share_heap() -> None:
-    """Let all threads take memory from one heap, and make room in it for the temporary arrays of signatures.
-
-    Otherwise each thread has its own megabyte for them, which is no longer in the processor's cache at its next turn.
-    """
-    mallopt = ctypes.CDLL(None).mallopt
-    mallopt(_M_ARENA_MAX, 1)
-    mallopt(_M_MMAP_THRESHOLD, 2 * _SCRATCH)
-    mallopt(_M_TRIM_THRESHOLD, 4 * _SCRATCH)
-    bytearray(_SCRATCH)
 
 
 def _use_huge_pages() -> None:

@@ -9,7 +9,7 @@ import redis
 from django.conf import settings
 
 TIMEOUT = 2.0  # seconds in which Redis must answer
-RECENT = 0.1  # seconds for which an answer of Redis counts as proof that it runs
+RECENT = 0.02  # seconds for which an answer of Redis counts as proof that it runs
 Command = tuple[Any, ...]
 _answered_at = 0.0
 

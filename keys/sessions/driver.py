@@ -127,6 +127,10 @@ class Driver:
         return inbound
 
     def _complete(self, step: Step, inbound: list[Frame]) -> bool:
+        with self._computing:
+            return self._collect(step, inbound)
+
+    def _collect(self, step: Step, inbound: list[Frame]) -> bool:
         """Add the received messages of this round to ``inbound``. Return whether the round is then complete.
 
         Only a sender's first message to each receiver counts. A second, different message raises an error, because it

@@ -158,7 +158,7 @@ def test_two_hellos_for_one_room_name_convict_nobody(vertex: Vertex) -> None:
     one._unread = [step.frames[0] for step in theirs if isinstance(step, Step)]
     assert isinstance(mine, Step)
     with pytest.raises(Abort, match="sent two hellos"):
-        one._complete(mine, [])
+        one._collect(mine, [])
 
 
 def test_amount_of_evidence_that_is_verified_is_limited(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
