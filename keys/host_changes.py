@@ -21,7 +21,6 @@ from keys.receipts.audit_heads import own_log_was_cut
 from keystore import JournalChanged, keystore
 from vertex.celery import app
 from vertex.liveness import set_reconciled
-from vertex.postgres.rows import execute
 
 log = structlog.get_logger()
 RECORD = "audit/rules"
@@ -47,8 +46,7 @@ def schedule_rules_check() -> None:
 
     The periodic sweep calls this, and can't open the keystore itself.
     """
-    query = "SELECT FROM audit_event WHERE action = ANY(%s) AND time > %s LIMIT 1"
-    if execute(query, [list(CHANGES), timezone.now() - _RECENT]):
+    if Event.objects.filter(action__in=CHANGES, time__gt=timezone.now() - _RECENT).exists():
         app.send_task("keys.check_rules", queue="life")
 
 

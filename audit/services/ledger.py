@@ -19,7 +19,7 @@ from audit.services.events import record
 from audit.services.people import PROPOSE, check_permission
 from audit.statement import DeletionStatement
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute_later, insert_if_new, new, select, update, update_later
+from vertex.postgres.rows import execute_later, insert_if_new, select, update, update_later
 
 _STATE = Deletion.State
 # The possible next states for each state. An aborted deletion can still become erased, because the reshare can complete
@@ -48,8 +48,7 @@ def deletion_open(
 
     `attempt`: the attempt's `rid` in hex. Raise ValueError if `statement` is not a `DeletionStatement`.
     """
-    row = new(
-        Deletion,
+    new = Deletion(
         attempt=attempt,
         party=party,
         keygen_id=keygen_id,
@@ -60,7 +59,7 @@ def deletion_open(
         requested_by=requested_by,
         owner=owner,
     )
-    return row if insert_if_new(row) else select(Deletion, "attempt = %s AND party = %s", [attempt, party])[0]
+    return new if insert_if_new(new) else select(Deletion, "attempt = %s AND party = %s", [attempt, party])[0]
 
 
 def deletion_ready(*, deletion: Deletion, statement: dict[str, Any] | None = None) -> None:

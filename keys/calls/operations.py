@@ -31,7 +31,7 @@ from keys.webhooks.events import operation_finished
 from mpc.hashing import TH
 from vertex import redis_commands
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch, insert_if_new, new
+from vertex.postgres.rows import fetch, insert_if_new
 from vertex.requests import request_id
 
 State = Operation.State
@@ -132,8 +132,7 @@ def begin(request: Request, *, action: str, deadline: datetime) -> tuple[Operati
     name = request.META.get("HTTP_IDEMPOTENCY_KEY")
     if name is not None and not (0 < len(name) <= MAX_KEY and name.isascii() and name.isprintable()):
         raise ApiError("bad_request_params", f"an Idempotency-Key must have 1 to {MAX_KEY} printable ASCII characters")
-    operation = new(
-        Operation,
+    operation = Operation(
         user=principal.user,
         caller=principal.actor,
         token=principal.token_id or "",

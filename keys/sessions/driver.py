@@ -137,8 +137,7 @@ class Driver:
         proves equivocation.
         """
         unread, self._unread = self._unread, []
-        self._unread_bytes = 0
-        self._unread_of.clear()
+        self._unread_bytes, self._unread_of = 0, Counter()
         taken = {frame.slot: frame for frame in inbound}
         for frame in unread:
             if frame.round > step.round:

@@ -30,7 +30,7 @@ from keys.stopping import check_running
 from mpc.errors import Blame
 from relay.client import Joined, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute, fetch, insert, new, now_plus, select, update
+from vertex.postgres.rows import execute, fetch, insert, now_plus, select, update
 from vertex.requests import bound_request_id
 
 log = structlog.get_logger()
@@ -86,8 +86,7 @@ def session_open(
         with transaction.atomic():
             if operation is not None:
                 abandoned.require_pending(operation)
-            session = new(
-                ProtocolSession,
+            session = ProtocolSession(
                 kind=kind,
                 share=share,
                 operation=operation,

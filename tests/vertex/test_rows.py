@@ -8,8 +8,8 @@ from django.apps import apps
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from keys.models import ApiUser, Operation
-from vertex.postgres.rows import insert, insert_if_new, new, select
+from keys.models import Operation
+from vertex.postgres.rows import insert, insert_if_new, select
 
 
 def operation(**fields: Any) -> Operation:
@@ -23,16 +23,6 @@ def values(row: Operation) -> dict[str, Any]:
 def test_every_column_has_the_name_of_its_attribute() -> None:
     fields = [field for model in apps.get_models() for field in model._meta.concrete_fields]
     assert [field for field in fields if field.column != field.attname] == []
-
-
-@pytest.mark.parametrize("user", [None, ApiUser(name="somebody")])
-def test_new_row_equals_that_of_django(user: ApiUser | None) -> None:
-    given = {"user": user, "caller": "admin", "deadline": timezone.now()}
-    row, other, expected = new(Operation, **given), new(Operation, **given), Operation(**given)
-    assert values(row) == values(expected) | {"id": row.id}
-    assert (row.user, row._state.adding) == (user, True)
-    assert row.id != other.id
-    assert row.arguments is not other.arguments
 
 
 def test_row_is_written_and_read_as_django_does_it(db: None) -> None:

@@ -39,16 +39,6 @@ class DatabaseWrapper(base.DatabaseWrapper):
     rollback = unwrap(base.DatabaseWrapper.rollback)
     close = unwrap(base.DatabaseWrapper.close)
 
-    def set_autocommit(self, autocommit: bool, force_begin_transaction_with_broken_autocommit: bool = False) -> None:
-        """Do what Django does at both ends of each transaction, without its steps for other databases and for DEBUG."""
-        self.validate_no_atomic_block()
-        self.ensure_connection()
-        self.connection.set_autocommit(autocommit)
-        self.autocommit = autocommit
-        if autocommit and self.run_commit_hooks_on_set_autocommit_on:
-            self.run_and_clear_commit_hooks()
-            self.run_commit_hooks_on_set_autocommit_on = False
-
     def _savepoint_rollback(self, sid: str) -> None:
         self.connection.unsent.clear()  # all unsent statements came after the savepoint
         super()._savepoint_rollback(sid)  # type: ignore[misc]

@@ -92,18 +92,6 @@ def attach(row: Model, **related: Model | None) -> None:
     row._state.fields_cache.update(related)
 
 
-def new(model: type[M], **given: Any) -> M:
-    """Return an unsaved row, as the slower `model(**given)` does. The names in `given` are not checked."""
-    table = _table(model)
-    related = {name: given.pop(name) for name in given.keys() & table.foreign_keys}
-    ids = {f"{name}_id": each.pk for name, each in related.items() if each is not None}
-    row = object.__new__(model)
-    row.__dict__ = {name: default() for name, default in table.defaults.items()} | given | ids
-    row._state = ModelState()
-    attach(row, **related)
-    return row
-
-
 def insert(row: Model, **computed: Sql) -> None:
     """Insert a new row as `execute_later` does. Django's signals are not sent.
 
@@ -153,8 +141,6 @@ class _Table:
         fields = model._meta.concrete_fields
         self._model, self.name = model, model._meta.db_table
         self.columns = [field.attname for field in fields]
-        self.defaults = {field.attname: field._get_default for field in fields}  # type: ignore[attr-defined]
-        self.foreign_keys = {field.name for field in fields if field.is_relation}
         self.creation_times = [field.attname for field in fields if getattr(field, "auto_now_add", False)]
         self._primary_key = model._meta.pk.attname
         self._json = {field.attname for field in fields if isinstance(field, JSONField)}
