@@ -228,7 +228,7 @@ def test_signatures_a_second_of_two_clusters_are_compared(cluster: Cluster) -> N
 
 def test_many_keys_move_while_another_key_signs(cluster: Cluster) -> None:
     with patch.object(company, "KEYS", 3):
-        minutes, signature, pause = company.measure(cluster)
+        _, minutes, signature, pause, _ = company.measure(cluster)  # the yardstick comes first and last
     assert names_of([minutes, signature, pause]) == [
         "move 3 keys",
         "sign rest p50 beside a move",
