@@ -1,6 +1,7 @@
 """Settings of the interpreter for the processes that serve calls. ADR 51 says what they save."""
 
 import ctypes
+import faulthandler
 import gc
 import os
 from contextlib import suppress
@@ -11,6 +12,7 @@ _HUGE_PAGE, _MADV_COLLAPSE = 2 << 20, 25
 
 def tune_process() -> None:
     """Let threads work with few interruptions. Call this once all modules are loaded, and before threads start."""
+    faulthandler.enable(file=2)  # otherwise a crash in compiled code leaves no line in the log; it prints no values
     gc.freeze()  # a collection of all loaded modules would take 0.1 s in the middle of a signature
     gc.set_threshold(20_000)  # the objects of the calls in flight are freed without a collection
     # Otherwise a thread that wakes takes the core from the one with the interpreter's lock, and then waits for it.

@@ -3,7 +3,7 @@ set there.
 """
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from functools import cache
 from pathlib import Path
 
@@ -16,6 +16,15 @@ from tests.cluster.outside import Party, in_parallel, keygen, new_party
 from tests.servers import EMBEDDED_FLAG
 
 Key = list[Party]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Add the logs of the cluster's dead processes to the report of a failed test."""
+    report = yield
+    if report.failed and isinstance(started := item.funcargs.get("cluster"), Cluster):
+        report.sections += [(f"{each.name} ended with {each.popen.returncode}", each.tail(40)) for each in started.dead]
+    return report
 
 
 @pytest.fixture(scope="session")
