@@ -26,7 +26,7 @@ from keys.services.key_import import import_request
 from keys.services.keygen import keygen_request
 from keys.services.signing import sign_request
 from keys.sessions import driver, evidence, relays, rooms, services, session_queue, worker
-from keys.shares.storage import identity_create
+from keys.shares.identities import identity_create
 from mpc.identity import encode_keygen_id
 from mpc.importing import ImportedKey
 from mpc.secret import Secret

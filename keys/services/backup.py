@@ -25,8 +25,9 @@ from keys.policies.check import Permit, ask_rule_servers, denials_recorded, poli
 from keys.selectors import key_of
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares import bans
+from keys.shares.identities import identity_open
 from keys.shares.permissions import require
-from keys.shares.storage import identity_open, share_open
+from keys.shares.storage import share_open
 from keys.stopping import check_running
 from mpc.errors import Malformed
 from mpc.shares import Share, UncheckedShare

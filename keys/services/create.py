@@ -13,7 +13,7 @@ from audit import services as audit
 from keys.calls import operations
 from keys.models import ApiUser, KeyShare, Operation, PartyIdentity
 from keys.selectors import keygen_id
-from keys.shares.storage import identity_create
+from keys.shares.identities import identity_create
 from keystore import keystore
 from vertex.errors import ApiError
 from vertex.postgres.rows import fetch, insert

@@ -23,8 +23,9 @@ from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.sessions.services import in_flight, leave, session_open
+from keys.shares.identities import identity_open
 from keys.shares.permissions import require
-from keys.shares.storage import identity_open, share_open
+from keys.shares.storage import share_open
 from keys.stopping import check_running
 from keystore import keystore
 from mpc.export import ExportRequest, export

@@ -12,7 +12,7 @@ from keys.models import ProtocolSession
 from keys.services.keygen import KeygenHandler, generation_open
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
-from keys.shares.storage import identity_open
+from keys.shares.identities import identity_open
 from mpc.errors import Malformed
 from mpc.identity import decode_keygen_id
 from mpc.importing import ExpectedImport, ImportedKey, KeyFormat, import_key, scalar_of

@@ -24,8 +24,9 @@ from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.sessions.services import in_flight, session_open
 from keys.shares import bans
+from keys.shares.identities import identity_open
 from keys.shares.permissions import require
-from keys.shares.storage import ShareUnusable, identity_open, share_open, share_row_from_journal, share_store
+from keys.shares.storage import ShareUnusable, share_open, share_row_from_journal, share_store
 from keystore import keystore
 from mpc.errors import Abort
 from mpc.identity import decode_keygen_id

@@ -17,7 +17,8 @@ from keys.receipts.receipts import Bundle
 from keys.receipts.storage_proofs import is_keygen_receipt, issue_keygen_receipt, keygen_statement, own_keygen_receipt
 from keys.services.keygen import journal_complete_name, keygen_advance
 from keys.sessions import services as sessions
-from keys.shares.storage import identity_open, share_open
+from keys.shares.identities import identity_open
+from keys.shares.storage import share_open
 from keystore import keystore
 from mpc.errors import ProtocolError
 from mpc.keygen import KeygenStatement, verify_preimage

@@ -25,7 +25,7 @@ from keys import vertex_identity
 from keys.calls import operations
 from keys.models import KeyShare, Operation
 from keys.request_fields import MAX_NAME
-from keys.shares.storage import identity_open
+from keys.shares.identities import identity_open
 from mpc.identity import PUBLIC_BYTES, SIGNATURE_BYTES, encode_keygen_id, verify
 from vertex.errors import ApiError
 

@@ -38,8 +38,9 @@ from keys.sessions.signing_requests import (
     signature_answer,
 )
 from keys.shares.bans import ban, is_banned
+from keys.shares.identities import identity_open
 from keys.shares.permissions import require
-from keys.shares.storage import identity_open, pairs_open, share_open
+from keys.shares.storage import pairs_open, share_open
 from keys.stopping import check_running
 from mpc.batch import batch_sign
 from mpc.errors import Abort, Blame, CheckFailed

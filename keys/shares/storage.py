@@ -6,7 +6,6 @@ everything needed to create its database row again, for example after a restore.
 
 import base64
 import json
-import os
 import uuid
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
@@ -22,7 +21,6 @@ from keys.models import PairState as PairRow
 from keys.shares.session_keys import session_key_exists
 from keystore import JournalExists, KeyGone, Tampered, keystore
 from mpc.hashing import TH
-from mpc.identity import Identity
 from mpc.shares import PairState, Share
 from vertex.postgres.rows import execute, fetch, insert, select, update
 
@@ -33,51 +31,19 @@ class ShareUnusable(Exception):
     """The error for a share that can't be used, because its key was destroyed or its ciphertext was changed."""
 
 
-def _aad(kind: str, *parts: bytes) -> bytes:
+def associated_data(kind: str, *parts: bytes) -> bytes:
+    """Return the associated data (32 bytes) that bind a ciphertext to its purpose and to this vertex."""
     return TH("sealed", kind.encode(), settings.VERTEX_NAME.encode(), *parts)
 
 
 def share_aad(*, key_id: uuid.UUID, gid: bytes, scheme: str) -> bytes:
     """Return the associated data (32 bytes) for a share's encryption, which bind the ciphertext to this share."""
-    return _aad("share/1", key_id.bytes, gid, scheme.encode())
+    return associated_data("share/1", key_id.bytes, gid, scheme.encode())
 
 
 def journal_name(identity: bytes, gid: bytes) -> str:
     """Return the name of a share's entry in the keystore's journal."""
     return f"share/{identity.hex()}/{gid.hex()}"
-
-
-# --- identities ---------------------------------------------------------------------------------------------------
-
-
-def identity_create() -> PartyIdentity:
-    """Create a party's identity key. Its secret half is stored encrypted, under a data key of its own."""
-    return _identity_seal(Identity(os.urandom(32)))
-
-
-def identity_import(identity: Identity) -> PartyIdentity:
-    """Store an identity key from a backup, unless this vertex already has it. Return its row."""
-    known = PartyIdentity.objects.filter(public=identity.public, data_key__isnull=False).first()
-    return known or _identity_seal(identity)
-
-
-def _identity_seal(identity: Identity) -> PartyIdentity:
-    store = keystore()
-    ref = store.keys.make()
-    sealed = store.keys.wrap(ref, identity.reveal(), _aad("identity/1", identity.public))
-    return PartyIdentity.objects.create(public=identity.public, sealed_secret=sealed, data_key=ref)
-
-
-def identity_open(row: PartyIdentity) -> Identity:
-    """Decrypt a party's identity key. Raises ShareUnusable if the key was destroyed or can't be decrypted."""
-    public = bytes(row.public)
-    if row.sealed_secret is None or row.data_key is None:
-        raise ShareUnusable("the identity key of this party was destroyed")
-    try:
-        secret = keystore().keys.unwrap(row.data_key, bytes(row.sealed_secret), _aad("identity/1", public))
-    except (KeyGone, Tampered) as error:
-        raise ShareUnusable("the identity key of this party can't be decrypted") from error
-    return Identity(secret)
 
 
 # --- storing ------------------------------------------------------------------------------------------------------
@@ -100,7 +66,7 @@ def pairs_seal(*, gid: bytes, pairs: Mapping[bytes, PairState]) -> list[dict[str
     sealed = []
     for peer, state in pairs.items():
         ref = keys.make()
-        box = keys.wrap(ref, state.encode(), _aad("pair/1", gid, peer))
+        box = keys.wrap(ref, state.encode(), associated_data("pair/1", gid, peer))
         sealed.append({"peer": peer.hex(), "data_key": ref, "sealed": base64.b64encode(box).decode()})
     return sealed
 
@@ -283,7 +249,7 @@ def pair_open(row: PairRow, *, gid: bytes) -> PairState | None:
     if row.banned_at is not None or row.sealed is None or row.data_key is None:
         return None
     try:
-        plain = keystore().keys.unwrap(row.data_key, bytes(row.sealed), _aad("pair/1", gid, bytes(row.peer)))
+        plain = keystore().keys.unwrap(row.data_key, bytes(row.sealed), associated_data("pair/1", gid, bytes(row.peer)))
     except (KeyGone, Tampered):
         return None
     return PairState.decode(plain)

@@ -22,7 +22,8 @@ from keys.sessions.batches import commit_all, together
 from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.shares import bans
-from keys.shares.storage import identity_open, share_open
+from keys.shares.identities import identity_open
+from keys.shares.storage import share_open
 from mpc.errors import Abort, Blame, ProtocolError
 from mpc.identity import encode_keygen_id
 from mpc.protocol import Checkpoint, Protocol, Rng

@@ -22,7 +22,8 @@ from keys.models import ApiUser, KeyShare, Operation, PartyIdentity
 from keys.services import reactivation
 from keys.services.backup import TO_VERTEX, Container, Content, backup_mode, parse_content
 from keys.sessions.worker import EXPECTED, api_error
-from keys.shares.storage import identity_import, journal_name, share_row_from_journal, share_store
+from keys.shares.identities import identity_import
+from keys.shares.storage import journal_name, share_row_from_journal, share_store
 from keys.signals import restored_share_agreed
 from keystore import keystore
 from mpc.errors import Malformed

@@ -10,7 +10,7 @@ from cluster.vertex import Vertex
 _SIGN = """
 import json, sys
 from keys.receipts import receipts
-from keys.shares.storage import identity_open
+from keys.shares.identities import identity_open
 from reshare.models import Reshare
 
 request = json.load(sys.stdin)

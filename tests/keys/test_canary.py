@@ -20,7 +20,8 @@ from keys.models import Operation
 from keys.services import users
 from keys.services.backup import Container
 from keys.sessions import worker
-from keys.shares.storage import identity_open, pairs_open, share_open
+from keys.shares.identities import identity_open
+from keys.shares.storage import pairs_open, share_open
 from mpc.sign import _Signer
 from reshare.services.restore_backup import agreed_task, restore_request, restore_task
 from tests.api import Api

@@ -10,7 +10,7 @@ from django.core.management import CommandError, call_command
 from pytest_django import Settings
 
 from keys import vertex_identity
-from keys.shares.storage import identity_create, identity_open
+from keys.shares.identities import identity_create, identity_open
 from keystore import KeyGone, KeystoreClosed, KeystoreUnavailable, keystore
 from tests.keystore.providers import MASTER, Provider, Vault
 from tests.keystore.vault_server import Fault

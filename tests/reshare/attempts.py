@@ -11,7 +11,7 @@ from audit.models import Event
 from keys import clock
 from keys.models import ApiUser, KeyShare, PartyIdentity, ProtocolSession, Receipt
 from keys.receipts import receipts
-from keys.shares.storage import _aad, share_key_exists, share_row_from_journal, share_store
+from keys.shares.storage import associated_data, share_key_exists, share_row_from_journal, share_store
 from keystore import keystore
 from mpc.identity import Identity
 from mpc.reshare import HelloComplete, ReshareResult
@@ -42,7 +42,7 @@ def public(name: str) -> bytes:
 
 def seal_identity(one: Identity) -> PartyIdentity:
     ref = keystore().keys.make()
-    sealed = keystore().keys.wrap(ref, one.reveal(), _aad("identity/1", one.public))
+    sealed = keystore().keys.wrap(ref, one.reveal(), associated_data("identity/1", one.public))
     return PartyIdentity.objects.create(public=one.public, sealed_secret=sealed, data_key=ref)
 
 

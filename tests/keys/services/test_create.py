@@ -11,7 +11,7 @@ from audit.models import Event
 from keys.calls import worker_calls
 from keys.models import KeyShare, Operation, PartyIdentity
 from keys.services.create import key_create
-from keys.shares.storage import identity_open
+from keys.shares.identities import identity_open
 from keystore import keystore
 from mpc.identity import decode_keygen_id
 from tests.api import Api, error_of, row_counts

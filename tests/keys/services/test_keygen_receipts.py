@@ -14,7 +14,7 @@ from keys.services import keygen_receipts
 from keys.services.keygen_receipts import bundle_of, keygen_advance_task, receive
 from keys.sessions.lease import Lease
 from keys.sessions.receipt_exchange import exchange_receipts
-from keys.shares.storage import identity_open
+from keys.shares.identities import identity_open
 from keystore import keystore
 from mpc.keygen import KeygenStatement, verify_preimage
 from mpc.schemes import group_of

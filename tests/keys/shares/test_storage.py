@@ -9,10 +9,9 @@ import pytest
 
 from keys.models import KeyShare, PairState
 from keys.shares import storage
+from keys.shares.identities import identity_create, identity_open
 from keys.shares.storage import (
     ShareUnusable,
-    identity_create,
-    identity_open,
     journal_entry,
     journal_name,
     pairs_open,

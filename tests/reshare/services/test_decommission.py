@@ -9,7 +9,8 @@ from django.utils import timezone
 
 from audit.models import Event
 from keys.models import KeyShare, Operation, PartyIdentity, ProtocolSession, Receipt
-from keys.shares.storage import ShareUnusable, identity_open
+from keys.shares.identities import identity_open
+from keys.shares.storage import ShareUnusable
 from reshare.engine.executor import advance
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
