@@ -128,6 +128,7 @@ def statement_of(move: Move, keys: list[MovedKey]) -> dict[str, Any]:
     unusual = {
         "keys_with_exported_copies": [each for each in facts if each["exports"]],
         "keys_that_a_policy_refuses_to_move": [each for each in facts if each["refused_by"]],
+        "keys_whose_quorum_changes_its_size": [each for each in facts if _size(each["old"]) != _size(each["new"])],
         "keys_that_need_a_leaving_vertex": [each for each in facts if _needs_leaver(each)],
         "keys_without_rules": [each for each in facts if not (each["policies"] or each["received_policies"])],
     }
@@ -153,11 +154,15 @@ def _needs_leaver(facts: Mapping[str, Any]) -> bool:
     return len(facts["old"]["parties"].keys() & facts["new"]["parties"].keys()) < facts["old"]["threshold"]
 
 
+def _size(quorum: Mapping[str, Any]) -> tuple[int, int]:
+    return quorum["threshold"], len(quorum["parties"])
+
+
 def _quorum(quorum: Mapping[str, Any]) -> str:
     return f"{quorum['threshold']} of {', '.join(sorted(quorum['parties'].values()))}"
 
 
 def _names(facts: list[dict[str, Any]]) -> str:
     """Return the names of keys as text, shortened if there are many."""
-    named = ", ".join(each["name"] for each in facts[:_LISTED])
+    named = ", ".join(f"{each['name']} ({each['public_key'][:12]}…)" for each in facts[:_LISTED])
     return f"{len(facts)}: {named}" + (f" and {len(facts) - _LISTED} more" if len(facts) > _LISTED else "")

@@ -26,7 +26,8 @@ LIFE = timedelta(days=30)  # time after the approval in which reshares can begin
 # Seconds after which a vote no longer counts as one of the `AT_ONCE`, if the other parties have not voted.
 UNANSWERED = 60
 CHANGED = "the key has changed since operators were shown it: ask again"
-_USABLE = (KeyShare.State.CREATED, KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
+_AT_REST = (KeyShare.State.CREATED, KeyShare.State.ACTIVE)
+_USABLE = (*_AT_REST, KeyShare.State.RETIRING)
 
 # The number of deletions that `move` may confirm now. The parameters are `AT_ONCE` and `UNANSWERED`.
 _PLACES = """
@@ -54,32 +55,38 @@ _WITH_MOVE = "SELECT {move}, {key} FROM reshare_movedkey AS key JOIN reshare_mov
 def approved_key(share: KeyShare, new_parties: Collection[str], new_threshold: int) -> MovedKey | None:
     """Return the key of an approved move that allows this reshare, or None. `new_parties` are identities (hex).
 
-    If the key has changed since the decision, leave it out of the move and return None. The reshare then needs the same
-    approvals as any other. Raise ApiError `reshare_conflict` if operators have paused the move.
+    Raise ApiError `reshare_conflict` if operators have paused or rejected a move with this reshare, or if the key was
+    left out of it. Otherwise the approvals at other vertices could complete the reshare against this vertex's decision.
     """
     # A key that joins a quorum has no `gid` yet. Once it has, its next reshare needs another decision.
     gid = bytes(share.gid).hex() if share.gid is not None else ""
     query = f"""
-        {_WITH_MOVE} WHERE share_id = %s AND new_parties = to_jsonb(%s::text[]) AND new_threshold = %s AND refused = ''
-           AND facts ->> 'gid' = %s AND approved_at > statement_timestamp() - %s ORDER BY approved_at DESC LIMIT 1
+        {_WITH_MOVE} WHERE share_id = %s AND new_parties = to_jsonb(%s::text[]) AND new_threshold = %s
+           AND facts ->> 'gid' = %s AND (approved_at IS NOT NULL OR state = 'rejected')
+           AND coalesce(approved_at, created_at) > statement_timestamp() - %s
+         ORDER BY state = 'rejected', refused <> '', approved_at DESC LIMIT 1
     """
-    for move, key in fetch(query, [share.id, sorted(new_parties), new_threshold, gid, LIFE], move=Move, key=MovedKey):
-        _check_not_paused(move)
-        return None if leave_out_changed([key]) else key
+    parties = sorted(new_parties)
+    # An earlier refusal must prevent neither a refresh after a theft, nor the repair of a reshare that hangs.
+    repairs = (parties, new_threshold) == (sorted(share.parties), share.threshold) or share.state not in _AT_REST
+    for move, key in fetch(query, [share.id, parties, new_threshold, gid, LIFE], move=Move, key=MovedKey):
+        if not (repairs and (key.refused or move.state == Move.State.REJECTED)):
+            return _checked(move, key)
     return None
 
 
 def check_still_approved(moved_id: int) -> None:
     """Raise ApiError `reshare_conflict` if a move no longer allows the reshare of one of its keys (`MovedKey`)."""
     [(move, key)] = fetch(f"{_WITH_MOVE} WHERE key.id = %s", [moved_id], move=Move, key=MovedKey)
-    _check_not_paused(move)
+    _checked(move, key)
+
+
+def _checked(move: Move, key: MovedKey) -> MovedKey:
+    if move.state != Move.State.APPROVED:
+        raise ApiError("reshare_conflict", f"operators have {move.state} the move of this key")
     if key.refused or leave_out_changed([key]):
         raise ApiError("reshare_conflict", key.refused or CHANGED)
-
-
-def _check_not_paused(move: Move) -> None:
-    if move.state == Move.State.PAUSED:
-        raise ApiError("reshare_conflict", "operators have paused the move of this key")
+    return key
 
 
 def own_facts(shares: Iterable[UUID | None]) -> dict[UUID | None, dict[str, Any]]:

@@ -7,6 +7,8 @@ from typing import Any, Literal, NotRequired, TypedDict
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import F
+from django.db.models.lookups import Exact
 
 from audit import services as audit
 from audit.models import Decision
@@ -17,6 +19,7 @@ from keys.selectors import keygen_id, public_key_hex
 from keys.services.party_lists import PartyList, own_list, read_list
 from keys.shares.permissions import require
 from mpc.identity import decode_keygen_id, encode_keygen_id
+from mpc.schemes import scheme_of
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
@@ -135,12 +138,17 @@ def _moved_key(share: KeyShare, key: WantedKey, names: Mapping[str, str], own: d
         "refused_by": "" if joins else refusal_now(share, "reshare", {"key_id": share.id, "keygen_ids": new}),
         **own,
     }
+    try:
+        audit.statement_hash({"keys": [facts]})
+    except ValueError as error:
+        raise ApiError("bad_request_params", f"policies: {error}") from error
+    refused = _problem(share, facts) if len(set(new)) == len(new) else "a keygen id is listed twice"
     return MovedKey(
         share=share,
         new_parties=sorted(_identity(party).hex() for party in new),
-        new_threshold=key["new_threshold"],
+        new_threshold=0 if refused else key["new_threshold"],  # operators decide nothing about this reshare
         facts=facts,
-        refused=_problem(share, facts)[:300],
+        refused=refused[:300],
     )
 
 
@@ -156,15 +164,19 @@ def _problem(share: KeyShare, facts: Mapping[str, Any]) -> str:
         return error.message
     if not (old["parties"] and old["threshold"] and facts["public_key"]):
         return "a joining vertex needs old_keygen_ids, old_threshold and public_key"
+    if not 2 <= old["threshold"] <= len(old["parties"]):
+        return "old_threshold does not fit the old quorum"
+    if len(facts["public_key"]) // 2 not in scheme_of(share.scheme).key_lengths:
+        return f"public_key does not have the length of an {share.scheme} key"
     if keygen_id(share) not in old["parties"] | new["parties"]:
         return "this vertex is in neither quorum"
     return "" if 2 <= new["threshold"] <= len(new["parties"]) else "new_threshold does not fit the new quorum"
 
 
 def move_line(move: Move) -> dict[str, Any]:
-    """Return the data of a move without its keys."""
+    """Return the data of a move without its keys. Its decision is the last one that was taken, or else the newest."""
     decisions = Decision.objects.filter(kind=MoveKeys.name, subject=str(move.id))
-    decision = decisions.only("id").order_by("-created_at").first()
+    decision = decisions.only("id").order_by(Exact(F("state"), Decision.State.TAKEN).desc(), "-created_at").first()
     return {
         "move_id": str(move.id),
         "state": move.state,

@@ -34,7 +34,7 @@ class Decided:
 
 @dataclass(frozen=True)
 class Verdict:
-    """The result for one key. `missing`: the vertices whose old share may still exist."""
+    """The result for one key. `missing`: the parties whose old share may still exist, each with its vertex."""
 
     name: str
     moved: bool
@@ -77,14 +77,15 @@ def _decided(move: str, decision: Mapping[str, Any]) -> Decided:
     statement = decision["statement"]
     if audit.statement_hash(statement).hex() != decision["statement_hash"]:
         raise BadProof("the decision's statement does not have the stated hash")
-    by = str(decision["decided_by"])
+    by = str(decision["decided_by"] or "")
     return Decided(str(move), str(decision["state"]), by, decision["statement_hash"], str(statement["all_facts"]))
 
 
 def _verdict(facts: Mapping[str, Any], bundle: Mapping[str, Any] | None) -> Verdict:
-    vertices: dict[str, str] = facts["old"]["parties"]
+    name = f"{facts['name']} ({facts['public_key']})"
+    vertices = {party: f"{vertex} ({party})" for party, vertex in facts["old"]["parties"].items()}
     if bundle is None or bundle["preimage"] is None:
-        return Verdict(facts["name"], False, tuple(sorted(vertices.values())))
+        return Verdict(name, False, tuple(sorted(vertices.values())))
     attempt = verify_preimage(bytes.fromhex(bundle["preimage"]))
     _check_quorums(attempt, facts)
     signed = [receipts.parse(bytes.fromhex(each)) for each in bundle["receipts"]]
@@ -94,7 +95,7 @@ def _verdict(facts: Mapping[str, Any], bundle: Mapping[str, Any] | None) -> Verd
             deleted.setdefault(receipt.k, set()).add(encode_keygen_id(receipt.party))
     gone = set[str]().union(*deleted.values())
     moved = any(len(parties & vertices.keys()) >= attempt.d for parties in deleted.values())
-    return Verdict(facts["name"], moved, tuple(sorted(vertices[party] for party in vertices.keys() - gone)))
+    return Verdict(name, moved, tuple(sorted(vertices[party] for party in vertices.keys() - gone)))
 
 
 def _check_quorums(attempt: ReshareStatement, facts: Mapping[str, Any]) -> None:

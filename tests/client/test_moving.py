@@ -6,7 +6,7 @@ import httpx
 import pytest
 from vertex_client import AsyncQuorum, Key, Share
 from vertex_client.answers import MovedKey
-from vertex_client.quorum.moving import MoveProgress, has_moved
+from vertex_client.quorum.moving import MoveProgress, _why_not, has_moved
 
 from tests.client.vertices import Cluster
 
@@ -14,7 +14,7 @@ FROM_ABC = {"old": {"parties": {"id-a": "a", "id-b": "b", "id-c": "c"}}}
 
 
 def key(names: str, *parties: str) -> Key:
-    shares = tuple(Share(name, f"k-{name}", party, "active") for name, party in zip(names, parties, strict=True))
+    shares = tuple(Share(name, f"k-{name}", party, "active") for name, party in zip(names, parties, strict=False))
     return Key("ecdsa", "02", 2, shares, parties)
 
 
@@ -31,6 +31,28 @@ def key(names: str, *parties: str) -> Key:
 def test_key_that_has_moved_is_recognised(held: Key, stage: str, joining: str, expected: bool) -> None:
     latest = MovedKey("k", "02", ("id-a", "id-b", "id-d"), FROM_ABC, stage, None, (), None)  # type: ignore[arg-type]
     assert has_moved(held, latest, "c", joining) is expected
+
+
+@pytest.mark.parametrize(
+    ("configured", "parties", "leaving", "joining", "absent", "reason"),
+    [
+        ("abc", "abc", "c", "d", False, ""),
+        ("abc", "abc", "c", "d", True, ""),
+        ("ab", "abc", "c", "d", True, ""),
+        ("ab", "abc", "c", "d", False, "c has no share"),
+        ("ab", "ab", "c", "d", True, "c has no share"),
+        ("ab", "abc", "a", "a", False, "1 of its parties would drop out"),
+        ("ab", "abc", "b", "d", False, "1 of its parties would drop out"),
+        ("ab", "abc", "b", "d", True, "1 of its parties would drop out"),
+        ("ab", "abce", "c", "d", True, "1 of its parties would drop out"),
+        ("a", "ac", "c", "d", True, "it can't move without c"),
+    ],
+)
+def test_key_moves_only_with_all_its_other_parties(
+    configured: str, parties: str, leaving: str, joining: str, absent: bool, reason: str
+) -> None:
+    found = _why_not(key(configured, *(f"id-{name}" for name in parties)), leaving, joining, absent)
+    assert found.startswith(reason) if reason else not found
 
 
 def vertex_that_says(*stages: str) -> dict[str, Any]:

@@ -118,6 +118,9 @@ def test_keys_move_without_a_vertex_that_is_gone(quorum: Quorum) -> None:
         assert moved.stages == {"moved": 1, "failed": 1}
         assert "d has a share already" in moved.failures[foreign.public_key]
     assert quorum.find(key.public_key).names == ("a", "b", "d")
+    _, verdicts = verify(map(as_json, quorum.proof("d")))
+    [verdict] = [each for each in verdicts if key.public_key in each.name]
+    assert f"a vertex without a party list ({key.at('c').keygen_id})" in verdict.missing
 
 
 def test_failed_move_is_tried_again(quorum: Quorum) -> None:

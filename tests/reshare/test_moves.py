@@ -22,7 +22,7 @@ from reshare.orders import moves
 from reshare.orders.move_decision import statement_of
 from reshare.services import move_keys
 from reshare.services.move_keys import WantedKey, move_detail, move_request
-from reshare.services.start_reshare import existing_request
+from reshare.services.start_reshare import existing_request, joining_request
 from tests.decided import abort, confirm, decide
 from tests.life import Party, Vertex, start_blocked
 from tests.reshare.requests import new_parties, new_quorum, refresh, request_fields, reshare
@@ -62,6 +62,10 @@ def approve(move: Move) -> Move:
     audit.decide(kind="move", subject=str(move.id), answer=OperatorAnswer("admin", acknowledged=True))
     move.refresh_from_db()
     return move
+
+
+def reject(move: Move) -> None:
+    audit.reject(kind="move", subject=str(move.id), answer=OperatorAnswer("admin"))
 
 
 def stages(move: Move) -> list[str]:
@@ -111,7 +115,9 @@ def test_share_exported_after_the_decision_waits_for_an_operator(vertex: Vertex)
     for party in old[:2]:
         approve(ask(party, wanted(party, old, old)))
     ShareExport.objects.create(share=old[0].share, caller="x", kind="backup")
-    reshare(vertex, old, [], 2)
+    with pytest.raises(ApiError, match="has changed"):
+        existing_request(**request_fields(vertex, old[0]), **new_quorum(old))
+    reshare(vertex, old, [], 2)  # a refresh stays possible outside the move
     states = dict(Deletion.objects.filter(own=True).values_list("key_id", "state"))
     assert [states[party.key_id] for party in old] == ["pending", "confirmed", "pending"]
 
@@ -222,9 +228,82 @@ def test_key_with_a_rule_added_after_the_approval_is_left_out(vertex: Vertex) ->
     old = vertex.keygen("ab", 2)
     move = approve(ask(old[0], wanted(old[0], old, old)))
     bind(old[0], "message_prefix", prefixes=["00"])
-    with pytest.raises(ApiError, match="waits for operators"):
-        existing_request(**request_fields(vertex, old[0]), **new_quorum(old))
+    for reason in ("has changed", "waits for operators"):
+        with pytest.raises(ApiError, match=reason):
+            existing_request(**request_fields(vertex, old[0]), **new_quorum(old))
     assert move_detail(move)["keys"][0]["reason"] == moves.CHANGED
+
+
+def test_key_that_has_changed_moves_only_after_another_decision(vertex: Vertex) -> None:
+    old = vertex.keygen("abc", 2)
+    approve(ask(old[0], wanted(old[0], old, old[:2])))
+    ShareExport.objects.create(share=old[0].share, caller="x", kind="backup")
+    for _ in range(2):
+        with pytest.raises(ApiError, match="has changed"):
+            existing_request(**request_fields(vertex, old[0]), **new_quorum(old[:2]))
+    again = approve(ask(old[0], wanted(old[0], old, old[:2])))
+    assert existing_request(**request_fields(vertex, old[0]), **new_quorum(old[:2])).moved == again.keys.get()
+
+
+def test_vertex_takes_no_part_in_a_move_that_its_operators_have_rejected(vertex: Vertex) -> None:
+    old = vertex.keygen("ab", 2)
+    new = [*old, vertex.party("d")]
+    for party in (old[0], new[2]):
+        reject(ask(party, wanted(party, old, new)))
+    for party, request in ((old[0], existing_request), (new[2], joining_request)):
+        with pytest.raises(ApiError, match="have rejected"):
+            request(**request_fields(vertex, party), **new_quorum(new))
+
+
+def test_rejection_undoes_no_approval_and_prevents_no_refresh(vertex: Vertex) -> None:
+    old = vertex.keygen("abc", 2)
+    approved = approve(ask(old[0], wanted(old[0], old, old[:2])))
+    for new in (old[:2], old):
+        reject(ask(old[0], wanted(old[0], old, new)))
+    parties = [bytes(party.share.identity.public).hex() for party in old]
+    assert moves.approved_key(old[0].share, parties[:2], 2) == approved.keys.get()
+    assert moves.approved_key(old[0].share, parties, 2) is None
+
+
+def test_operators_see_which_quorums_change_their_size(vertex: Vertex) -> None:
+    first, second = vertex.keygen("abc", 2), vertex.keygen("abc", 2)
+    move = ask(first[0], wanted(first[0], first, first), wanted(second[0], second, second[:2]))
+    shown = statement_of(move, list(move.keys.all()))["keys_whose_quorum_changes_its_size"]
+    assert shown == f"1: {second[0].share.title} ({bytes(second[0].share.public_key or b'').hex()[:12]}…)"
+
+
+@pytest.mark.parametrize(
+    ("changed", "reason"),
+    [
+        ({"new_threshold": 2**70}, "new_threshold does not fit"),
+        ({"new_threshold": -1}, "new_threshold does not fit"),
+        ({"old_threshold": 30}, "old_threshold does not fit"),
+        ({"public_key": b"\0"}, "public_key does not have the length"),
+        ({"keygen_ids": [encode_keygen_id(bytes(32))] * 2}, "listed twice"),
+    ],
+)
+def test_impossible_key_is_refused(vertex: Vertex, changed: Any, reason: str) -> None:
+    old, joining = vertex.keygen("ab", 2), vertex.party("d")
+    move = ask(joining, wanted(joining, old, [*old, joining]) | changed)
+    assert reason in move_detail(move)["keys"][0]["reason"]
+
+
+def test_policy_that_a_decision_can_not_hold_is_refused(vertex: Vertex) -> None:
+    old, joining = vertex.keygen("ab", 2), vertex.party("d")
+    rule = {"name": "r", "kind": "rate", "parameters": {"calls": 1.5}}
+    policies: Any = {"policies": [{"name": "p", "rules": [rule]}]}
+    with pytest.raises(ApiError, match="policies: values of type float"):
+        ask(joining, wanted(joining, old, [*old, joining]) | policies)
+
+
+def test_paused_move_names_the_decision_that_was_taken(vertex: Vertex, settings: Any, operators: Any) -> None:
+    old = vertex.keygen("ab", 2)
+    move = approve(ask(old[0], wanted(old[0], old, old)))
+    taken = move_detail(move)["decision_id"]
+    moves.pause(move, actor="operator:x")
+    settings.VERTEX_TWO_PERSON = True
+    assert not decide("move", move.id, "operator:operator")
+    assert move_detail(move)["decision_id"] == taken
 
 
 def test_approval_for_a_joining_key_does_not_cover_its_later_share(vertex: Vertex) -> None:
@@ -378,7 +457,7 @@ def test_two_operators_see_the_same_facts_and_what_is_unusual(vertex: Vertex, se
 def test_rejected_move_allows_nothing(vertex: Vertex) -> None:
     old = vertex.keygen("ab", 2)
     move = ask(old[0], wanted(old[0], old, old))
-    audit.reject(kind="move", subject=str(move.id), answer=OperatorAnswer("admin"))
+    reject(move)
     move.refresh_from_db()
     assert move.state == "rejected"
     with pytest.raises(ApiError, match="rejected already"):

@@ -34,6 +34,7 @@ class Command(BaseCommand):
         )
         self.stdout.write("Decisions are not signed. Compare them with the event log (`decision.taken`):")
         for each in decisions:
-            self.stdout.write(f"move {each.move}: {each.state} by {each.decided_by}, statement {each.statement_hash}")
+            state = f"{each.state} by {each.decided_by}" if each.decided_by else each.state
+            self.stdout.write(f"move {each.move}: {state}, statement {each.statement_hash}")
         if left:
             raise SystemExit(1)

@@ -270,11 +270,6 @@ def _cause(error: QuorumError) -> str:
     return f"{name}: {failure}"
 
 
-def _lost_party(key: Key, leaving: str) -> bool:
-    """Return whether exactly one party of the key is at no vertex of this client, besides `leaving`."""
-    return len(set(key.parties) - {share.keygen_id for share in key.shares if share.vertex != leaving}) == 1
-
-
 def has_moved(key: Key, latest: MovedKey, leaving: str, joining: str) -> bool:
     """Return whether this key has moved already. Other vertices may not know it yet, and still list its old shares."""
     if latest.stage != "moved" or leaving == joining:
@@ -286,11 +281,18 @@ def has_moved(key: Key, latest: MovedKey, leaving: str, joining: str) -> bool:
 def _why_not(key: Key, leaving: str, joining: str, absent: bool) -> str:
     """Return the reason why a key can't move from one vertex to another, or empty text."""
     held = f"{', '.join(key.names)} hold it"
-    if leaving == joining:
-        return "" if leaving in key.names else f"{leaving} has no share: {held}"
-    if joining in key.names:
+    if joining != leaving and joining in key.names:
         return f"{joining} has a share already: {held}"
-    return "" if leaving in key.names or (absent and _lost_party(key, leaving)) else f"{leaving} has no share: {held}"
+    unknown = len(key.parties) - len(key.shares)
+    if leaving not in key.names:
+        if not (absent and unknown) or joining == leaving:
+            return f"{leaving} has no share: {held}"
+        unknown -= 1
+    if unknown:
+        return f"{unknown} of its parties would drop out, because their vertices are not configured: {held}"
+    if absent and len(key.parties) == key.threshold:
+        return f"it can't move without {leaving}, because it needs all its {key.threshold} parties"
+    return ""
 
 
 async def _few_at_once(call: Callable[[S], Coroutine[Any, Any, T]], items: Iterable[S]) -> list[T]:
