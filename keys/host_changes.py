@@ -21,6 +21,7 @@ from keys.receipts.audit_heads import own_log_was_cut
 from keystore import JournalChanged, keystore
 from vertex.celery import app
 from vertex.liveness import set_reconciled
+from vertex.postgres.rows import execute
 
 log = structlog.get_logger()
 RECORD = "audit/rules"
@@ -46,7 +47,8 @@ def schedule_rules_check() -> None:
 
     The periodic sweep calls this, and can't open the keystore itself.
     """
-    if Event.objects.filter(action__in=CHANGES, time__gt=timezone.now() - _RECENT).exists():
+    changed = f"SELECT FROM audit_event WHERE action IN {CHANGES} AND time > %s LIMIT 1"  # noqa: S608 - constants
+    if execute(changed, [timezone.now() - _RECENT]):
         app.send_task("keys.check_rules", queue="life")
 
 

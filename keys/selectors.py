@@ -13,7 +13,7 @@ from keys.models import ApiKey, ApiUser, KeyShare, PartyIdentity, key_title
 from mpc.identity import encode_keygen_id
 from mpc.schemes import scheme_of
 from vertex.errors import ApiError, get_or_refuse
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import attach, fetch
 
 M = TypeVar("M", bound=Model | dict[str, Any])
 R = TypeVar("R", bound=Model)
@@ -36,8 +36,8 @@ def key_of(*, user: ApiUser, key_id: UUID, scheme: str | None = None) -> KeyShar
     found = fetch(query, [key_id, user.id, scheme], share=KeyShare, identity=PartyIdentity)
     if not found:
         raise ApiError("key_id_not_exists", UNKNOWN_KEY)
-    [(key, key.identity)] = found
-    key.user = user
+    [(key, identity)] = found
+    attach(key, identity=identity, user=user)
     return key
 
 

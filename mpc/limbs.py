@@ -72,8 +72,9 @@ def reduce(values: Words) -> bytes:
         carry = word[1:] >> 32
         word[1:] &= _WORD_MAX
         word[:-1] += carry
-    # In these rows carries are left, or the value may still be ≥ q.
-    abnormal = (word >> 32).any(axis=0) | (word[0] >= _WORD_MAX)
+    # In these rows carries are left, or the value may still be ≥ q. For arrays of booleans numpy would use AVX-512,
+    # after which many processors run a third slower for a millisecond.
+    abnormal = (np.bitwise_or.reduce(word) | (word[0] + 1)) >> 32
     for row in np.flatnonzero(abnormal):
         value = sum(int(digit) << (32 * i) for i, digit in enumerate(word[::-1, row])) % Q
         word[:, row] = scalar_words([value])

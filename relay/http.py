@@ -28,10 +28,10 @@ class ClientDisconnected(Exception):
 
 def header(scope: Scope, name: bytes) -> bytes | None:
     """Return the header's value. Refuse a repeated header, because a proxy might use the other value."""
-    values = [value for key, value in scope["headers"] if key == name]
-    if len(values) > 1:
+    values: dict[bytes, bytes] = dict(scope["headers"])
+    if len(values) < len(scope["headers"]) and [key for key, _ in scope["headers"]].count(name) > 1:
         raise Refusal("bad_request_params", f"the request has the header {name.decode()} twice")
-    return values[0] if values else None
+    return values.get(name)
 
 
 def authorise(scope: Scope, api_keys: Iterable[bytes]) -> str:

@@ -2,14 +2,12 @@
 
 import re
 import time
-from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import contextmanager
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Mapping
 
 import msgspec
 
 from relay.errors import Refusal
-from relay.http import JSON, MSGPACK, ClientDisconnected, Receive, Scope, T, decode, read_body, read_query
+from relay.http import JSON, MSGPACK, Receive, Scope, T, decode, read_body, read_query
 from relay.settings import Settings
 from relay.store import Store
 from relay.wakes import Waiter
@@ -34,8 +32,7 @@ _BATCH: msgspec.msgpack.Decoder[Batch] = msgspec.msgpack.Decoder(Batch)
 _ROOMS: msgspec.msgpack.Decoder[RoomExchanges] = msgspec.msgpack.Decoder(RoomExchanges)
 
 
-@dataclass(frozen=True, slots=True)
-class Request:
+class Request(msgspec.Struct, frozen=True):
     """A request with a valid API key. `api_key` is only the name under which the relay counts the key's use.
 
     `name` is the id of the room or inbox in the path, or empty."""
@@ -52,21 +49,11 @@ class Request:
 
     def check(self, messages: Batch, party: str) -> None:
         """Refuse messages that another party has sent, or that are too long."""
-        if any(message.sender != party for message in messages):
-            raise Refusal("bad_request_params", "the sender of a message is not the party that posts it")
-        if any(len(message.body) > self.settings.max_message for message in messages):
-            raise Refusal("too_large", f"a message is longer than {self.settings.max_message} bytes")
-
-    @contextmanager
-    def waiter(self) -> Iterator[Waiter]:
-        """Yield a waiter that wakes if the client disconnects. Read the body first, because the waiter discards it."""
-        waiter = Waiter(self.receive)
-        try:
-            yield waiter
-            if waiter.disconnected:
-                raise ClientDisconnected
-        finally:
-            waiter.close()
+        for message in messages:
+            if message.sender != party:
+                raise Refusal("bad_request_params", "the sender of a message is not the party that posts it")
+            if len(message.body) > self.settings.max_message:
+                raise Refusal("too_large", f"a message is longer than {self.settings.max_message} bytes")
 
 
 Handler = Callable[[Request], Awaitable[tuple[object, bytes]]]
@@ -90,7 +77,7 @@ async def join(request: Request) -> tuple[object, bytes]:
         raise Refusal("bad_request_params", "until is in the past")
     if not (query.wait or body.messages):
         return await request.store.join(request.api_key, request.name, body), JSON
-    with request.waiter() as waiter:
+    with Waiter(request.receive) as waiter:
         return await request.store.join_and_wait(request.api_key, request.name, body, query.wait, waiter), JSON
 
 
@@ -98,7 +85,7 @@ async def exchange(request: Request) -> tuple[object, bytes]:
     query = read_query(request.scope, ExchangeQuery)
     messages = await _read_messages(request)
     request.check(messages, query.party)
-    with request.waiter() as waiter:
+    with Waiter(request.receive) as waiter:
         answer = request.store.exchange(request.api_key, request.name, query, messages, waiter)
         del messages  # don't keep them in memory while the request waits
         return await answer, MSGPACK
@@ -112,7 +99,7 @@ async def _read_messages(request: Request) -> Batch:
 async def exchange_all(request: Request) -> tuple[object, bytes]:
     wait = read_query(request.scope, JoinQuery).wait
     asked = await _read_rooms(request)
-    with request.waiter() as waiter:
+    with Waiter(request.receive) as waiter:
         return await request.store.exchange_all(request.api_key, asked, wait, waiter), MSGPACK
 
 
@@ -140,7 +127,7 @@ async def done(request: Request) -> tuple[object, bytes]:
 async def inbox(request: Request) -> tuple[object, bytes]:
     query = read_query(request.scope, InboxQuery)
     await read_body(request.scope, request.receive, 0)
-    with request.waiter() as waiter:
+    with Waiter(request.receive) as waiter:
         return await request.store.inbox(request.api_key, request.name, query, waiter), JSON
 
 

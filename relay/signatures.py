@@ -159,9 +159,8 @@ class Signatures:
         process, _, cursor = query.after.partition(":")
         if process not in ("", self.process):
             raise Refusal("messages_lost")
-        new = room.post(api_key, messages)
-        for receiver in {message.receiver for message in new}:
-            for party in {receiver} if receiver else room.api_keys.keys() - {query.party}:
+        for message in room.post(api_key, messages) if messages else ():
+            for party in {message.receiver} if message.receiver else room.api_keys.keys() - {query.party}:
                 self._wakes.wake(f"room:{uuid}:{party}")
         found, position = room.read(query.party, int(cursor.partition("-")[0] or 0), want)
         return Exchanged(messages=tuple(found), cursor=f"{self.process}:{position}-0", refused=room.refused)

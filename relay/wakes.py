@@ -11,12 +11,13 @@ import logging
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Self
 
 from redis.asyncio import Redis
 from redis.exceptions import RedisError
 
 from relay.errors import Refusal
-from relay.http import Receive
+from relay.http import ClientDisconnected, Receive
 from relay.wire import Joined
 
 CHANNEL = "relay:wake"
@@ -26,29 +27,45 @@ log = logging.getLogger("relay")
 
 
 class Waiter:
-    """One waiting request, whose body has been read with `receive`. Call `close` at the end.
+    """One waiting request. Use it in a `with` block, which raises ClientDisconnected if no answer is needed.
+
+    Read the request's body first, because the waiter discards it.
 
     `disconnected` is True if the client has closed the connection during `sleep`. `joined` is set when the room of a
     joining party is full. `signals` has the names of the rooms and inboxes that have woken the request."""
 
     def __init__(self, receive: Receive) -> None:
-        self._receive, self._event = receive, asyncio.Event()
+        self._receive, self._woken = receive, False
+        self._sleep: asyncio.Future[None] | None = None
         self._watcher: asyncio.Task[None] | None = None
         self.disconnected = False
         self.joined: Joined | None = None
         self.signals: set[str] = set()
 
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, error: object, *_: object) -> None:
+        if self._watcher is not None:
+            self._watcher.cancel()
+        if self.disconnected and error is None:
+            raise ClientDisconnected
+
     def wake(self) -> None:
-        self._event.set()
+        self._woken = True
+        if self._sleep is not None and not self._sleep.done():
+            self._sleep.set_result(None)
 
     def reset(self) -> None:
         """Forget earlier signals. Call this before reading from Redis, so that later signals end the next `sleep`."""
-        if not self.disconnected:
-            self._event.clear()
+        self._woken = self.disconnected
 
     async def sleep(self, seconds: float, *, unwatched: float = 0.0) -> None:
         """Sleep until a signal comes or `seconds` are over. Watch the client's connection after `unwatched` seconds."""
+        if self._woken:
+            return
         loop = asyncio.get_running_loop()
+        self._sleep = loop.create_future()
         timer: asyncio.TimerHandle
 
         def watch() -> None:
@@ -58,13 +75,9 @@ class Waiter:
 
         timer = loop.call_later(min(seconds, unwatched), watch)
         try:
-            await self._event.wait()
+            await self._sleep
         finally:
             timer.cancel()
-
-    def close(self) -> None:
-        if self._watcher is not None:
-            self._watcher.cancel()
 
     async def _watch_connection(self) -> None:
         while (await self._receive())["type"] != "http.disconnect":

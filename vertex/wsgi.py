@@ -2,7 +2,10 @@
 
 import os
 
+from django.core.cache import close_caches
+from django.core.signals import request_finished, request_started
 from django.core.wsgi import get_wsgi_application
+from django.db import close_old_connections, reset_queries
 from django.urls import get_resolver
 
 from server.tuning import tune_process
@@ -10,4 +13,8 @@ from server.tuning import tune_process
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
 application = get_wsgi_application()
 get_resolver().url_patterns  # noqa: B018 - loads all views
+# A vertex has no cache and no list of queries, and each request gives its database connection back when it ends.
+request_started.disconnect(reset_queries)
+request_started.disconnect(close_old_connections)
+request_finished.disconnect(close_caches)
 tune_process()

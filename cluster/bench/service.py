@@ -37,7 +37,7 @@ _TICK = os.sysconf("SC_CLK_TCK")
 _PROCESSES = {
     "server web": "web",
     "celery": "worker",
-    "listen": "listen",
+    "manage.py listen": "listen",
     "server relay": "relay",
     "postgres": "postgres",
     "redis": "redis",

@@ -31,7 +31,7 @@ from keys.webhooks.events import operation_finished
 from mpc.hashing import TH
 from vertex import redis_commands
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch, insert_if_new
+from vertex.postgres.rows import attach, fetch, insert_if_new, new
 from vertex.requests import request_id
 
 State = Operation.State
@@ -132,8 +132,9 @@ def begin(request: Request, *, action: str, deadline: datetime) -> tuple[Operati
     name = request.META.get("HTTP_IDEMPOTENCY_KEY")
     if name is not None and not (0 < len(name) <= MAX_KEY and name.isascii() and name.isprintable()):
         raise ApiError("bad_request_params", f"an Idempotency-Key must have 1 to {MAX_KEY} printable ASCII characters")
-    operation = Operation(
-        user=principal.user,
+    operation = new(
+        Operation,
+        user_id=principal.user.id if principal.user else None,
         caller=principal.actor,
         token=principal.token_id or "",
         action=action,
@@ -142,6 +143,7 @@ def begin(request: Request, *, action: str, deadline: datetime) -> tuple[Operati
         request_id=request_id(),
         deadline=deadline,
     )
+    attach(operation, user=principal.user)
     if name is None:
         return operation, True  # nobody else can ask for this row, so it is stored together with the work
     found = None

@@ -30,7 +30,7 @@ class Operation(models.Model):
     token = models.CharField(max_length=16, default="", blank=True)  # public id of the API key that made the call
     action = models.CharField(max_length=40)
     state = models.CharField(max_length=8, choices=State.choices, default=State.PENDING)
-    status = models.PositiveSmallIntegerField(null=True)
+    status = models.SmallIntegerField(null=True)
     result = models.JSONField(null=True)
     idempotency_key = models.CharField(max_length=200, null=True)
     request_digest = models.BinaryField(max_length=32, null=True)
@@ -39,7 +39,7 @@ class Operation(models.Model):
     arguments = models.JSONField(default=dict)  # the task's arguments, deleted when the call ends
     deadline = models.DateTimeField()
     parent = models.ForeignKey("self", null=True, on_delete=models.CASCADE, related_name="parts")
-    index = models.PositiveSmallIntegerField(null=True)  # the request's position in its batch
+    index = models.SmallIntegerField(null=True)  # the request's position in its batch
     created_at = models.DateTimeField(auto_now_add=True)
     finished_at = models.DateTimeField(null=True)
 
@@ -90,7 +90,7 @@ class ProtocolSession(models.Model):
     params = models.JSONField(default=dict)
     relay = models.CharField(max_length=300)
     room = models.CharField(max_length=64)
-    room_size = models.PositiveSmallIntegerField(null=True)
+    room_size = models.SmallIntegerField(null=True)
     # The number that the relay gave the room when all parties had joined. Sessions run in the order of these numbers.
     filled = models.BigIntegerField(null=True)
     cursor = models.CharField(max_length=64, default="", blank=True)
@@ -99,7 +99,7 @@ class ProtocolSession(models.Model):
     # post them again before `poll_at`.
     posted = models.JSONField(default=list)
     settled = models.JSONField(default=list)  # the other parties (hex) that no longer need this room
-    round = models.PositiveSmallIntegerField(default=0)
+    round = models.SmallIntegerField(default=0)
     # The session's random seed, encrypted like all messages under `data_key`, which is destroyed when the session ends.
     sealed_seed = models.BinaryField(null=True)
     data_key = models.CharField(max_length=64, null=True)

@@ -30,7 +30,7 @@ from keys.stopping import check_running
 from mpc.errors import Blame
 from relay.client import Joined, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute, fetch, insert, now_plus, select, update
+from vertex.postgres.rows import attach, execute, fetch, insert, new, now_plus, select, update
 from vertex.requests import bound_request_id
 
 log = structlog.get_logger()
@@ -86,16 +86,18 @@ def session_open(
         with transaction.atomic():
             if operation is not None:
                 abandoned.require_pending(operation)
-            session = ProtocolSession(
+            session = new(
+                ProtocolSession,
                 kind=kind,
-                share=share,
-                operation=operation,
+                share_id=share.id,
+                operation_id=operation.id if operation else None,
                 params=params | {"sizes": [min_size, max_size]},
                 relay=resolve(room.relay_address),
                 room=room.uuid,
                 room_size=room.size,
                 deadline=room.deadline,
             )
+            attach(session, share=share, operation=operation)
             joins = handler_of(session).durable
             session.woken = not joins
             # If this process dies before it stores the relay's answer, the periodic sweep joins again at this time.

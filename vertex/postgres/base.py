@@ -39,6 +39,24 @@ class DatabaseWrapper(base.DatabaseWrapper):
     rollback = unwrap(base.DatabaseWrapper.rollback)
     close = unwrap(base.DatabaseWrapper.close)
 
+    def validate_thread_sharing(self) -> None:
+        """Check nothing, because each thread finds only its own wrapper."""
+
+    def set_autocommit(self, autocommit: bool, force_begin_transaction_with_broken_autocommit: bool = False) -> None:
+        """Begin or end a transaction as Django does, without its health check and its log of queries."""
+        self.validate_no_atomic_block()
+        self.ensure_connection()
+        self._set_autocommit(autocommit)
+        self.autocommit = autocommit
+        if autocommit and self.run_commit_hooks_on_set_autocommit_on:
+            self.run_and_clear_commit_hooks()
+            self.run_commit_hooks_on_set_autocommit_on = False
+
+    def _commit(self) -> None:
+        if self.connection is not None:
+            with self.wrap_database_errors:
+                self.connection.commit()
+
     def _savepoint_rollback(self, sid: str) -> None:
         self.connection.unsent.clear()  # all unsent statements came after the savepoint
         super()._savepoint_rollback(sid)  # type: ignore[misc]

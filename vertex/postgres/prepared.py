@@ -100,10 +100,10 @@ class Connection(psycopg.Connection[Any]):
 
     def _add(self, sql: str, parameters: Sequence[Any], if_no_row: Exception | None = None) -> None:
         """Add a statement to the unsent ones."""
-        if not (self.autocommit or self.unsent) and self.pgconn.transaction_status == _IDLE:
+        if not (self._autocommit or self.unsent) and self.pgconn.transaction_status == _IDLE:
             self.unsent.append(_Statement(self._prepare("BEGIN", ()), None, None))
         given, arrays = list(parameters), {}
-        for index, value in enumerate(parameters):
+        for index, value in enumerate(parameters) if list in map(type, parameters) else ():
             if type(value) is list and value and (kind := _ARRAYS.get(type(value[0]))):
                 given[index], arrays[index] = _array(value, kind.oid), kind.array_oid
         adapter = self._adapter

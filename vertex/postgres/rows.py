@@ -87,6 +87,17 @@ def select(model: type[M], condition: str, parameters: Sequence[Any], *, without
     return [row for (row,) in fetch(query, parameters, found=model)]
 
 
+def new(model: type[M], **fields: Any) -> M:
+    """Return a row that is not stored yet, like ``model(**fields)``, which takes five times as long.
+
+    Name a foreign key by its column, such as `share_id`.
+    """
+    table, row = _table(model), object.__new__(model)
+    made = {name: make() for name, make in table.default_makers.items()}
+    row.__dict__ = {"_state": ModelState(), **table.defaults, **made, **fields}
+    return row
+
+
 def attach(row: Model, **related: Model | None) -> None:
     """Give a row the rows to which its foreign keys point, without the checks of an assignment."""
     row._state.fields_cache.update(related)
@@ -142,6 +153,10 @@ class _Table:
         self._model, self.name = model, model._meta.db_table
         self.columns = [field.attname for field in fields]
         self.creation_times = [field.attname for field in fields if getattr(field, "auto_now_add", False)]
+        self.defaults = {field.attname: field.get_default() for field in fields}
+        self.default_makers = {
+            field.attname: field.default for field in fields if field.has_default() and callable(field.default)
+        }
         self._primary_key = model._meta.pk.attname
         self._json = {field.attname for field in fields if isinstance(field, JSONField)}
 
@@ -174,7 +189,7 @@ def _insertion(row: Model, computed: dict[str, Sql]) -> tuple[str, list[Any]]:
     table, known = _table(type(row)), vars(row)
     for name in table.creation_times:
         known[name] = timezone.now()
-    fields = {name: known[name] for name in table.columns} | computed
+    fields = {name: known[name] for name in table.columns if known[name] is not None} | computed
     places, values = table.encode(fields)
     columns = '", "'.join(fields)
     return f'INSERT INTO "{table.name}" ("{columns}") VALUES ({", ".join(places)})', values  # noqa: S608
