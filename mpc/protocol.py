@@ -20,6 +20,8 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 from typing import Protocol as Interface
 
+from msgspec import Struct
+
 from mpc.hashing import TH, XOF
 from mpc.secret import Confidential
 
@@ -31,8 +33,7 @@ BROADCAST = b""
 IDENTITY_BYTES = 32
 
 
-@dataclass(frozen=True, slots=True)
-class Frame:
+class Frame(Struct, frozen=True):
     """A message as the relay transports it, with the identities (32 B) of sender and receiver.
 
     ``receiver`` is ``b""`` for a message to all parties.

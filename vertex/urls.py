@@ -3,6 +3,8 @@
 from django.contrib import admin
 from django.urls import include, path
 
+import keys.urls
+import reshare.urls
 from vertex.health import Live, Ready, Version
 from vertex.metrics import Metrics
 from vertex.openapi_views import Docs, Schema
@@ -12,8 +14,8 @@ handler404 = "vertex.errors.not_found"
 handler500 = "vertex.errors.server_error"
 
 urlpatterns = [
-    path("", include("keys.urls")),
-    path("", include("reshare.urls")),
+    *keys.urls.urlpatterns,
+    *reshare.urls.urlpatterns,
     path("console/", include("keys.console.urls")),
     path("console/", admin.site.urls),
     path("health/live", Live.as_view()),

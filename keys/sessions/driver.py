@@ -109,14 +109,14 @@ class Driver:
         stored = len(inbound)
         outgoing = [Message(SLOT, f.round, f.sender.hex(), f.receiver.hex(), f.body) for f in step.frames]
         quiet_until = time.monotonic() + (PARK_AFTER if self._log else ROUND_WAIT)
-        while not self._complete(step, inbound):
+        while missing := self._missing(step, inbound):
             if time.monotonic() > self._until:
-                raise TimedOut(step.round, step.missing(inbound))
+                raise TimedOut(step.round, missing)
             if not outgoing and time.monotonic() >= quiet_until:
                 self._park_or_time_out(step, inbound)
                 break
             wait = max(0.0, quiet_until - time.monotonic())
-            self._exchange(outgoing, wait=wait, want=step.missing(inbound))
+            self._exchange(outgoing, wait=wait, want=missing)
             outgoing = []
         if outgoing:
             self._exchange(outgoing)
@@ -126,12 +126,15 @@ class Driver:
             self._sid = session_of(inbound[0])
         return inbound
 
-    def _complete(self, step: Step, inbound: list[Frame]) -> bool:
-        with self._computing:
-            return self._collect(step, inbound)
+    def _missing(self, step: Step, inbound: list[Frame]) -> int:
+        """Collect the round's received messages in ``inbound``. Return the number of those that are still to come."""
+        if self._unread:
+            with self._computing:
+                self._collect(step, inbound)
+        return step.missing(inbound)
 
-    def _collect(self, step: Step, inbound: list[Frame]) -> bool:
-        """Add the received messages of this round to ``inbound``. Return whether the round is then complete.
+    def _collect(self, step: Step, inbound: list[Frame]) -> None:
+        """Add the received messages of this round to ``inbound``.
 
         Only a sender's first message to each receiver counts. A second, different message raises an error, because it
         proves equivocation.
@@ -149,7 +152,6 @@ class Driver:
                 if first is None and step.accept(frame):
                     taken[frame.slot] = frame
                     inbound.append(frame)
-        return step.complete(inbound)
 
     def _keep_unread(self, frame: Frame) -> None:
         """Keep a message until its round. Drop the message if it exceeds limits that honest parties never reach."""
@@ -170,7 +172,7 @@ class Driver:
         # replay the session at once instead of parking it.
         self._lease.update(woken=False)
         self._exchange([])
-        if not self._complete(step, inbound):
+        if self._missing(step, inbound):
             self._log.receive(step.round, inbound)
             raise Parked
 

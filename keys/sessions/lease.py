@@ -25,7 +25,7 @@ from vertex.postgres.rows import (
     update_statement,
 )
 
-MAX_AT_ONCE = 32  # maximum number of one user's sessions that run at one time: half of a worker's threads
+MAX_AT_ONCE = 32  # maximum number of one user's sessions that a worker runs at one time: half of its threads
 # Without `IS TRUE`, PostgreSQL would look for one session among all unfinished ones, and not by its id.
 _UNFINISHED = "(finished_at IS NULL) IS TRUE"
 HELD = f"id = %s AND fence = %s AND {_UNFINISHED}"  # a session, if no later lease was given
@@ -105,34 +105,44 @@ _LOADED = """
 _CLAIMABLE = """
     kind = ANY(%s) AND woken AND (lease_until IS NULL OR lease_until < now())
     AND (state IN ('ready', 'running', 'settling') OR state = 'joining' AND deadline > now())
+"""
+_WITHIN_LIMIT = """
     AND %s > (SELECT count(*) FROM keys_protocolsession AS other
                WHERE kind = ANY(%s) AND finished_at IS NULL AND lease_until > now()
                  AND (other.share_id = session.share_id
                       OR (SELECT user_id FROM keys_keyshare WHERE id = other.share_id)
                        = (SELECT user_id FROM keys_keyshare WHERE id = session.share_id)))
 """
+# The claim of a signature doesn't wait for the disk. If the database crashes, two workers may thus get the same fence.
+# Only one of them can store a sid (`signing.begin`), and that commit also makes the claim durable.
 _CLAIM = """
     WITH claimed AS (
         UPDATE keys_protocolsession AS session
-           SET fence = fence + 1, woken = false, lease_until = now() + %s * interval '1 second' WHERE {} RETURNING *)
+           SET fence = fence + 1, woken = false, lease_until = now() + %s * interval '1 second' WHERE {}
+        RETURNING *, CASE kind WHEN 'sign' THEN set_config('synchronous_commit', 'off', true) END)
 """
-_CLAIM_THIS = _CLAIM.format(f"{_CLAIMABLE} AND {_UNFINISHED} AND id = %s")
-_CLAIM_NEXT = _CLAIM.format(f"""
-    id = (SELECT id FROM keys_protocolsession AS session WHERE {_CLAIMABLE} AND finished_at IS NULL
+_THIS = f"{{}} AND {_UNFINISHED} AND id = %s"
+_NEXT = """
+    id = (SELECT id FROM keys_protocolsession AS session WHERE {} AND finished_at IS NULL
            ORDER BY filled NULLS LAST, created_at LIMIT 1 FOR UPDATE SKIP LOCKED)
-""")  # noqa: S608 - both parts are constants
+"""
 
 
-def claim(kinds: list[str], session_id: UUID | None = None) -> tuple[ProtocolSession, Lease] | None:
+def claim(
+    kinds: list[str], session_id: UUID | None = None, *, limited: bool = True
+) -> tuple[ProtocolSession, Lease] | None:
     """Claim the next session of these kinds that has work, or the one with this id. Return it and its lease.
 
     Return None if there is no such session.
 
-    Sessions are claimed in the order in which their rooms were filled. A user with `MAX_AT_ONCE` claimed sessions must
-    wait. Otherwise a user whose counterparties stay silent could keep all threads of the workers waiting.
+    Sessions are claimed in the order in which their rooms were filled. If ``limited``, a user with `MAX_AT_ONCE`
+    claimed sessions must wait. Otherwise a user whose counterparties stay silent could keep all threads waiting.
     """
-    given = [settings.VERTEX_LEASE, kinds, MAX_AT_ONCE, kinds]
-    session = _load(_CLAIM_NEXT, given) if session_id is None else _load(_CLAIM_THIS, [*given, session_id])
+    condition, given = _CLAIMABLE, [settings.VERTEX_LEASE, kinds]
+    if limited:
+        condition, given = condition + _WITHIN_LIMIT, [*given, MAX_AT_ONCE, kinds]
+    which, named = (_NEXT, []) if session_id is None else (_THIS, [session_id])
+    session = _load(_CLAIM.format(which.format(condition)), [*given, *named])
     return (session, Lease(session.id, session.fence)) if session else None
 
 

@@ -1,6 +1,8 @@
 """The functions by which a worker claims a session and runs it until the session ends or has to wait."""
 
+from collections import defaultdict
 from datetime import timedelta
+from threading import get_ident
 from typing import Any
 from uuid import UUID
 
@@ -14,7 +16,7 @@ from keys.models import ProtocolSession
 from keys.sessions.batches import hurry, member_of
 from keys.sessions.driver import Driver, NotAllJoined, Parked, Refused, TimedOut
 from keys.sessions.handler import SessionHandler, handler_of, kinds_of
-from keys.sessions.lease import Lease, LeaseLost, claim, load_session
+from keys.sessions.lease import MAX_AT_ONCE, Lease, LeaseLost, claim, load_session
 from keys.sessions.message_log import RolledBack
 from keys.sessions.receipt_exchange import SETTLED, exchange_receipts
 from keys.sessions.rooms import JOIN_WAIT, join, refused_error
@@ -49,6 +51,7 @@ State = ProtocolSession.State
 # the other parties to finish.
 MAX_PAUSE, MAX_PAUSE_SETTLED = 60.0, 600.0
 SETTLE_WAIT = 2.0  # seconds that a worker waits for the receipts that a key needs before it releases the session
+_busy_threads: defaultdict[str, set[int]] = defaultdict(set)  # by queue
 
 
 def run_next_session(queue: str, session_id: UUID | None = None) -> bool:
@@ -56,10 +59,19 @@ def run_next_session(queue: str, session_id: UUID | None = None) -> bool:
 
     After an unexpected error, the session is retried later. Return False if there was no session to claim.
     """
-    claimed = claim(kinds_of(queue), session_id)
-    if claimed is None:
-        return False
-    session, lease = claimed
+    busy = _busy_threads[queue]
+    busy.add(get_ident())
+    try:
+        # With few busy threads no user can exceed the limit, so the database need not count.
+        claimed = claim(kinds_of(queue), session_id, limited=len(busy) > MAX_AT_ONCE)
+        if claimed is not None:
+            _run_claimed(*claimed)
+        return claimed is not None
+    finally:
+        busy.discard(get_ident())
+
+
+def _run_claimed(session: ProtocolSession, lease: Lease) -> None:
     batch = (session.params["batch"], session.relay) if session.params.get("batch") else None
     try:
         with bound_request_id(session.operation.request_id if session.operation else ""), member_of(batch, session.id):
@@ -67,7 +79,6 @@ def run_next_session(queue: str, session_id: UUID | None = None) -> bool:
                 session = load_session(session.id)
     except LeaseLost:
         log.info("lease_lost", session=str(session.id))
-    return True
 
 
 def _run_once(session: ProtocolSession, lease: Lease) -> bool:

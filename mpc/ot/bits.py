@@ -23,7 +23,7 @@ def pack(bits: Bytes) -> bytes:
 
 def masks(bits: Bytes) -> Bytes:
     """Turn 0 into 0x00 and 1 into 0xFF, for selection without a branch."""
-    return np.negative(bits)
+    return np.uint8(0) - bits  # np.negative would use AVX-512, which slows many processors down for a while
 
 
 def swap(bits: Bytes, left: Bytes, right: Bytes) -> tuple[Bytes, Bytes]:
@@ -60,12 +60,12 @@ def product(matrix: Bytes, rows: Bytes) -> Bytes:
     table = np.zeros((16, 4 * width), np.uint64)
     for bit in range(4):
         np.bitwise_xor(table[: 1 << bit], fours[bit], out=table[1 << bit : 2 << bit])
-    bytes_ = np.ascontiguousarray(matrix.T)
-    index = np.empty((width, 2, count), np.intp)
-    np.multiply(bytes_ & np.uint8(15), np.intp(2 * width), out=index[:, 0])
-    np.multiply(bytes_ >> np.uint8(4), np.intp(2 * width), out=index[:, 1])
-    index += np.arange(2 * width).reshape(width, 2, 1)
-    terms = table.reshape(-1, 2).take(index, axis=0).reshape(2 * width, -1)
+    index = np.empty((width, 2, count), np.uint8)
+    np.bitwise_and(matrix.T, np.uint8(15), out=index[:, 0])
+    np.right_shift(matrix.T, np.uint8(4), out=index[:, 1])
+    by_group = table.view("V16").T.ravel()  # the 16 sums of the first four rows, then those of the next four, …
+    starts = np.arange(0, len(by_group), 16).reshape(width, 2, 1)
+    terms = by_group.take(index + starts).view(np.uint64).reshape(2 * width, -1)
     sums: NDArray[np.uint64] = np.bitwise_xor.reduce(terms, axis=0)
     return sums.view(np.uint8).reshape(count, 16)
 
