@@ -71,7 +71,7 @@ class StrictUUIDField(serializers.UUIDField):
     def to_internal_value(self, data: Any) -> UUID:
         if not isinstance(data, str) or not _UUID.fullmatch(data):
             self.fail("invalid", value="")
-        return UUID(str(super().to_internal_value(data)))
+        return UUID(data)
 
 
 class KeyIdField(StrictUUIDField):
@@ -103,7 +103,7 @@ class HexField(serializers.Field[bytes, Any, str, Any]):
             self.fail("hex")
         digits = text[2:] if text[:2] in ("0x", "0X") else text
         # Check each digit, because bytes.fromhex would skip white space.
-        if len(digits) % 2 or not all(digit in "0123456789abcdefABCDEF" for digit in digits):
+        if len(digits) % 2 or digits.strip("0123456789abcdefABCDEF"):
             self.fail("hex")
         if self.max_bytes is not None and len(digits) > 2 * self.max_bytes:
             self.fail("long")

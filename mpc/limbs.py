@@ -118,7 +118,7 @@ def subset_sum(weights: Limbs, bits: Bytes) -> int:
 
     `weights`: their limbs, float64 (16, rows). `bits`: uint8 (rows,).
     """
-    return _evaluate((weights @ bits.astype(np.float64)).astype(np.int64).tolist())
+    return _evaluate(np.einsum("lr,r", weights, bits.astype(np.float64)).astype(np.int64).tolist())
 
 
 def _evaluate(terms: Sequence[int]) -> int:

@@ -3,7 +3,7 @@
 import asyncio
 from typing import ClassVar
 
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 REQUEST_TIMEOUT = 20.0  # seconds in which a client must send a whole request
 ANSWER_TIMEOUT = 75.0  # seconds in which a client must read an answer that doesn't fit into the socket's buffer
@@ -30,13 +30,13 @@ class Waits(dict["Connection", None]):
 class Answer:
     """The transport of one answer. It sends the head together with the first part of the body, in one system call."""
 
-    def __init__(self, cycle: RequestResponseCycle) -> None:
-        self._transport, self._cycle = cycle.transport, cycle
+    def __init__(self, transport: asyncio.Transport) -> None:
+        self._transport = transport
         self._head: bytes | None = b""  # None after the head has been sent
         self.close, self.is_closing = self._transport.close, self._transport.is_closing
 
     def write(self, data: bytes) -> None:
-        if self._head is None or not self._cycle.response_started:  # a later part of the body, or "100 Continue"
+        if self._head is None or (not self._head and data.startswith(b"HTTP/1.1 100 ")):  # more body, or "Continue"
             self._transport.write(data)
         elif not self._head:
             self._head = data
@@ -112,7 +112,7 @@ class Connection(HttpToolsProtocol):
         super().on_headers_complete()
         self._in_head = False
         if self.scope["method"] != "HEAD":  # an answer to HEAD has no body
-            self.cycle.transport = Answer(self.cycle)  # type: ignore[assignment]
+            self.cycle.transport = Answer(self.transport)  # type: ignore[assignment]
         self.cycle.keep_alive = self.cycle.keep_alive and not self._ending
 
     def on_message_complete(self) -> None:
