@@ -47,7 +47,7 @@ def schedule_rules_check() -> None:
 
     The periodic sweep calls this, and can't open the keystore itself.
     """
-    changed = f"SELECT FROM audit_event WHERE action IN {CHANGES} AND time > %s LIMIT 1"  # noqa: S608 - constants
+    changed = f"SELECT FROM audit_event WHERE action IN {CHANGES} AND time > %s LIMIT 1"
     if execute(changed, [timezone.now() - _RECENT]):
         app.send_task("keys.check_rules", queue="life")
 

@@ -1,19 +1,14 @@
 """Tests of moves: many keys that go to other vertices after one decision at each vertex."""
 
 import os
-from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any
 
 import pytest
-from django.conf import settings as configured
-from django.db import connections, transaction
+from django.db import transaction
 from django.utils import timezone
 
 from audit import services as audit
-from audit.models import Deletion, Event
-from audit.services import OperatorAnswer
-from keys import vertex_identity
 from keys.models import KeyShare, PartyIdentity, Policy, ShareExport
 from keys.policies.content import policies_with_rules
 from mpc.identity import encode_keygen_id
@@ -21,84 +16,15 @@ from reshare.models import Move
 from reshare.orders import moves
 from reshare.orders.move_decision import statement_of
 from reshare.services import move_keys
-from reshare.services.move_keys import WantedKey, move_detail, move_request
+from reshare.services.move_keys import move_detail
 from reshare.services.start_reshare import existing_request, joining_request
-from tests.decided import abort, confirm, decide
-from tests.life import Party, Vertex, start_blocked
+from tests.decided import decide
+from tests.life import Vertex, start_blocked
+from tests.reshare.moves import approve, ask, bind_all, reject, stages, wanted
 from tests.reshare.requests import new_parties, new_quorum, refresh, request_fields, reshare
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 from vertex.postgres.rows import execute
-
-
-def wanted(party: Party, old: list[Party], new: list[Party], threshold: int = 2) -> WantedKey:
-    """Return the request of one party to move a 2-of-n key from the parties `old` to `new`."""
-    key: WantedKey = {
-        "key_id": party.key_id,
-        "keygen_ids": [each.keygen_id for each in new],
-        "new_threshold": threshold,
-    }
-    if party in old:
-        return key
-    one = old[0].share
-    policies = policies_with_rules(one)
-    described: Any = {"old_keygen_ids": [each.keygen_id for each in old], "old_threshold": 2, "policies": policies}
-    return {**key, **described, "public_key": bytes(one.public_key or b"")}
-
-
-def ask(party: Party, *keys: WantedKey) -> Move:
-    vertex_identity.ensure_node()
-    return move_request(user=party.user, keys=keys, party_lists=[])
-
-
-def bind_all(parties: list[Party], **grants: list[str]) -> None:
-    """Give all these keys one policy with a rule."""
-    bind(parties[0], "message_prefix", prefixes=["00"])
-    Policy.objects.update(**grants)
-    KeyShare.objects.filter(id__in=[party.key_id for party in parties]).update(policy=Policy.objects.get())
-
-
-def approve(move: Move) -> Move:
-    audit.decide(kind="move", subject=str(move.id), answer=OperatorAnswer("admin", acknowledged=True))
-    move.refresh_from_db()
-    return move
-
-
-def reject(move: Move) -> None:
-    audit.reject(kind="move", subject=str(move.id), answer=OperatorAnswer("admin"))
-
-
-def stages(move: Move) -> list[str]:
-    return [key["stage"] for key in move_detail(move)["keys"]]
-
-
-def test_approved_key_moves_without_further_decisions(vertex: Vertex) -> None:
-    old = vertex.keygen("abc", 2)
-    new = [*old[:2], vertex.party("d")]
-    asked = [ask(party, wanted(party, old, new)) for party in (*new, old[2])]
-    assert [stages(move) for move in asked] == [["waiting"]] * 4
-    for move in asked:
-        assert approve(move).state == "approved"
-    rows = reshare(vertex, new[:2], new[2:], 2)
-    made = new_parties(new, rows)
-    assert [party.state for party in made] == ["active"] * 3
-    assert [party.state for party in old] == ["erased", "erased", "active"], "C took no part"
-    assert {row.state for row in rows} == {"complete"}
-    assert stages(asked[0]) == stages(asked[2]) == ["moved"]
-    [key] = move_detail(asked[0])["keys"]
-    assert key["waits_for"] == [f"{configured.VERTEX_NAME} (user c)"], "the share of C still exists"
-    confirmed = Event.objects.filter(action="deletion.confirmed")
-    assert [event.data["reason"] for event in confirmed] == [f"move {move.id}" for move in asked[:2]]
-
-
-def test_decision_covers_only_the_quorum_that_operators_saw(vertex: Vertex) -> None:
-    old = vertex.keygen("abc", 2)
-    d, e = vertex.party("d"), vertex.party("e")
-    for party in old[:2]:
-        approve(ask(party, wanted(party, old, [*old[:2], d])))
-    rows = reshare(vertex, old[:2], [e], 2)
-    assert {row.state for row in rows} == {"voting"}
-    assert not Deletion.objects.exclude(state="pending").exists()
 
 
 def test_key_that_has_changed_before_the_approval_is_left_out(vertex: Vertex) -> None:
@@ -108,18 +34,6 @@ def test_key_that_has_changed_before_the_approval_is_left_out(vertex: Vertex) ->
     approve(move)
     assert stages(move) == ["refused", "waiting"]
     assert "has changed" in move_detail(move)["keys"][0]["reason"]
-
-
-def test_share_exported_after_the_decision_waits_for_an_operator(vertex: Vertex) -> None:
-    old = vertex.keygen("abc", 2)
-    for party in old[:2]:
-        approve(ask(party, wanted(party, old, old)))
-    ShareExport.objects.create(share=old[0].share, caller="x", kind="backup")
-    with pytest.raises(ApiError, match="has changed"):
-        existing_request(**request_fields(vertex, old[0]), **new_quorum(old))
-    reshare(vertex, old, [], 2)  # a refresh stays possible outside the move
-    states = dict(Deletion.objects.filter(own=True).values_list("key_id", "state"))
-    assert [states[party.key_id] for party in old] == ["pending", "confirmed", "pending"]
 
 
 def test_operators_see_that_a_key_would_go_to_another_user(vertex: Vertex) -> None:
@@ -134,19 +48,6 @@ def test_move_of_keys_that_are_all_refused_is_rejected_at_once(vertex: Vertex) -
     foreign = wanted(old[0], old, old) | {"keygen_ids": [old[0].keygen_id, encode_keygen_id(bytes(31) + b"\7")]}
     move = ask(old[0], foreign)  # type: ignore[arg-type]
     assert (move.state, stages(move), move_detail(move)["decision_id"]) == ("rejected", ["refused"], None)
-
-
-def test_rule_added_after_the_reshare_keeps_the_old_share(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(moves, "AT_ONCE", 0)
-    old = vertex.keygen("ab", 2)
-    move = approve(ask(old[0], wanted(old[0], old, old)))
-    reshare(vertex, old, [], 2)
-    bind(old[0], "message_prefix", prefixes=["00"])
-    monkeypatch.undo()
-    moves.confirm_deletions(move.keys.get().id)
-    assert Deletion.objects.get(own=True, key_id=old[0].key_id).state == "pending"
-    reason = move_detail(move)["keys"][0]["reason"]
-    assert reason.startswith("the key has changed since operators were shown it. Its reshare is still open")
 
 
 def test_key_that_is_moving_already_stays_in_its_older_move(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -306,15 +207,6 @@ def test_paused_move_names_the_decision_that_was_taken(vertex: Vertex, settings:
     assert move_detail(move)["decision_id"] == taken
 
 
-def test_approval_for_a_joining_key_does_not_cover_its_later_share(vertex: Vertex) -> None:
-    old, joining = vertex.keygen("ab", 2), vertex.party("d")
-    new = [*old, joining]
-    for party in new:
-        approve(ask(party, wanted(party, old, new)))
-    joined = new_parties(new, reshare(vertex, old, [joining], 2))
-    assert moves.approved_key(joined[2].share, joined[2].share.parties, 2) is None
-
-
 def test_pause_stops_a_reshare_that_waits_for_its_room(vertex: Vertex) -> None:
     old = vertex.keygen("ab", 2)
     move = approve(ask(old[0], wanted(old[0], old, old)))
@@ -326,17 +218,6 @@ def test_pause_stops_a_reshare_that_waits_for_its_room(vertex: Vertex) -> None:
     first.refresh_from_db()
     assert first.state == "failed"
     assert "paused" in first.session.error["err_msg"]  # type: ignore[index, union-attr]
-
-
-def test_key_whose_deletion_an_operator_has_rejected_is_left_out(
-    vertex: Vertex, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(moves, "AT_ONCE", 0)
-    old = vertex.keygen("ab", 2)
-    move = approve(ask(old[0], wanted(old[0], old, old)))
-    abort(reshare(vertex, old, [], 2)[0])
-    assert "rejected" in move_detail(move)["keys"][0]["reason"]
-    assert moves.approved_key(old[0].share, old[0].share.parties, 2) is None
 
 
 def test_key_that_has_changed_during_a_pause_is_left_out(vertex: Vertex) -> None:
@@ -356,31 +237,6 @@ def test_newer_move_replaces_the_older_one(vertex: Vertex) -> None:
         existing_request(**request_fields(vertex, old[0]), **new_quorum(old))
 
 
-def test_few_keys_at_once_are_between_vote_and_completion(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(moves, "AT_ONCE", 1)
-    keys = [vertex.keygen("abc", 2) for _ in range(3)]
-    approve(ask(keys[0][0], *(wanted(key[0], key, key) for key in keys)))
-    rows = [reshare(vertex, key, [], 2) for key in keys]
-    own = Deletion.objects.filter(own=True, key_id__in=[key[0].key_id for key in keys])
-    assert sorted(own.values_list("state", flat=True)) == ["confirmed", "pending", "pending"]
-    for row in (row for key in rows for row in key[1:]):
-        confirm(row)
-    vertex.run()
-    assert set(own.values_list("state", flat=True)) == {"erased"}, "the end of one reshare allows the next deletion"
-
-
-def test_limit_holds_if_another_worker_has_just_taken_the_last_place(
-    vertex: Vertex, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(moves, "AT_ONCE", 1)
-    monkeypatch.setattr(moves, "_READY", moves._READY.replace("LIMIT (", "LIMIT 1 + ("))  # an outdated count
-    keys = [vertex.keygen("abc", 2), vertex.keygen("abc", 2)]
-    approve(ask(keys[0][0], *(wanted(key[0], key, key) for key in keys)))
-    for key in keys:
-        reshare(vertex, key, [], 2)
-    assert Deletion.objects.filter(own=True, state="confirmed").count() == 1
-
-
 def test_foreign_party_in_one_of_a_thousand_keys_stops_only_that_key(vertex: Vertex) -> None:
     old, joining = vertex.keygen("ab", 2), vertex.party("d")
     parties = PartyIdentity.objects.bulk_create(PartyIdentity(public=os.urandom(32)) for _ in range(1000))
@@ -393,28 +249,6 @@ def test_foreign_party_in_one_of_a_thousand_keys_stops_only_that_key(vertex: Ver
     ]
     keys[617]["keygen_ids"][0] = encode_keygen_id(bytes(31) + b"\7")
     assert stages(approve(ask(joining, *keys))) == ["waiting"] * 617 + ["refused"] + ["waiting"] * 382
-
-
-def test_paused_move_confirms_no_deletion_until_it_is_approved_again(vertex: Vertex) -> None:
-    old = vertex.keygen("ab", 2)
-    asked = [approve(ask(party, wanted(party, old, old))) for party in old]
-    moves.pause(asked[0], actor="operator:x")
-    with pytest.raises(ApiError, match="paused"):
-        existing_request(**request_fields(vertex, old[0]), **new_quorum(old))
-    with pytest.raises(ApiError, match="only an approved move"):
-        moves.pause(asked[0], actor="operator:x")
-    approve(asked[0])
-    rows = reshare(vertex, old, [], 2)
-    assert {row.state for row in rows} == {"clean"}
-
-
-def test_approval_expires(vertex: Vertex) -> None:
-    old = vertex.keygen("ab", 2)
-    move = approve(ask(old[0], wanted(old[0], old, old)))
-    Move.objects.filter(id=move.id).update(approved_at=timezone.now() - moves.LIFE - timedelta(seconds=1))
-    assert moves.approved_key(old[0].share, old[0].share.parties, 2) is None
-    move.refresh_from_db()
-    assert "older than 30 days" in move_detail(move)["keys"][0]["reason"]
 
 
 def test_request_expires(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -478,19 +312,3 @@ def test_key_that_came_with_a_move_can_move_again(vertex: Vertex) -> None:
     made = new_parties(new, reshare(vertex, new[:2], new[2:], 2))
     second = approve(ask(made[2], wanted(made[2], made, made)))
     assert (stages(first), stages(second)) == (["moved"], ["waiting"])
-
-
-def test_locked_deletion_does_not_hold_up_the_others(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
-    keys = [vertex.keygen("ab", 2) for _ in range(2)]
-    move = approve(ask(keys[0][0], *(wanted(key[0], key, key) for key in keys)))
-    with monkeypatch.context() as patch:
-        patch.setattr(moves, "AT_ONCE", 0)
-        for key in keys:
-            reshare(vertex, key, [], 2)
-    locked, free = move.keys.all()
-    with ThreadPoolExecutor(1) as pool, transaction.atomic():
-        Deletion.objects.select_for_update().get(key_id=locked.share_id)
-        confirming = pool.submit(moves.confirm_deletions, free.id)
-        pool.submit(connections.close_all)
-        assert confirming.result(timeout=10) == {free.id}
-    assert moves.confirm_deletions(locked.id) == {locked.id}

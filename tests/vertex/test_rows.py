@@ -6,23 +6,34 @@ from typing import Any
 import pytest
 from django.apps import apps
 from django.db import IntegrityError, transaction
+from django.db.models import Model
 from django.utils import timezone
 
-from keys.models import Operation
-from vertex.postgres.rows import insert, insert_if_new, select
+from keys.models import Operation, ProtocolSession
+from vertex.postgres.rows import insert, insert_if_new, new, select
 
 
 def operation(**fields: Any) -> Operation:
     return Operation(caller="admin", action="test", deadline=timezone.now(), **fields)
 
 
-def values(row: Operation) -> dict[str, Any]:
+def values(row: Model) -> dict[str, Any]:
     return {field.attname: getattr(row, field.attname) for field in row._meta.concrete_fields}
 
 
 def test_every_column_has_the_name_of_its_attribute() -> None:
     fields = [field for model in apps.get_models() for field in model._meta.concrete_fields]
     assert [field for field in fields if field.column != field.attname] == []
+
+
+@pytest.mark.parametrize("model", [Operation, ProtocolSession])
+def test_new_row_has_the_defaults_of_its_model(model: Any) -> None:
+    first, second = new(model, state="done"), new(model)
+    assert values(first) == values(model(id=first.id, state="done"))
+    assert first._state.adding
+    assert first.id != second.id
+    changeable = [name for name, value in values(first).items() if isinstance(value, dict | list)]
+    assert [name for name in changeable if getattr(first, name) is getattr(second, name)] == []
 
 
 def test_row_is_written_and_read_as_django_does_it(db: None) -> None:

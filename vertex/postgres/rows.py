@@ -88,7 +88,7 @@ def select(model: type[M], condition: str, parameters: Sequence[Any], *, without
 
 
 def new(model: type[M], **fields: Any) -> M:
-    """Return a row that is not stored yet, like ``model(**fields)``, which takes five times as long.
+    """Return a row that is not stored yet, like ``model(**fields)``, but without Django's checks and signals.
 
     Name a foreign key by its column, such as `share_id`.
     """

@@ -29,7 +29,7 @@ from keys.stopping import stop
 from keystore import KeystoreUnavailable, keystore
 from mpc.errors import Abort, Blame, CheckFailed
 from mpc.protocol import Release
-from mpc.sign import PairCheck
+from mpc.sign import ClaimSid, PairCheck
 from tests.keys.session_runs import signing_session
 from tests.life import Vertex, in_parallel, start_blocked
 from tests.mpc.simulator import identity, key
@@ -176,6 +176,18 @@ def test_worker_without_lease_releases_no_signature(session: ProtocolSession) ->
     with pytest.raises(LeaseLost):
         release(session, Lease(session.id, 5), RELEASE)
     assert not Event.objects.exists()
+
+
+@pytest.mark.parametrize("sid", [bytes(32), bytes(range(32))], ids=["same sid", "another sid"])
+def test_only_one_of_two_workers_with_the_same_fence_signs(session: ProtocolSession, sid: bytes) -> None:
+    """Two workers have the same fence if a crash of the database has lost the first worker's claim."""
+    twin = ProtocolSession.objects.get(id=session.id)
+    SignHandler().checkpoint(session, Lease(session.id, 0), ClaimSid(RELEASE.sid))
+    for checkpoint in (ClaimSid(sid), Release(sid, ())):
+        with pytest.raises(LeaseLost):
+            SignHandler().checkpoint(twin, Lease(twin.id, 0), checkpoint)
+    release(session, Lease(session.id, 0), RELEASE)
+    assert Event.objects.filter(action="sign.released").count() == 1
 
 
 def test_signing_works_until_the_share_is_superseded(vertex: Vertex) -> None:

@@ -5,7 +5,7 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
-from django.db import OperationalError
+from django.db import OperationalError, transaction
 from django.utils import timezone
 
 from audit.models import Event
@@ -15,8 +15,9 @@ from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease, LeaseLost, claim
 from keys.sessions.sweep import sweep
 from keystore import KeystoreUnavailable, keystore
-from tests.life import Party, Vertex
+from tests.life import Party, Vertex, in_parallel
 from vertex.errors import ApiError
+from vertex.postgres.rows import execute, fetch
 
 State = ProtocolSession.State
 PROTOCOLS = ["keygen", "reshare"]
@@ -74,6 +75,34 @@ def test_user_with_many_claimed_sessions_does_not_delay_others(
     assert claim(PROTOCOLS) is None
     first.update(finished_at=timezone.now(), lease_until=None, state="failed")
     assert claimed().session_id == mine[2].id
+
+
+def test_worker_keeps_threads_free_for_other_users(
+    vertex: Vertex, session_of: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for module in (lease, worker):
+        monkeypatch.setattr(module, "MAX_AT_ONCE", 2)
+    mine, others = [session_of() for _ in range(3)], session_of(share=vertex.party("b").share)
+    running = []
+
+    def start_another_thread(session: ProtocolSession, _: Lease) -> None:
+        running.append(session.id)
+        in_parallel([lambda: worker.run_next_session("protocol")])
+
+    monkeypatch.setattr(worker, "_run_claimed", start_another_thread)
+    worker.run_next_session("protocol")
+    assert running == [mine[0].id, mine[1].id, others.id]
+
+
+@pytest.mark.parametrize(("kind", "waits"), [("sign", "off"), ("keygen", "on"), ("reshare", "on"), ("export", "on")])
+def test_only_the_claim_of_a_signature_does_not_wait_for_the_disk(session_of: Any, kind: str, waits: str) -> None:
+    session_of(kind=kind)
+    [before] = fetch("SHOW synchronous_commit")
+    with transaction.atomic():
+        execute("SET LOCAL synchronous_commit = on")
+        assert claim([kind]) is not None
+        assert fetch("SHOW synchronous_commit") == [(waits,)]
+    assert fetch("SHOW synchronous_commit") == [before], "later commits of this connection wait as before"
 
 
 @pytest.mark.parametrize(

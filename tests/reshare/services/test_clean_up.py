@@ -16,7 +16,7 @@ from reshare.models import Reshare
 from reshare.services import clean_up
 from reshare.services.clean_up import clean_up_task, request_clean_up
 from tests.life import Killed, Party, Vertex
-from tests.reshare.test_moves import approve, ask, stages, wanted
+from tests.reshare.moves import approve, ask, stages, wanted
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.django_db(transaction=True)

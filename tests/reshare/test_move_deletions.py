@@ -1,0 +1,159 @@
+"""Tests of the deletions of old shares that an approved move confirms without further decisions."""
+
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+
+import pytest
+from django.conf import settings as configured
+from django.db import connections, transaction
+from django.utils import timezone
+
+from audit.models import Deletion, Event
+from keys.models import ShareExport
+from reshare.models import Move
+from reshare.orders import moves
+from reshare.services.move_keys import move_detail
+from reshare.services.start_reshare import existing_request
+from tests.decided import abort, confirm
+from tests.life import Vertex
+from tests.reshare.moves import approve, ask, stages, wanted
+from tests.reshare.requests import new_parties, new_quorum, request_fields, reshare
+from tests.reshare.test_policies import bind
+from vertex.errors import ApiError
+
+
+def test_approved_key_moves_without_further_decisions(vertex: Vertex) -> None:
+    old = vertex.keygen("abc", 2)
+    new = [*old[:2], vertex.party("d")]
+    asked = [ask(party, wanted(party, old, new)) for party in (*new, old[2])]
+    assert [stages(move) for move in asked] == [["waiting"]] * 4
+    for move in asked:
+        assert approve(move).state == "approved"
+    rows = reshare(vertex, new[:2], new[2:], 2)
+    made = new_parties(new, rows)
+    assert [party.state for party in made] == ["active"] * 3
+    assert [party.state for party in old] == ["erased", "erased", "active"], "C took no part"
+    assert {row.state for row in rows} == {"complete"}
+    assert stages(asked[0]) == stages(asked[2]) == ["moved"]
+    [key] = move_detail(asked[0])["keys"]
+    assert key["waits_for"] == [f"{configured.VERTEX_NAME} (user c)"], "the share of C still exists"
+    confirmed = Event.objects.filter(action="deletion.confirmed")
+    assert [event.data["reason"] for event in confirmed] == [f"move {move.id}" for move in asked[:2]]
+
+
+def test_decision_covers_only_the_quorum_that_operators_saw(vertex: Vertex) -> None:
+    old = vertex.keygen("abc", 2)
+    d, e = vertex.party("d"), vertex.party("e")
+    for party in old[:2]:
+        approve(ask(party, wanted(party, old, [*old[:2], d])))
+    rows = reshare(vertex, old[:2], [e], 2)
+    assert {row.state for row in rows} == {"voting"}
+    assert not Deletion.objects.exclude(state="pending").exists()
+
+
+def test_share_exported_after_the_decision_waits_for_an_operator(vertex: Vertex) -> None:
+    old = vertex.keygen("abc", 2)
+    for party in old[:2]:
+        approve(ask(party, wanted(party, old, old)))
+    ShareExport.objects.create(share=old[0].share, caller="x", kind="backup")
+    with pytest.raises(ApiError, match="has changed"):
+        existing_request(**request_fields(vertex, old[0]), **new_quorum(old))
+    reshare(vertex, old, [], 2)  # a refresh stays possible outside the move
+    states = dict(Deletion.objects.filter(own=True).values_list("key_id", "state"))
+    assert [states[party.key_id] for party in old] == ["pending", "confirmed", "pending"]
+
+
+def test_rule_added_after_the_reshare_keeps_the_old_share(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(moves, "AT_ONCE", 0)
+    old = vertex.keygen("ab", 2)
+    move = approve(ask(old[0], wanted(old[0], old, old)))
+    reshare(vertex, old, [], 2)
+    bind(old[0], "message_prefix", prefixes=["00"])
+    monkeypatch.undo()
+    moves.confirm_deletions(move.keys.get().id)
+    assert Deletion.objects.get(own=True, key_id=old[0].key_id).state == "pending"
+    reason = move_detail(move)["keys"][0]["reason"]
+    assert reason.startswith("the key has changed since operators were shown it. Its reshare is still open")
+
+
+def test_approval_for_a_joining_key_does_not_cover_its_later_share(vertex: Vertex) -> None:
+    old, joining = vertex.keygen("ab", 2), vertex.party("d")
+    new = [*old, joining]
+    for party in new:
+        approve(ask(party, wanted(party, old, new)))
+    joined = new_parties(new, reshare(vertex, old, [joining], 2))
+    assert moves.approved_key(joined[2].share, joined[2].share.parties, 2) is None
+
+
+def test_key_whose_deletion_an_operator_has_rejected_is_left_out(
+    vertex: Vertex, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(moves, "AT_ONCE", 0)
+    old = vertex.keygen("ab", 2)
+    move = approve(ask(old[0], wanted(old[0], old, old)))
+    abort(reshare(vertex, old, [], 2)[0])
+    assert "rejected" in move_detail(move)["keys"][0]["reason"]
+    assert moves.approved_key(old[0].share, old[0].share.parties, 2) is None
+
+
+def test_few_keys_at_once_are_between_vote_and_completion(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(moves, "AT_ONCE", 1)
+    keys = [vertex.keygen("abc", 2) for _ in range(3)]
+    approve(ask(keys[0][0], *(wanted(key[0], key, key) for key in keys)))
+    rows = [reshare(vertex, key, [], 2) for key in keys]
+    own = Deletion.objects.filter(own=True, key_id__in=[key[0].key_id for key in keys])
+    assert sorted(own.values_list("state", flat=True)) == ["confirmed", "pending", "pending"]
+    for row in (row for key in rows for row in key[1:]):
+        confirm(row)
+    vertex.run()
+    assert set(own.values_list("state", flat=True)) == {"erased"}, "the end of one reshare allows the next deletion"
+
+
+def test_limit_holds_if_another_worker_has_just_taken_the_last_place(
+    vertex: Vertex, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(moves, "AT_ONCE", 1)
+    monkeypatch.setattr(moves, "_READY", moves._READY.replace("LIMIT (", "LIMIT 1 + ("))  # an outdated count
+    keys = [vertex.keygen("abc", 2), vertex.keygen("abc", 2)]
+    approve(ask(keys[0][0], *(wanted(key[0], key, key) for key in keys)))
+    for key in keys:
+        reshare(vertex, key, [], 2)
+    assert Deletion.objects.filter(own=True, state="confirmed").count() == 1
+
+
+def test_paused_move_confirms_no_deletion_until_it_is_approved_again(vertex: Vertex) -> None:
+    old = vertex.keygen("ab", 2)
+    asked = [approve(ask(party, wanted(party, old, old))) for party in old]
+    moves.pause(asked[0], actor="operator:x")
+    with pytest.raises(ApiError, match="paused"):
+        existing_request(**request_fields(vertex, old[0]), **new_quorum(old))
+    with pytest.raises(ApiError, match="only an approved move"):
+        moves.pause(asked[0], actor="operator:x")
+    approve(asked[0])
+    rows = reshare(vertex, old, [], 2)
+    assert {row.state for row in rows} == {"clean"}
+
+
+def test_approval_expires(vertex: Vertex) -> None:
+    old = vertex.keygen("ab", 2)
+    move = approve(ask(old[0], wanted(old[0], old, old)))
+    Move.objects.filter(id=move.id).update(approved_at=timezone.now() - moves.LIFE - timedelta(seconds=1))
+    assert moves.approved_key(old[0].share, old[0].share.parties, 2) is None
+    move.refresh_from_db()
+    assert "older than 30 days" in move_detail(move)["keys"][0]["reason"]
+
+
+def test_locked_deletion_does_not_hold_up_the_others(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    keys = [vertex.keygen("ab", 2) for _ in range(2)]
+    move = approve(ask(keys[0][0], *(wanted(key[0], key, key) for key in keys)))
+    with monkeypatch.context() as patch:
+        patch.setattr(moves, "AT_ONCE", 0)
+        for key in keys:
+            reshare(vertex, key, [], 2)
+    locked, free = move.keys.all()
+    with ThreadPoolExecutor(1) as pool, transaction.atomic():
+        Deletion.objects.select_for_update().get(key_id=locked.share_id)
+        confirming = pool.submit(moves.confirm_deletions, free.id)
+        pool.submit(connections.close_all)
+        assert confirming.result(timeout=10) == {free.id}
+    assert moves.confirm_deletions(locked.id) == {locked.id}
