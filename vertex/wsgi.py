@@ -2,6 +2,7 @@
 
 import os
 
+from django.conf import settings
 from django.core.cache import close_caches
 from django.core.signals import request_finished, request_started
 from django.core.wsgi import get_wsgi_application
@@ -13,8 +14,9 @@ from server.tuning import tune_process
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
 application = get_wsgi_application()
 get_resolver().url_patterns  # noqa: B018 - loads all views
-# A vertex has no cache and no list of queries, and each request gives its database connection back when it ends.
-request_started.disconnect(reset_queries)
+# These handlers have no work: a vertex uses no cache, and each request gives its database connection back when it ends.
 request_started.disconnect(close_old_connections)
 request_finished.disconnect(close_caches)
+if not settings.DEBUG:  # with DEBUG, Django lists each request's queries
+    request_started.disconnect(reset_queries)
 tune_process()

@@ -46,7 +46,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         """Begin or end a transaction as Django does, without its health check and its log of queries."""
         self.validate_no_atomic_block()
         self.ensure_connection()
-        self._set_autocommit(autocommit)
+        self._set_autocommit(autocommit)  # type: ignore[attr-defined]
         self.autocommit = autocommit
         if autocommit and self.run_commit_hooks_on_set_autocommit_on:
             self.run_and_clear_commit_hooks()
