@@ -1,5 +1,6 @@
 """Tasks of the workers, and the threads that run protocol sessions. Every task may run twice."""
 
+from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -31,13 +32,14 @@ __all__ = [
 ]
 
 
-def run_session(queue: str, session_id: UUID, reconciled: bool) -> bool:
+def run_session(queue: str, session_id: UUID, reconciled: bool, *, threads: int = 0) -> bool:
     """Run a session of this queue. Return False if it must wait, because its user has too many running.
 
     While the vertex compares its database with the keystore, only sign, and only with keys that are compared. The
     periodic sweep queues the other sessions again.
     """
-    if not (reconciled or _signs_with_compared_key(session_id)) or run_next_session(queue, session_id):
+    may_run = reconciled or _signs_with_compared_key(session_id)
+    if not may_run or run_next_session(queue, session_id, threads=threads):
         return True
     return not execute("SELECT FROM keys_protocolsession WHERE id = %s AND woken AND finished_at IS NULL", [session_id])
 
@@ -52,5 +54,6 @@ def _start_runners(sender: Any, **kwargs: Any) -> None:
     """Start the threads for each queue of sessions that the worker's option `-Q` names."""
     for queue in session_queue.NAMES:
         if queue in sender.app.amqp.queues.consume_from:
-            runners = session_queue.Runners(queue, run_session, threads=sender.pool.limit)
+            threads = sender.pool.limit
+            runners = session_queue.Runners(queue, partial(run_session, threads=threads), threads=threads)
             worker_shutting_down.connect(lambda runners=runners, **_: runners.end(), weak=False)

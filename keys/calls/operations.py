@@ -31,7 +31,7 @@ from keys.webhooks.events import operation_finished
 from mpc.hashing import TH
 from vertex import redis_commands
 from vertex.errors import ApiError
-from vertex.postgres.rows import attach, fetch, insert_if_new, new
+from vertex.postgres.rows import attach, execute, fetch, insert_if_new, new
 from vertex.requests import request_id
 
 State = Operation.State
@@ -70,12 +70,18 @@ def preference(request: Request) -> Preference:
     return Preference(respond_async, limit)
 
 
+def unfinished_error(operation_id: UUID) -> ApiError:
+    """Return the error for a call that still goes on when its caller's wait is over."""
+    return ApiError("executor_result", f"not finished in time; the call may go on: see /operations/{operation_id}")
+
+
 def perform(
     request: Request,
     *,
     action: str,
     start: Callable[[Operation, datetime], None],
     cancel: Callable[[UUID], object] = lambda operation_id: None,
+    unfinished: Callable[[UUID], ApiError] = unfinished_error,
     answer_key: AnswerKey | None = None,
 ) -> Response:
     """Answer a call that a worker finishes: create its row, start the work, and wait for the result.
@@ -83,8 +89,10 @@ def perform(
     An async call doesn't wait.
 
     ``start(operation, deadline)`` starts the work. ``cancel(operation_id)`` ends the call after a timeout, if the
-    call has changed nothing yet. ``answer_key`` is the view's key pair, to which the worker encrypts an answer that
-    contains a secret. Only this view can decrypt it, so a repeated call doesn't get the secret.
+    call has changed nothing yet. ``unfinished(operation_id)`` returns the error if the call goes on.
+
+    ``answer_key`` is the view's key pair, to which the worker encrypts an answer that contains a secret. Only this view
+    can decrypt it, so a repeated call doesn't get the secret.
     """
     wanted = preference(request)
     if answer_key is not None and wanted.respond_async:
@@ -97,13 +105,25 @@ def perform(
         if fresh:
             try:
                 start(operation, deadline)
-            except BaseException:  # free the Idempotency-Key for a repeated call
-                if Operation.objects.filter(id=operation.id, state=State.PENDING).delete()[0]:
-                    wake(operation.id)  # the same call may have been made several times at once
+            except BaseException:
+                _delete_if_not_begun(operation.id)
                 raise
         if not fresh:  # only the first call may end its work
-            return respond(operation, wanted, cancel=lambda operation_id: None)
-        return respond(operation, wanted, cancel=cancel, answer_key=answer_key)
+            return respond(operation, wanted, cancel=lambda operation_id: None, unfinished=unfinished)
+        return respond(operation, wanted, cancel=cancel, unfinished=unfinished, answer_key=answer_key)
+
+
+def _delete_if_not_begun(operation_id: UUID) -> None:
+    """Delete a call that could not start, to free its Idempotency-Key.
+
+    Keep a call that has a session, which happens if the database's answer to the commit was lost. Without the call's
+    row, the session's worker could not check whether the API key is still valid.
+    """
+    with transaction.atomic():
+        execute("SELECT FROM keys_operation WHERE id = %s FOR UPDATE", [operation_id])  # wait for that commit
+        deleted, _ = Operation.objects.filter(id=operation_id, state=State.PENDING, session=None, parts=None).delete()
+    if deleted:
+        wake(operation_id)  # the same call may have been made several times at once
 
 
 def run_now(request: Request, *, action: str, make: Callable[[], tuple[dict[str, Any], dict[str, Any]]]) -> Response:
@@ -176,11 +196,12 @@ def respond(
     wanted: Preference,
     *,
     cancel: Callable[[UUID], object],
+    unfinished: Callable[[UUID], ApiError] = unfinished_error,
     answer_key: AnswerKey | None = None,
 ) -> Response:
     """Return a call's answer once the call has finished, or status 202 at once if the caller prefers that.
 
-    Raises ApiError `executor_result` if the call doesn't finish in time.
+    Raises the error of ``unfinished`` if the call doesn't finish in time.
     """
     if operation.state == State.PENDING and wanted.respond_async:
         location = f"/operations/{operation.id}"
@@ -191,12 +212,16 @@ def respond(
             operation = _wait_for_end(operation, wanted.seconds)
         except redis.RedisError:  # the client gets an error, so the work must not begin later
             cancel(operation.id)
-            raise
+            if _again(operation).state != State.DONE:
+                raise
+        except OperationalError as error:
+            text = f"the database does not answer, but the call may have taken effect: see /operations/{operation.id}"
+            raise ApiError("not_ready", text) from error
     if operation.state == State.PENDING:
         cancel(operation.id)
         operation = _again(operation)
     if operation.state == State.PENDING:
-        raise ApiError("executor_result", f"not finished in time; the call may go on: see /operations/{operation.id}")
+        raise unfinished(operation.id)
     return answer(operation, answer_key)
 
 

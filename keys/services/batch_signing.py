@@ -4,7 +4,6 @@ from collections import Counter
 from contextlib import suppress
 from datetime import datetime
 from typing import Any
-from uuid import UUID
 
 from django.db import transaction
 
@@ -13,7 +12,7 @@ from keys.calls.abandoned import require_pending
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.check import CountId
 from keys.selectors import key_of
-from keys.services.signing import check_request, sign_request, signing_cancel
+from keys.services.signing import check_request, sign_request
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import report_refusal, session_open
 from keys.sessions.signing_requests import Item
@@ -40,14 +39,6 @@ def batch_request(
         raise ApiError("bad_request_params", "requests in one room must name the same key, relay and room size")
     else:
         _sign_in_one_room(user, operation, scheme, requests, deadline)
-
-
-def batch_cancel(operation_id: UUID) -> None:
-    """End the sessions of a batch that timed out, if no worker has begun them.
-
-    Raise ApiError `may_be_signed` if a worker has begun a session and not ended it yet.
-    """
-    signing_cancel(operation_id, *Operation.objects.filter(parent=operation_id).values_list("id", flat=True))
 
 
 def _sign_in_separate_rooms(

@@ -188,19 +188,27 @@ class SignHandler(SessionHandler):
         return False
 
 
-def signing_cancel(*operation_ids: UUID) -> None:
-    """End the sessions of calls that timed out, if no worker has begun them.
+def signing_cancel(operation_id: UUID) -> None:
+    """End the sessions of a call or batch that timed out, if no worker has begun them.
 
     Raise ApiError `may_be_signed` if a worker has begun a session and not ended it yet.
     """
-    for operation_id in operation_ids:
-        session_cancel(operation_id)
-    sessions = ProtocolSession.objects.filter(operation_id__in=operation_ids).order_by("created_at")
-    if any(session.finished_at is None for session in sessions):
-        begun = [session for session in sessions if session.finished_at is None or session.round == RELEASED]
-        raise may_be_signed_error(
-            begun, f"signing was not finished in time, and goes on: see /operations/{operation_ids[0]}"
-        )
+    calls = _with_parts(operation_id)
+    for call in calls:
+        session_cancel(call)
+    if ProtocolSession.objects.filter(operation_id__in=calls, finished_at=None).exists():
+        raise signing_unfinished_error(operation_id)
+
+
+def signing_unfinished_error(operation_id: UUID) -> ApiError:
+    """Return the error `may_be_signed` for a call or batch that still goes on when its caller's wait is over."""
+    sessions = ProtocolSession.objects.filter(operation_id__in=_with_parts(operation_id)).order_by("created_at")
+    begun = [session for session in sessions if session.finished_at is None or session.round == RELEASED]
+    return may_be_signed_error(begun, f"signing was not finished in time, and goes on: see /operations/{operation_id}")
+
+
+def _with_parts(operation_id: UUID) -> list[UUID]:
+    return [operation_id, *Operation.objects.filter(parent=operation_id).values_list("id", flat=True)]
 
 
 def begin(session: ProtocolSession, lease: Lease, sid: bytes) -> None:

@@ -25,7 +25,7 @@ from vertex.postgres.rows import (
     update_statement,
 )
 
-MAX_AT_ONCE = 32  # maximum number of one user's sessions that a worker runs at one time: half of its threads
+MAX_AT_ONCE = 32  # maximum number of one user's sessions that run at one time in busy workers
 # Without `IS TRUE`, PostgreSQL would look for one session among all unfinished ones, and not by its id.
 _UNFINISHED = "(finished_at IS NULL) IS TRUE"
 HELD = f"id = %s AND fence = %s AND {_UNFINISHED}"  # a session, if no later lease was given

@@ -16,7 +16,7 @@ from keys.models import ProtocolSession
 from keys.sessions.batches import hurry, member_of
 from keys.sessions.driver import Driver, NotAllJoined, Parked, Refused, TimedOut
 from keys.sessions.handler import SessionHandler, handler_of, kinds_of
-from keys.sessions.lease import MAX_AT_ONCE, Lease, LeaseLost, claim, load_session
+from keys.sessions.lease import Lease, LeaseLost, claim, load_session
 from keys.sessions.message_log import RolledBack
 from keys.sessions.receipt_exchange import SETTLED, exchange_receipts
 from keys.sessions.rooms import JOIN_WAIT, join, refused_error
@@ -54,16 +54,18 @@ SETTLE_WAIT = 2.0  # seconds that a worker waits for the receipts that a key nee
 _busy_threads: defaultdict[str, set[int]] = defaultdict(set)  # by queue
 
 
-def run_next_session(queue: str, session_id: UUID | None = None) -> bool:
+def run_next_session(queue: str, session_id: UUID | None = None, *, threads: int = 0) -> bool:
     """Claim the next session of a queue, or the one with this id. Run it until it ends or has to wait.
 
     After an unexpected error, the session is retried later. Return False if there was no session to claim.
+
+    ``threads`` is the number of this worker's threads for the queue. The limit for each user exists to keep threads
+    free, so it applies only while more than half of them are busy.
     """
     busy = _busy_threads[queue]
     busy.add(get_ident())
     try:
-        # With few busy threads no user can exceed the limit, so the database need not count.
-        claimed = claim(kinds_of(queue), session_id, limited=len(busy) > MAX_AT_ONCE)
+        claimed = claim(kinds_of(queue), session_id, limited=2 * len(busy) > threads)
         if claimed is not None:
             _run_claimed(*claimed)
         return claimed is not None

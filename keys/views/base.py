@@ -70,6 +70,7 @@ class ProtocolCall(UserView):
         fields: dict[str, Any],
         *,
         cancel: Callable[[UUID], object] = session_cancel,
+        unfinished: Callable[[UUID], ApiError] = operations.unfinished_error,
         answer_key: AnswerKey | None = None,
     ) -> Response:
         """Join the room, and answer once the protocol has ended.
@@ -83,7 +84,9 @@ class ProtocolCall(UserView):
                 start(user=user_in(request), operation=operation, scheme=self.scheme, room=room, **fields)
 
         name = f"{self.scheme}.{action}"
-        return operations.perform(request, action=name, start=begin, cancel=cancel, answer_key=answer_key)
+        return operations.perform(
+            request, action=name, start=begin, cancel=cancel, unfinished=unfinished, answer_key=answer_key
+        )
 
 
 def valid(serializer: type[Serializer[Any]], data: Any) -> dict[str, Any]:

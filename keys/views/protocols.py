@@ -28,9 +28,9 @@ from keys.serializers.calls import (
     NewKeySerializer,
     SignSerializer,
 )
-from keys.services.batch_signing import batch_cancel, batch_request
+from keys.services.batch_signing import batch_request
 from keys.services.keygen import keygen_request
-from keys.services.signing import sign_request, signing_cancel
+from keys.services.signing import sign_request, signing_cancel, signing_unfinished_error
 from keys.shares.permissions import possible_errors
 from keys.views.base import ProtocolCall, UserView, valid
 from vertex.openapi import Empty, protocol_call
@@ -80,7 +80,10 @@ class Sign(ProtocolCall):
 
     def sign(self, request: Request, serializer: type[SignSerializer]) -> Response:
         """Sign with the other signers in the room."""
-        return self.perform(request, "sign", sign_request, valid(serializer, request.data), cancel=signing_cancel)
+        fields = valid(serializer, request.data)
+        return self.perform(
+            request, "sign", sign_request, fields, cancel=signing_cancel, unfinished=signing_unfinished_error
+        )
 
 
 class EcdsaSign(Sign):
@@ -129,7 +132,13 @@ class BatchSign(UserView):
             user = user_in(request)
             batch_request(user=user, operation=operation, scheme=self.scheme, requests=requests, deadline=deadline)
 
-        return operations.perform(request, action=f"{self.scheme}.batch-sign", start=start, cancel=batch_cancel)
+        return operations.perform(
+            request,
+            action=f"{self.scheme}.batch-sign",
+            start=start,
+            cancel=signing_cancel,
+            unfinished=signing_unfinished_error,
+        )
 
 
 class EcdsaBatchSign(BatchSign):

@@ -7,7 +7,7 @@ from uuid import UUID
 
 import psycopg
 import pytest
-from psycopg.pq import TransactionStatus
+from psycopg.pq import ExecStatus, TransactionStatus
 from psycopg.types.json import Jsonb
 
 from vertex.postgres import prepared
@@ -87,6 +87,11 @@ def test_lost_connection_is_an_operational_error(connection: Connection) -> None
         with pytest.raises(psycopg.OperationalError):
             connection.run("SELECT 1")
     assert connection.closed
+
+
+def test_error_of_libpq_is_an_operational_error_although_the_connection_seems_good(connection: Connection) -> None:
+    with pytest.raises(psycopg.OperationalError):
+        connection._checked(connection.pgconn.make_empty_result(ExecStatus.FATAL_ERROR))
 
 
 @pytest.fixture

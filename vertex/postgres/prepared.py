@@ -16,7 +16,7 @@ import msgspec
 import psycopg
 from psycopg.adapt import PyFormat, Transformer
 from psycopg.errors import error_from_result
-from psycopg.pq import ConnStatus, ExecStatus, Format, TransactionStatus
+from psycopg.pq import ConnStatus, DiagnosticField, ExecStatus, Format, TransactionStatus
 from psycopg.pq.abc import PGresult
 from psycopg.types.json import set_json_loads
 
@@ -169,7 +169,8 @@ class Connection(psycopg.Connection[Any]):
         """Return the result of a statement. Raise its error if it failed."""
         if result.status in _SUCCESS:
             return result
-        if self.pgconn.status == ConnStatus.BAD:
+        # Errors without a code come from libpq, which may not have marked a lost connection as bad yet.
+        if self.pgconn.status == ConnStatus.BAD or not result.error_field(DiagnosticField.SQLSTATE):
             raise psycopg.OperationalError(result.get_error_message())
         raise error_from_result(result)
 

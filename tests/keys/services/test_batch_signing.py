@@ -16,6 +16,7 @@ from keys.calls import operations
 from keys.message_digest import digest_of
 from keys.models import KeyShare, Operation, PairState, ProtocolSession
 from keys.services import batch_signing
+from keys.services.signing import signing_cancel
 from keys.sessions import rooms, services, worker
 from keys.sessions.sweep import sweep
 from mpc.batch import NOT_AGREED
@@ -317,7 +318,7 @@ def test_cancelled_batch_fails_requests_that_have_not_begun(vertex: Vertex) -> N
     in_parallel([run_signers] * 4)
     operation.refresh_from_db()
     assert operation.state == "pending"
-    batch_signing.batch_cancel(operation_id=operation.id)
+    signing_cancel(operation_id=operation.id)
     operation.refresh_from_db()
     assert (operation.state, result_types(operation.result)) == (
         "done",
@@ -329,7 +330,7 @@ def test_cancelled_batch_fails_requests_that_have_not_begun(vertex: Vertex) -> N
 def test_cancelled_batch_in_one_room_fails_as_a_whole(vertex: Vertex) -> None:
     [party, _] = vertex.keygen("ab", 2, "ed25519")
     operation = request_batch(vertex, party, [fields("ed25519", vertex.room(2), 0)] * 2)
-    batch_signing.batch_cancel(operation_id=operation.id)
+    signing_cancel(operation_id=operation.id)
     operation.refresh_from_db()
     assert (operation.state, operation.result["err_type"]) == ("failed", "executor_result")
 

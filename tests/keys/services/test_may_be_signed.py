@@ -13,7 +13,6 @@ import redis
 
 from keys.calls import operations
 from keys.models import Operation, ProtocolSession
-from keys.services.batch_signing import batch_cancel
 from keys.services.signing import RELEASED, signing_cancel
 from keys.sessions import driver, sweep, worker
 from mpc.wire import Bundle, SignShare, decode, encode
@@ -115,14 +114,13 @@ def test_call_of_a_lost_worker_may_be_signed_only_after_the_release(vertex: Vert
     assert session.operation.result["err_type"] == err_type
 
 
-@pytest.mark.parametrize("cancel", [signing_cancel, batch_cancel])
-def test_cancelled_call_that_is_running_may_be_signed(vertex: Vertex, cancel: Any) -> None:
+def test_cancelled_call_that_is_running_may_be_signed(vertex: Vertex) -> None:
     session = running(vertex, 0)
     with pytest.raises(ApiError) as error:
-        cancel(session.operation_id)
+        signing_cancel(session.operation_id)
     assert (error.value.err_type, error.value.digests) == ("may_be_signed", [SIGNING["digest"]])
     ProtocolSession.objects.filter(id=session.id).update(state="waiting")
-    cancel(session.operation_id)
+    signing_cancel(session.operation_id)
     session.refresh_from_db()
     assert session.state == "failed"
 
@@ -144,7 +142,7 @@ def test_cancelled_batch_names_all_digests_that_may_be_signed(vertex: Vertex) ->
             finished_at=part.created_at if state == "done" else None,
         )
     with pytest.raises(ApiError) as error:
-        batch_cancel(whole.id)
+        signing_cancel(whole.id)
     assert error.value.digests == [f"{number:064x}" for number in range(3)]
 
 

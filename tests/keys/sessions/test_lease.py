@@ -77,21 +77,21 @@ def test_user_with_many_claimed_sessions_does_not_delay_others(
     assert claimed().session_id == mine[2].id
 
 
-def test_worker_keeps_threads_free_for_other_users(
-    vertex: Vertex, session_of: Any, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(("threads", "allowed"), [(2, 2), (4, 2), (6, 3)])
+def test_user_gets_no_more_than_the_limit_or_half_of_a_workers_threads(
+    vertex: Vertex, session_of: Any, monkeypatch: pytest.MonkeyPatch, threads: int, allowed: int
 ) -> None:
-    for module in (lease, worker):
-        monkeypatch.setattr(module, "MAX_AT_ONCE", 2)
-    mine, others = [session_of() for _ in range(3)], session_of(share=vertex.party("b").share)
+    monkeypatch.setattr(lease, "MAX_AT_ONCE", 2)
+    mine, others = [session_of() for _ in range(4)], session_of(share=vertex.party("b").share)
     running = []
 
     def start_another_thread(session: ProtocolSession, _: Lease) -> None:
         running.append(session.id)
-        in_parallel([lambda: worker.run_next_session("protocol")])
+        in_parallel([lambda: worker.run_next_session("protocol", threads=threads)])
 
     monkeypatch.setattr(worker, "_run_claimed", start_another_thread)
-    worker.run_next_session("protocol")
-    assert running == [mine[0].id, mine[1].id, others.id]
+    worker.run_next_session("protocol", threads=threads)
+    assert running == [session.id for session in (*mine[:allowed], others)]
 
 
 @pytest.mark.parametrize(("kind", "waits"), [("sign", "off"), ("keygen", "on"), ("reshare", "on"), ("export", "on")])

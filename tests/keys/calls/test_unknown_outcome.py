@@ -1,0 +1,119 @@
+"""Tests of calls to sign whose outcome `web` doesn't know, because a connection broke or the wait is over."""
+
+from collections.abc import Callable
+from typing import Any
+from unittest.mock import Mock
+from uuid import uuid4
+
+import pytest
+import redis
+from django.db import OperationalError
+
+from keys.calls import operations
+from keys.models import Operation, ProtocolSession
+from keys.services import users
+from keys.views import protocols
+from tests.api import Api, error_of
+from tests.life import Party, Vertex
+
+DIGEST = "11" * 32
+Call = Callable[..., Any]
+
+
+@pytest.fixture
+def parties(vertex: Vertex) -> list[Party]:
+    return vertex.keygen("ab", 2)
+
+
+@pytest.fixture
+def token(parties: list[Party]) -> str:
+    user = parties[0].user
+    users.api_key_propose(user_id=user.id, actor="admin")
+    return users.api_key_create(user_id=user.id, actor="admin")[1]
+
+
+@pytest.fixture(params=["sign", "batch in one room", "batch in two rooms"])
+def call(request: pytest.FixtureRequest, parties: list[Party], token: str) -> Call:
+    """Return a function that makes the same call to sign at the first party, with the given headers."""
+    body = {"key_id": str(parties[0].key_id), "msg": DIGEST, "hash_algo": "none", "room_size": 2}
+    first, second = (body | {"room_uuid": str(uuid4())} for _ in range(2))
+    if request.param == "sign":
+        return lambda **headers: Api(token).call("POST /ecdsa/sign", first, **headers)
+    batch = {"requests": [first, first if request.param == "batch in one room" else second]}
+    return lambda **headers: Api(token).call("POST /ecdsa/batch-sign", batch, **headers)
+
+
+def ask_other_party(vertex: Vertex, party: Party) -> Operation:
+    """Let the other party request the signature that the first party has requested."""
+    room = ProtocolSession.objects.get(kind="sign").room
+    return vertex.ask_sign(party, room, bytes.fromhex(DIGEST), room_size=2)
+
+
+def lose_answer_to_commit(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let calls to sign fail after their sessions are committed."""
+
+    def losing(start: Call) -> Call:
+        def start_and_fail(**arguments: Any) -> None:
+            start(**arguments)
+            raise OperationalError("server closed the connection unexpectedly")
+
+        return start_and_fail
+
+    for name in ("sign_request", "batch_request"):
+        monkeypatch.setattr(protocols, name, losing(getattr(protocols, name)))
+
+
+@pytest.mark.parametrize("headers", [{}, {"idempotency_key": "k"}], ids=["plain", "with an Idempotency-Key"])
+def test_session_keeps_its_call_if_the_answer_to_its_commit_is_lost(
+    call: Call, monkeypatch: pytest.MonkeyPatch, headers: dict[str, str]
+) -> None:
+    lose_answer_to_commit(monkeypatch)
+    assert error_of(call(**headers)) == (503, "not_ready")
+    assert set(ProtocolSession.objects.filter(kind="sign").values_list("operation__state", flat=True)) == {"pending"}
+
+
+@pytest.mark.parametrize("call", ["sign"], indirect=True)
+def test_revoked_api_key_does_not_sign_after_the_answer_to_a_commit_was_lost(
+    vertex: Vertex, parties: list[Party], token: str, call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lose_answer_to_commit(monkeypatch)
+    call()
+    users.api_key_revoke(api_key=token, actor="admin")
+    other = ask_other_party(vertex, parties[1])
+    vertex.run_signers()
+    other.refresh_from_db()
+    assert other.state == "failed"
+    assert ProtocolSession.objects.get(kind="sign", share=parties[0].key_id).error["err_type"] == "access_denied"
+
+
+def test_repeated_call_whose_wait_is_over_may_be_signed(call: Call) -> None:
+    assert call(idempotency_key="k", prefer="respond-async").status_code == 202
+    answer = call(idempotency_key="k", prefer="wait=1")
+    assert error_of(answer) == (400, "may_be_signed")
+    assert set(answer.json()["digests"]) == {DIGEST}
+    assert not ProtocolSession.objects.filter(kind="sign", finished_at__isnull=False).exists(), "the call goes on"
+
+
+@pytest.mark.parametrize("call", ["sign"], indirect=True)
+def test_signature_is_returned_although_redis_fails_after_it_was_made(
+    vertex: Vertex, parties: list[Party], call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def sign_and_fail(*_: Any, **__: Any) -> None:
+        ask_other_party(vertex, parties[1])
+        vertex.run_signers()
+        raise redis.ConnectionError("Redis is away")
+
+    monkeypatch.setattr(operations, "wait_for", sign_and_fail)
+    answer = call()
+    assert (answer.status_code, set(answer.json())) == (200, {"r", "s", "v", "der"})
+
+
+def test_call_names_its_operation_if_the_database_fails_while_it_waits(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(operations, "wait_for", Mock())
+    monkeypatch.setattr(operations, "_again", Mock(side_effect=OperationalError("connection refused")))
+    answer = call()
+    operation = Operation.objects.get(action__startswith="ecdsa.", parent=None)
+    assert error_of(answer) == (503, "not_ready")
+    assert f"may have taken effect: see /operations/{operation.id}" in answer.json()["err_msg"]
