@@ -39,7 +39,7 @@ def call(request: pytest.FixtureRequest, parties: list[Party], token: str) -> Ca
     first, second = (body | {"room_uuid": str(uuid4())} for _ in range(2))
     if request.param == "sign":
         return lambda **headers: Api(token).call("POST /ecdsa/sign", first, **headers)
-    batch = {"requests": [first, first if request.param == "batch in one room" else second]}
+    batch = {"sign_requests": [first, first if request.param == "batch in one room" else second]}
     return lambda **headers: Api(token).call("POST /ecdsa/batch-sign", batch, **headers)
 
 
