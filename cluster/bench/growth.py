@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Any
 
 import httpx
@@ -135,14 +135,20 @@ class Side:
                 (self._vertex.keystore / "keys" / secrets.token_hex(16)).touch(mode=0o600)
         for caller in (*self._callers.values(), self._partner.user):
             caller.close()
-        self._operator = _signed_in(self._vertex)
+
+    @cached_property
+    def _operator(self) -> httpx.Client:
+        """A client at the console. It signs in at its first use, because its session could expire during `fill`."""
+        return _signed_in(self._vertex)
 
     def get(self, caller: str, path: str) -> float:
         """Make a request, and return its time."""
         path = path.format(**self._examples)
+        operator = self._operator if caller == "operator" else None
         begun = time.perf_counter()
-        if caller == "operator":
-            self._operator.get(path).raise_for_status()
+        if operator:
+            if "/login/" in operator.get(path).raise_for_status().url.path:
+                raise RuntimeError("the operator's session has ended")
         else:
             self._callers[caller].repeat(path, 1)
         return time.perf_counter() - begun
