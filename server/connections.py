@@ -1,6 +1,7 @@
 """Connections on which slow clients can neither hold a thread nor keep other clients out."""
 
 import asyncio
+from collections.abc import Callable
 from typing import ClassVar
 
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
@@ -30,10 +31,10 @@ class Waits(dict["Connection", None]):
 class Answer:
     """The transport of one answer. It sends the head together with the first part of the body, in one system call."""
 
-    def __init__(self, transport: asyncio.Transport) -> None:
+    def __init__(self, transport: asyncio.Transport, close: Callable[[], None]) -> None:
         self._transport = transport
         self._head: bytes | None = b""  # None after the head has been sent
-        self.close, self.is_closing = self._transport.close, self._transport.is_closing
+        self.close, self.is_closing = close, transport.is_closing
 
     def write(self, data: bytes) -> None:
         if self._head is None or (not self._head and data.startswith(b"HTTP/1.1 100 ")):  # more body, or "Continue"
@@ -55,6 +56,7 @@ class Connection(HttpToolsProtocol):
     _size = 0  # bytes received of the current request
     _in_head = False
     _ending = False
+    _discarding = False  # true while the server drops the rest of a request that it has answered
 
     def _wait(self, seconds: float) -> None:
         self._end_wait()
@@ -84,6 +86,17 @@ class Connection(HttpToolsProtocol):
         self._end_wait()
         self.transport.abort()
 
+    def _close_after_answer(self) -> None:
+        """Close the connection. If the client is still sending its request, discard the rest until the client closes.
+
+        Closing a socket with unread data resets the connection. The client could then lose the answer, and HAProxy
+        sometimes stops reading from its own client."""
+        if self.cycle.response_complete and self.cycle.more_body and not self.transport.is_closing():
+            self._discarding = True
+            self.transport.write_eof()
+        else:
+            self.transport.close()
+
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._wait(REQUEST_TIMEOUT)
@@ -95,6 +108,8 @@ class Connection(HttpToolsProtocol):
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
+        if self._discarding:
+            return
         super().data_received(data)
         self._size += len(data)
         if self._size > LARGE and self in self.waits:
@@ -112,7 +127,7 @@ class Connection(HttpToolsProtocol):
         super().on_headers_complete()
         self._in_head = False
         if self.scope["method"] != "HEAD":  # an answer to HEAD has no body
-            self.cycle.transport = Answer(self.transport)  # type: ignore[assignment]
+            self.cycle.transport = Answer(self.transport, self._close_after_answer)  # type: ignore[assignment]
         self.cycle.keep_alive = self.cycle.keep_alive and not self._ending
 
     def on_message_complete(self) -> None:

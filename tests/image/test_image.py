@@ -57,9 +57,16 @@ def test_health_and_metrics_are_served_at_the_address_of_a_container(companies: 
     assert call("exec", container, "python", "-c", script, f"Bearer {token}").split() == ["200", "200"]
 
 
-def test_proxy_refuses_a_too_long_request_with_an_error_of_the_api(companies: list[Installation]) -> None:
-    answer = httpx.post(f"{companies[0].url}/create-room", content=b"x" * 3_000_000)
-    assert (answer.status_code, answer.json()["err_type"]) == (413, "bad_request_params")
+@pytest.mark.parametrize(
+    ("length", "message"),
+    [(2_097_153, "the body is longer than 2097152 bytes"), (4_000_000, "the body is too long")],
+    ids=["by the vertex", "by the proxy"],
+)
+def test_too_long_request_is_refused_with_an_error_of_the_api(
+    companies: list[Installation], length: int, message: str
+) -> None:
+    answer = httpx.post(f"{companies[0].url}/create-room", content=b"x" * length, timeout=30)
+    assert (answer.status_code, answer.json()) == (413, {"err_type": "bad_request_params", "err_msg": message})
 
 
 def test_doctor_finds_nothing_wrong(companies: list[Installation]) -> None:

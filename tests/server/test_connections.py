@@ -4,7 +4,7 @@ import socket
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from typing import Any
 
 import pytest
@@ -18,11 +18,12 @@ GET = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 POST = b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n"
 LONG = GET.replace(b"/", b"/long", 1)
 PIECE, PIECES = b"x" * 100_000, 200  # too long for the sockets' buffers, so the server must wait for the client
+EARLY = b"POST /early HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %d\r\n\r\n"
 
 
 async def application(scope: Any, receive: Any, send: Any) -> None:
-    """Read the whole request and answer it. The answer to /long is long."""
-    while (await receive()).get("more_body"):
+    """Answer a request, after reading its body unless the path is /early. The answer to /long is long."""
+    while scope["path"] != "/early" and (await receive()).get("more_body"):
         pass
     await send({"type": "http.response.start", "status": 200, "headers": []})
     for _ in range(PIECES if scope["path"] == "/long" else 0):
@@ -75,6 +76,30 @@ def test_client_that_goes_on_slowly_gets_no_more_time(address: tuple[str, int]) 
         while is_open(connection):
             assert time.monotonic() - begun < 10 * LIMIT
             connection.sendall(b"x")
+
+
+def read_to_end(connection: socket.socket) -> bytes:
+    return b"".join(iter(lambda: connection.recv(1000), b""))
+
+
+def test_client_can_send_its_whole_body_after_an_early_answer(
+    address: tuple[str, int], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Connection, "_check_deadline", lambda self: None)  # a busy machine may need longer than LIMIT
+    with socket.create_connection(address, timeout=30) as connection:
+        connection.sendall(EARLY % (10 * len(PIECE)))
+        assert read_to_end(connection).startswith(b"HTTP/1.1 200")
+        for _ in range(10):
+            connection.sendall(PIECE)
+
+
+def test_endless_body_after_an_early_answer_is_cut_off(address: tuple[str, int]) -> None:
+    begun = time.monotonic()
+    with socket.create_connection(address, timeout=30) as connection, suppress(ConnectionError):
+        connection.sendall(EARLY % 10**15)
+        while True:
+            assert time.monotonic() - begun < 10 * LIMIT
+            connection.sendall(PIECE)
 
 
 def test_newest_clients_are_served_if_too_many_are_slow(address: tuple[str, int]) -> None:
