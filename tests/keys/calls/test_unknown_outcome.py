@@ -9,9 +9,10 @@ import pytest
 import redis
 from django.db import OperationalError
 
-from keys.calls import operations
+from keys import clock
+from keys.calls import abandoned, operations
 from keys.models import Operation, ProtocolSession
-from keys.services import users
+from keys.services import batch_signing, signing, users
 from keys.views import protocols
 from tests.api import Api, error_of
 from tests.life import Party, Vertex
@@ -84,6 +85,26 @@ def test_revoked_api_key_does_not_sign_after_the_answer_to_a_commit_was_lost(
     other.refresh_from_db()
     assert other.state == "failed"
     assert ProtocolSession.objects.get(kind="sign", share=parties[0].key_id).error["err_type"] == "access_denied"
+
+
+@pytest.mark.parametrize("call", ["batch in two rooms"], indirect=True)
+def test_batch_that_was_interrupted_between_its_rooms_keeps_the_signatures_that_it_began(
+    vertex: Vertex, parties: list[Party], call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def start_only_the_first(**arguments: Any) -> None:
+        if arguments["operation"].index > 0:
+            raise OperationalError("server closed the connection unexpectedly")
+        signing.sign_request(**arguments)
+
+    monkeypatch.setattr(batch_signing, "sign_request", start_only_the_first)
+    assert error_of(call(idempotency_key="k")) == (503, "not_ready")
+    ask_other_party(vertex, parties[1])
+    vertex.run_signers()
+    Operation.objects.update(created_at=clock.now() - abandoned.BATCH_PATIENCE)
+    assert abandoned.end_abandoned_calls() == 1
+    first, second = call(idempotency_key="k").json()
+    assert set(first["Signature"]) == {"r", "s", "v", "der"}
+    assert second["Error"]["err_type"] == "not_ready"
 
 
 def test_repeated_call_whose_wait_is_over_may_be_signed(call: Call) -> None:
