@@ -8,7 +8,7 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 REQUEST_TIMEOUT = 20.0  # seconds in which a client must send a whole request
 ANSWER_TIMEOUT = 75.0  # seconds in which a client must read an answer that doesn't fit into the socket's buffer
-LARGE = 65_536  # bytes; a longer request counts as large, and the connection is closed if the headers alone are longer
+LARGE = 65_536  # bytes; a longer request counts as large, and longer headers or trailers close the connection
 LINGER = 0.3  # seconds for which an ending process waits for a request that a client may already be sending
 
 
@@ -31,12 +31,14 @@ class Waits(dict["Connection", None]):
 class Answer:
     """The transport of one answer. It sends the head together with the first part of the body, in one system call."""
 
-    def __init__(self, transport: asyncio.Transport, close: Callable[[], None]) -> None:
+    def __init__(self, transport: asyncio.Transport, close: Callable[[], None], *, has_body: bool) -> None:
         self._transport = transport
-        self._head: bytes | None = b""  # None after the head has been sent
+        self._head = b"" if has_body else None  # None if no head waits for the body
         self.close, self.is_closing = close, transport.is_closing
 
     def write(self, data: bytes) -> None:
+        if self.is_closing():  # uvicorn tells only the last of several pipelined requests that the client has left
+            return
         if self._head is None or (not self._head and data.startswith(b"HTTP/1.1 100 ")):  # more body, or "Continue"
             self._transport.write(data)
         elif not self._head:
@@ -54,7 +56,8 @@ class Connection(HttpToolsProtocol):
     _deadline = 0.0  # on the clock of the event loop, while the server waits for the client
     _timer: asyncio.TimerHandle | None = None
     _size = 0  # bytes received of the current request
-    _in_head = False
+    _outside_body = 0  # bytes received in a row that are no body, such as headers
+    _unanswered = False  # true from the first byte of a request until the end of its answer
     _ending = False
     _discarding = False  # true while the server drops the rest of a request that it has answered
 
@@ -99,7 +102,10 @@ class Connection(HttpToolsProtocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        self._wait(REQUEST_TIMEOUT)
+        if self.client is None:  # the client has reset the connection already
+            self.abort()
+        else:
+            self._wait(REQUEST_TIMEOUT)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._end_wait()
@@ -110,25 +116,38 @@ class Connection(HttpToolsProtocol):
     def data_received(self, data: bytes) -> None:
         if self._discarding:
             return
+        self._outside_body += len(data)
         super().data_received(data)
         self._size += len(data)
-        if self._size > LARGE and self in self.waits:
-            if self._in_head:
-                self.abort()
-            elif self not in self.large:
-                self.large.add(self)
+        if self._outside_body > LARGE:
+            self.abort()
+        elif self._size > LARGE and self in self.waits and self not in self.large:
+            self.large.add(self)
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
-        self._size, self._in_head = 0, True
+        self._size, self._unanswered = 0, True
         self._wait(REQUEST_TIMEOUT)
 
     def on_headers_complete(self) -> None:
+        if self._upgrades_with_body():
+            raise ValueError  # uvicorn calls send_400_response
         super().on_headers_complete()
-        self._in_head = False
-        if self.scope["method"] != "HEAD":  # an answer to HEAD has no body
-            self.cycle.transport = Answer(self.transport, self._close_after_answer)  # type: ignore[assignment]
+        self._outside_body = 0
+        self.headers = []  # uvicorn adds trailers to this list. They could forge the headers that a proxy has set.
+        answer = Answer(self.transport, self._close_after_answer, has_body=self.scope["method"] != "HEAD")
+        self.cycle.transport = answer  # type: ignore[assignment]
         self.cycle.keep_alive = self.cycle.keep_alive and not self._ending
+
+    def _upgrades_with_body(self) -> bool:
+        """Return whether the request asks for another protocol and has a body, which would be parsed as a request."""
+        return self.parser.should_upgrade() and any(
+            name in (b"content-length", b"transfer-encoding") and value != b"0" for name, value in self.headers
+        )
+
+    def on_body(self, body: bytes) -> None:
+        self._outside_body = 0
+        super().on_body(body)
 
     def on_message_complete(self) -> None:
         super().on_message_complete()
@@ -138,7 +157,7 @@ class Connection(HttpToolsProtocol):
     def on_response_complete(self) -> None:
         super().on_response_complete()
         if self.cycle.response_complete:  # otherwise the client has sent the next request already
-            self._size = 0
+            self._size, self._unanswered = 0, False
             self._wait(self.timeout_keep_alive)
 
     def pause_writing(self) -> None:
@@ -148,7 +167,8 @@ class Connection(HttpToolsProtocol):
 
     def send_400_response(self, msg: str) -> None:
         """Answer a request that is not valid HTTP. The error is JSON, like the errors of the applications."""
-        body = b'{"err_msg": "this is not a valid HTTP request", "err_type": "bad_request_params"}'
+        why = b"a request with a body can't upgrade" if self._upgrades_with_body() else b"this is not a valid request"
+        body = b'{"err_msg": "%s: use HTTP/1.1", "err_type": "bad_request_params"}' % why
         headers = b"content-type: application/json\r\ncontent-length: %d\r\nconnection: close\r\n\r\n" % len(body)
         self.transport.write(b"HTTP/1.1 400 Bad Request\r\n" + headers + body)
         self.transport.close()
@@ -158,9 +178,9 @@ class Connection(HttpToolsProtocol):
         self._ending = True
         if self not in self.waits:
             super().shutdown()
-        elif not self._size:
+        elif not self._unanswered:
             self.loop.call_later(LINGER, self._end_idle)
 
     def _end_idle(self) -> None:
-        if self in self.waits and not self._size:
+        if self in self.waits and not self._unanswered:
             self.abort()

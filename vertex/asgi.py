@@ -26,15 +26,16 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
     """Read a request, have a thread answer it, and send the answer as fast as the client reads it."""
     environ = _environ(scope)
     limit: int = settings.VERTEX_MAX_BODY
-    length, body, more = environ.get("CONTENT_LENGTH", "0"), bytearray(), True
+    length = int(environ.get("CONTENT_LENGTH", "").lstrip("0").strip() or "0")  # int() refuses thousands of digits
+    body, more = bytearray(), True
     # Don't read a body that is too long. ContractMiddleware refuses it because of its length.
-    while more and len(body) <= limit and int(length) <= limit:
+    while more and len(body) <= limit and length <= limit:
         event = await receive()
         if event["type"] == "http.disconnect":
             return
         body += event["body"]
         more = event["more_body"]
-    environ |= {"wsgi.input": BytesIO(body), "CONTENT_LENGTH": str(max(int(length), len(body)))}
+    environ |= {"wsgi.input": BytesIO(body), "CONTENT_LENGTH": str(max(length, len(body)))}
     status, headers, pieces = await asyncio.get_running_loop().run_in_executor(_threads, _answer, environ)
     try:
         await send({"type": "http.response.start", "status": status, "headers": headers})

@@ -1,5 +1,6 @@
 """Tests of connections whose clients are slow. The limits are lower than in production."""
 
+import re
 import socket
 import threading
 import time
@@ -16,16 +17,21 @@ from server.connections import LARGE, Connection, Waits
 LIMIT = 0.5  # seconds for a request, an answer or an idle connection
 GET = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 POST = b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n"
+CHUNKED = b"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
 LONG = GET.replace(b"/", b"/long", 1)
 PIECE, PIECES = b"x" * 100_000, 200  # too long for the sockets' buffers, so the server must wait for the client
+UPGRADE = b"Connection: upgrade\r\nUpgrade: h2c\r\n\r\n"
 EARLY = b"POST /early HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %d\r\n\r\n"
 
 
 async def application(scope: Any, receive: Any, send: Any) -> None:
-    """Answer a request, after reading its body unless the path is /early. The answer to /long is long."""
+    """Answer a request, after reading its body unless the path is /early. The answer to /long is long.
+
+    The answer repeats the header X-Forwarded-For."""
     while scope["path"] != "/early" and (await receive()).get("more_body"):
         pass
-    await send({"type": "http.response.start", "status": 200, "headers": []})
+    echoed = [(name, value) for name, value in scope["headers"] if name == b"x-forwarded-for"]
+    await send({"type": "http.response.start", "status": 200, "headers": echoed})
     for _ in range(PIECES if scope["path"] == "/long" else 0):
         await send({"type": "http.response.body", "body": PIECE, "more_body": True})
     await send({"type": "http.response.body"})
@@ -128,6 +134,30 @@ def test_endless_header_is_refused(address: tuple[str, int]) -> None:
     with socket.create_connection(address) as connection:
         connection.sendall(GET[:-2] + b"X: " + b"x" * 2 * LARGE)
         assert not is_open(connection)
+
+
+@pytest.mark.parametrize("start", [b"0\r\nX: ", b"1;"], ids=["trailer", "chunk extension"])
+def test_endless_line_between_chunks_is_refused(
+    address: tuple[str, int], monkeypatch: pytest.MonkeyPatch, start: bytes
+) -> None:
+    monkeypatch.setattr(connections, "REQUEST_TIMEOUT", 60)
+    with socket.create_connection(address) as connection, pytest.raises(ConnectionError):
+        connection.sendall(CHUNKED + start + PIECE * PIECES)
+
+
+def test_trailer_does_not_count_as_a_header(address: tuple[str, int]) -> None:
+    with socket.create_connection(address) as connection:
+        connection.sendall(CHUNKED[:-2] + b"X-Forwarded-For: proxy\r\n\r\n0\r\nX-Forwarded-For: forged\r\n\r\n")
+        assert re.findall(rb"x-forwarded-for: (\w+)", connection.recv(1000)) == [b"proxy"]
+
+
+@pytest.mark.parametrize(("body", "status"), [(b"", b"200"), (GET, b"400")], ids=["without body", "with body"])
+def test_upgrade_is_ignored_and_its_body_is_not_run_as_a_request(
+    address: tuple[str, int], body: bytes, status: bytes
+) -> None:
+    with socket.create_connection(address) as connection:
+        connection.sendall(POST[:-2].replace(b"1000000", b"%d" % len(body)) + UPGRADE + body)
+        assert re.findall(rb"HTTP/1.1 (\d+)", read_to_end(connection)) == [status]
 
 
 def test_head_request_gets_an_answer_without_body(address: tuple[str, int]) -> None:

@@ -3,6 +3,7 @@
 import json
 import os
 import socket
+import struct
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -80,6 +81,7 @@ CASES = {
     "over the limit": (post(LIMIT + 1) + b"x" * (LIMIT + 1), 413),
     "over the limit, not sent": (post(10**17), 413),
     "a huge content length": (post(10**30), 400),
+    "a content length with many zeros": (post(2).replace(b": 2", b": " + b"0" * 5000 + b"2") + b"{}", 401),
     "within the limit": (post(LIMIT) + b"x" * LIMIT, 401),
     "no body": (PROBE, 200),
     "unknown length": (chunked(5), 401),
@@ -115,6 +117,31 @@ def test_slow_clients_hold_no_thread(address: tuple[str, int], request_: bytes) 
         for _ in range(5):
             with socket.create_connection(address, timeout=5) as connection:
                 assert answer_to(connection, PROBE)[0] == 200
+
+
+@pytest.mark.parametrize("sent", [PROBE, PROBE * 2, PROBE.replace(b"GET", b"HEAD") * 2], ids=["one", "two", "HEAD"])
+@pytest.mark.parametrize("reset", [False, True], ids=["closes", "resets"])
+def test_client_that_leaves_at_once_causes_no_traceback(
+    address: tuple[str, int], log: Path, sent: bytes, reset: bool
+) -> None:
+    logged = len(log.read_text())
+    for _ in range(20):
+        with socket.create_connection(address) as connection:
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", reset, 0))
+            connection.sendall(sent)
+    with socket.create_connection(address, timeout=60) as connection:
+        assert [answer_to(connection, PROBE)[0] for _ in range(20)] == [200] * 20
+    assert "Traceback" not in log.read_text()[logged:]
+
+
+def test_ending_process_does_not_wait_for_a_client_that_it_has_refused(tmp_path: Path) -> None:
+    with web(tmp_path / "web.log") as (address, child), socket.create_connection(address) as idle:
+        assert answer_to(idle, post(LIMIT + 1))[0] == 413
+        idle.sendall(b"x" * (LIMIT + 1))
+        time.sleep(0.2)
+        child.terminate()
+        idle.settimeout(10)  # the process would wait for 30 s
+        assert idle.recv(1) == b""
 
 
 def test_server_logs_json(address: tuple[str, int], log: Path) -> None:
