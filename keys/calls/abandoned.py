@@ -3,7 +3,6 @@
 from datetime import timedelta
 
 from django.conf import settings
-from django.db import transaction
 from django.db.models import Q
 from django.db.models.functions import Now
 
@@ -26,12 +25,7 @@ def end_abandoned_calls() -> int:
     old = (Q(created_at__lt=Now() - patience) & ~_BATCH) | Q(created_at__lt=Now() - BATCH_PATIENCE)
     calls = Operation.objects.filter(old, state=Operation.State.PENDING)
     calls = calls.filter(session=None, parts=None, task="", arguments={})
-    error = ApiError("not_ready", "the call was interrupted before any work began; repeat it", retry_after=1)
-    found = 0
-    for operation_id in calls.values_list("id", flat=True)[:500]:
-        with transaction.atomic():
-            found += operations.finish(operation_id=operation_id, error=error)
-    return found
+    return sum(map(operations.fail_if_not_begun, calls.values_list("id", flat=True)[:500]))
 
 
 def require_pending(operation: Operation) -> None:

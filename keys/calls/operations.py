@@ -6,17 +6,18 @@ connection.
 
 import json
 import time
-from collections.abc import Callable
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, TypeVar
 from uuid import UUID
 
 import msgspec
 import redis
 from django.conf import settings
 from django.db import OperationalError, connection, transaction
+from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -30,10 +31,11 @@ from keys.models import Operation
 from keys.webhooks.events import operation_finished
 from mpc.hashing import TH
 from vertex import redis_commands
-from vertex.errors import ApiError
+from vertex.errors import ApiError, as_api_error, is_backend_down
 from vertex.postgres.rows import attach, execute, fetch, insert_if_new, new
 from vertex.requests import request_id
 
+T = TypeVar("T")
 State = Operation.State
 MAX_KEY = 200  # maximum length of an Idempotency-Key, in characters
 SEALED = "sealed"  # name of the field for an encrypted secret in a result
@@ -101,29 +103,73 @@ def perform(
     with nullcontext() if wanted.respond_async else waiting_places.take(principal_in(request).actor):
         redis_commands.check_running()  # fail now if Redis is down, because no worker would get the call
         deadline = principal_in(request).time + timedelta(seconds=wanted.seconds)
-        operation, fresh = begin(request, action=action, deadline=deadline)
-        if fresh:
-            try:
-                start(operation, deadline)
-            except BaseException:
-                _delete_if_not_begun(operation.id)
-                raise
-        if not fresh:  # only the first call may end its work
-            return respond(operation, wanted, cancel=lambda operation_id: None, unfinished=unfinished)
-        return respond(operation, wanted, cancel=cancel, unfinished=unfinished, answer_key=answer_key)
+        operation = _new_call(request, action=action, deadline=deadline)
+        try:
+            if (earlier := _store_or_find(operation)) is None:
+                with _named_in_outage(operation):
+                    start(operation, deadline)
+        except BaseException:
+            with suppress(OperationalError):  # then `end_abandoned_calls` does it later
+                _with_new_connection_if_broken(lambda: _drop_what_has_not_begun(operation.id))
+            raise
+        with _named_in_outage(earlier or operation):
+            if earlier is not None:  # only the first call may end its work
+                return respond(earlier, wanted, cancel=lambda operation_id: None, unfinished=unfinished)
+            return respond(operation, wanted, cancel=cancel, unfinished=unfinished, answer_key=answer_key)
 
 
-def _delete_if_not_begun(operation_id: UUID) -> None:
-    """Delete a call that could not start, to free its Idempotency-Key.
+@contextmanager
+def _named_in_outage(operation: Operation) -> Iterator[None]:
+    """Turn a failure of the database or Redis into an error that tells the caller where to find the call's outcome."""
+    try:
+        yield
+    except Exception as error:
+        if not is_backend_down(error):
+            raise
+        text = f"{as_api_error(error).message}, but the call may have taken effect: see /operations/{operation.id}"
+        raise ApiError("not_ready", text) from error
+
+
+def _with_new_connection_if_broken(work: Callable[[], T]) -> T:
+    try:
+        return work()
+    except OperationalError:
+        connection.close()
+        return work()
+
+
+def not_begun(operation_id: UUID) -> QuerySet[Operation]:
+    """Return the call, or those requests of a batch, that are pending without a session."""
+    calls = Operation.objects.filter(Q(id=operation_id) | Q(parent=operation_id))
+    return calls.filter(state=State.PENDING, session=None, parts=None)
+
+
+def _lock_if_not_begun(operation_id: UUID) -> bool:
+    """Lock a call's row, and return whether it has not begun. This waits for a commit that begins the call."""
+    execute("SELECT FROM keys_operation WHERE id = %s FOR UPDATE", [operation_id])
+    return not_begun(operation_id).filter(id=operation_id).exists()
+
+
+@transaction.atomic
+def fail_if_not_begun(operation_id: UUID) -> bool:
+    """End a call with `not_ready`, which frees its Idempotency-Key, unless it has begun. Return whether it ended."""
+    error = ApiError("not_ready", "the call was interrupted before any work began; repeat it", retry_after=1)
+    return _lock_if_not_begun(operation_id) and finish(operation_id=operation_id, error=error)
+
+
+def _drop_what_has_not_begun(operation_id: UUID) -> None:
+    """Delete a call that could not start, to free its Idempotency-Key. In a batch, fail the requests that could not.
 
     Keep a call that has a session, which happens if the database's answer to the commit was lost. Without the call's
     row, the session's worker could not check whether the API key is still valid.
     """
     with transaction.atomic():
-        execute("SELECT FROM keys_operation WHERE id = %s FOR UPDATE", [operation_id])  # wait for that commit
-        deleted, _ = Operation.objects.filter(id=operation_id, state=State.PENDING, session=None, parts=None).delete()
+        deleted = _lock_if_not_begun(operation_id) and Operation.objects.filter(id=operation_id).delete()
     if deleted:
         wake(operation_id)  # the same call may have been made several times at once
+    else:
+        for part in not_begun(operation_id).filter(parent=operation_id):
+            fail_if_not_begun(part.id)
 
 
 def run_now(request: Request, *, action: str, make: Callable[[], tuple[dict[str, Any], dict[str, Any]]]) -> Response:
@@ -133,21 +179,17 @@ def run_now(request: Request, *, action: str, make: Callable[[], tuple[dict[str,
     and must contain no secret. Because of the single transaction, a repeated call never finds a partial result.
     """
     with transaction.atomic():
-        operation, fresh = begin(request, action=action, deadline=principal_in(request).time)
-        if not fresh:
-            return answer(operation)
+        operation = _new_call(request, action=action, deadline=principal_in(request).time)
+        if (earlier := _store_or_find(operation)) is not None:
+            return answer(earlier)
         first_answer, repeatable = make()
         if operation.idempotency_key is not None:
             _end(operation.id, result=repeatable)
     return Response(first_answer)
 
 
-def begin(request: Request, *, action: str, deadline: datetime) -> tuple[Operation, bool]:
-    """Return the call's row, and whether it is new.
-
-    If an earlier call had the same Idempotency-Key, return the row of that call. Without an Idempotency-Key, the new
-    row is not stored yet. `abandoned.require_pending` stores it later.
-    """
+def _new_call(request: Request, *, action: str, deadline: datetime) -> Operation:
+    """Return the row for a call, without storing it."""
     principal = principal_in(request)
     name = request.META.get("HTTP_IDEMPOTENCY_KEY")
     if name is not None and not (0 < len(name) <= MAX_KEY and name.isascii() and name.isprintable()):
@@ -164,16 +206,24 @@ def begin(request: Request, *, action: str, deadline: datetime) -> tuple[Operati
         deadline=deadline,
     )
     attach(operation, user=principal.user)
-    if name is None:
-        return operation, True  # nobody else can ask for this row, so it is stored together with the work
+    return operation
+
+
+def _store_or_find(operation: Operation) -> Operation | None:
+    """Store a call that has an Idempotency-Key. If an earlier call has the same key, return that call instead.
+
+    Nobody else can ask for a call without a key, so `abandoned.require_pending` stores it later, with its work.
+    """
+    if operation.idempotency_key is None:
+        return None
     found = None
     while found is None:  # repeat if the earlier call's row is deleted between the two queries
         if insert_if_new(operation):
-            return operation, True
-        found = Operation.objects.filter(caller=principal.actor, idempotency_key=name).first()
+            return None
+        found = Operation.objects.filter(caller=operation.caller, idempotency_key=operation.idempotency_key).first()
     if bytes(found.request_digest or b"") != operation.request_digest:
         raise ApiError("bad_request_params", "this Idempotency-Key was used for another request; choose a new one")
-    return found, False
+    return found
 
 
 def _digest(request: Request, action: str) -> bytes:
@@ -214,9 +264,6 @@ def respond(
             cancel(operation.id)
             if _again(operation).state != State.DONE:
                 raise
-        except OperationalError as error:
-            text = f"the database does not answer, but the call may have taken effect: see /operations/{operation.id}"
-            raise ApiError("not_ready", text) from error
     if operation.state == State.PENDING:
         cancel(operation.id)
         operation = _again(operation)
@@ -233,11 +280,7 @@ def _wait_for_end(operation: Operation, seconds: float) -> Operation:
     deadline = time.monotonic() + seconds
     while operation.state == State.PENDING and (left := deadline - time.monotonic()) > 0:
         wait_for(operation.id, seconds=min(left, _READ_AGAIN))
-        try:
-            operation = _again(operation)
-        except OperationalError:  # the work may be done, so a broken connection must not cost its answer
-            connection.close()
-            operation = _again(operation)
+        _with_new_connection_if_broken(lambda: _again(operation))  # a broken connection must not cost the answer
     return operation
 
 

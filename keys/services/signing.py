@@ -201,7 +201,12 @@ def signing_cancel(operation_id: UUID) -> None:
 
 
 def signing_unfinished_error(operation_id: UUID) -> ApiError:
-    """Return the error `may_be_signed` for a call or batch that still goes on when its caller's wait is over."""
+    """Return the error for a call or batch that still goes on when its caller's wait is over.
+
+    This is `may_be_signed`, unless a request has not begun yet. That error would not list its digest.
+    """
+    if operations.not_begun(operation_id).exists():
+        return ApiError("not_ready", f"the call is still starting, and may sign: see /operations/{operation_id}")
     sessions = ProtocolSession.objects.filter(operation_id__in=_with_parts(operation_id)).order_by("created_at")
     begun = [session for session in sessions if session.finished_at is None or session.round == RELEASED]
     return may_be_signed_error(begun, f"signing was not finished in time, and goes on: see /operations/{operation_id}")

@@ -25,7 +25,6 @@ from vertex.postgres.rows import (
     update_statement,
 )
 
-MAX_AT_ONCE = 32  # maximum number of one user's sessions that run at one time in busy workers
 # Without `IS TRUE`, PostgreSQL would look for one session among all unfinished ones, and not by its id.
 _UNFINISHED = "(finished_at IS NULL) IS TRUE"
 HELD = f"id = %s AND fence = %s AND {_UNFINISHED}"  # a session, if no later lease was given
@@ -129,18 +128,18 @@ _NEXT = """
 
 
 def claim(
-    kinds: list[str], session_id: UUID | None = None, *, limited: bool = True
+    kinds: list[str], session_id: UUID | None = None, *, limit: int | None = None
 ) -> tuple[ProtocolSession, Lease] | None:
     """Claim the next session of these kinds that has work, or the one with this id. Return it and its lease.
 
     Return None if there is no such session.
 
-    Sessions are claimed in the order in which their rooms were filled. If ``limited``, a user with `MAX_AT_ONCE`
-    claimed sessions must wait. Otherwise a user whose counterparties stay silent could keep all threads waiting.
+    Sessions are claimed in the order in which their rooms were filled. A user who has ``limit`` claimed sessions must
+    wait. Otherwise a user whose counterparties stay silent could keep all threads waiting.
     """
     condition, given = _CLAIMABLE, [settings.VERTEX_LEASE, kinds]
-    if limited:
-        condition, given = condition + _WITHIN_LIMIT, [*given, MAX_AT_ONCE, kinds]
+    if limit is not None:
+        condition, given = condition + _WITHIN_LIMIT, [*given, limit, kinds]
     which, named = (_NEXT, []) if session_id is None else (_THIS, [session_id])
     session = _load(_CLAIM.format(which.format(condition)), [*given, *named])
     return (session, Lease(session.id, session.fence)) if session else None

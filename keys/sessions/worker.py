@@ -59,13 +59,13 @@ def run_next_session(queue: str, session_id: UUID | None = None, *, threads: int
 
     After an unexpected error, the session is retried later. Return False if there was no session to claim.
 
-    ``threads`` is the number of this worker's threads for the queue. The limit for each user exists to keep threads
-    free, so it applies only while more than half of them are busy.
+    ``threads`` is the number of this worker's threads for the queue, if it is limited. One user gets at most half of
+    them. While fewer are busy, nobody can exceed that, so the database need not count the user's sessions.
     """
-    busy = _busy_threads[queue]
+    busy, half = _busy_threads[queue], (threads + 1) // 2
     busy.add(get_ident())
     try:
-        claimed = claim(kinds_of(queue), session_id, limited=2 * len(busy) > threads)
+        claimed = claim(kinds_of(queue), session_id, limit=half if 0 < half < len(busy) else None)
         if claimed is not None:
             _run_claimed(*claimed)
         return claimed is not None

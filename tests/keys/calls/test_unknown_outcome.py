@@ -9,13 +9,13 @@ import pytest
 import redis
 from django.db import OperationalError
 
-from keys import clock
-from keys.calls import abandoned, operations
+from keys.calls import operations
 from keys.models import Operation, ProtocolSession
 from keys.services import batch_signing, signing, users
 from keys.views import protocols
 from tests.api import Api, error_of
 from tests.life import Party, Vertex
+from vertex.postgres import rows
 
 DIGEST = "11" * 32
 Call = Callable[..., Any]
@@ -69,7 +69,9 @@ def test_session_keeps_its_call_if_the_answer_to_its_commit_is_lost(
     call: Call, monkeypatch: pytest.MonkeyPatch, headers: dict[str, str]
 ) -> None:
     lose_answer_to_commit(monkeypatch)
-    assert error_of(call(**headers)) == (503, "not_ready")
+    answer = call(**headers)
+    assert error_of(answer) == (503, "not_ready")
+    assert f"see /operations/{Operation.objects.get(action__startswith='ecdsa.', parent=None).id}" in answer.text
     assert set(ProtocolSession.objects.filter(kind="sign").values_list("operation__state", flat=True)) == {"pending"}
 
 
@@ -100,11 +102,43 @@ def test_batch_that_was_interrupted_between_its_rooms_keeps_the_signatures_that_
     assert error_of(call(idempotency_key="k")) == (503, "not_ready")
     ask_other_party(vertex, parties[1])
     vertex.run_signers()
-    Operation.objects.update(created_at=clock.now() - abandoned.BATCH_PATIENCE)
-    assert abandoned.end_abandoned_calls() == 1
-    first, second = call(idempotency_key="k").json()
+    first, second = call(idempotency_key="k", prefer="wait=1").json()
     assert set(first["Signature"]) == {"r", "s", "v", "der"}
     assert second["Error"]["err_type"] == "not_ready"
+
+
+@pytest.mark.parametrize("call", ["batch in two rooms"], indirect=True)
+def test_repeated_batch_gets_no_list_of_digests_while_a_request_has_not_begun(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    repeated = []
+
+    def repeat_before_each(**arguments: Any) -> None:
+        repeated.append(error_of(call(idempotency_key="k", prefer="wait=1")))
+        signing.sign_request(**arguments)
+
+    monkeypatch.setattr(batch_signing, "sign_request", repeat_before_each)
+    assert call(idempotency_key="k", prefer="respond-async").status_code == 202
+    assert repeated == [(503, "not_ready")] * 2
+
+
+def test_idempotency_key_is_free_if_the_connection_breaks_after_the_call_was_stored(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def store_and_break(operation: Operation) -> None:
+        rows.insert_if_new(operation)
+        rows.execute("SELECT pg_terminate_backend(pg_backend_pid())")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(operations, "insert_if_new", store_and_break)
+        assert error_of(call(idempotency_key="k")) == (503, "not_ready")
+    assert call(idempotency_key="k", prefer="respond-async").status_code == 202
+    assert ProtocolSession.objects.filter(kind="sign").exists()
+
+
+@pytest.mark.parametrize("call", ["sign"], indirect=True)
+def test_call_that_has_begun_meanwhile_is_not_ended_as_abandoned(call: Call) -> None:
+    assert not operations.fail_if_not_begun(call(prefer="respond-async").json()["operation_id"])
 
 
 def test_repeated_call_whose_wait_is_over_may_be_signed(call: Call) -> None:

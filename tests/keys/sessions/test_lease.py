@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from audit.models import Event
 from keys.models import Operation, ProtocolSession
-from keys.sessions import lease, services, session_queue, worker
+from keys.sessions import services, session_queue, worker
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease, LeaseLost, claim
 from keys.sessions.sweep import sweep
@@ -53,9 +53,9 @@ def past() -> Any:
     return timezone.now() - timedelta(seconds=1)
 
 
-def claimed() -> Lease:
+def claimed(limit: int | None = None) -> Lease:
     """Claim the next session, which must exist."""
-    found = claim(PROTOCOLS)
+    found = claim(PROTOCOLS, limit=limit)
     assert found is not None
     return found[1]
 
@@ -65,23 +65,19 @@ def test_sessions_are_claimed_in_the_order_in_which_their_rooms_filled(session_o
     assert [claimed().session_id for _ in made] == [made[index].id for index in (2, 3, 0, 1)]
 
 
-def test_user_with_many_claimed_sessions_does_not_delay_others(
-    vertex: Vertex, session_of: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(lease, "MAX_AT_ONCE", 2)
+def test_user_with_many_claimed_sessions_does_not_delay_others(vertex: Vertex, session_of: Any) -> None:
     mine, others = [session_of() for _ in range(4)], session_of(share=vertex.party("b").share)
-    first, second, third = (claimed() for _ in range(3))
+    first, second, third = (claimed(limit=2) for _ in range(3))
     assert [each.session_id for each in (first, second, third)] == [mine[0].id, mine[1].id, others.id]
-    assert claim(PROTOCOLS) is None
+    assert claim(PROTOCOLS, limit=2) is None
     first.update(finished_at=timezone.now(), lease_until=None, state="failed")
-    assert claimed().session_id == mine[2].id
+    assert claimed(limit=2).session_id == mine[2].id
 
 
-@pytest.mark.parametrize(("threads", "allowed"), [(2, 2), (4, 2), (6, 3)])
-def test_user_gets_no_more_than_the_limit_or_half_of_a_workers_threads(
+@pytest.mark.parametrize(("threads", "allowed"), [(2, 1), (3, 2), (4, 2), (6, 3)])
+def test_user_gets_no_more_than_half_of_a_workers_threads(
     vertex: Vertex, session_of: Any, monkeypatch: pytest.MonkeyPatch, threads: int, allowed: int
 ) -> None:
-    monkeypatch.setattr(lease, "MAX_AT_ONCE", 2)
     mine, others = [session_of() for _ in range(4)], session_of(share=vertex.party("b").share)
     running = []
 
