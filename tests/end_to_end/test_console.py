@@ -2,7 +2,7 @@
 
 import re
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from playwright.sync_api import Browser, Page, expect
 
@@ -50,6 +50,11 @@ def open_deletion(page: Page, vertex: Vertex, reshare: dict[str, Any]) -> None:
     expect(confirm).to_be_visible()
 
 
+def own_vote(party: Party) -> str | None:
+    [vote] = [each["vote"] for each in reshare_of(party)["parties"] if each["here"]]
+    return cast("str | None", vote)
+
+
 def test_deletions_are_confirmed_in_the_browser(
     browser: Browser, cluster: Cluster, parties: list[Party], shots: Path
 ) -> None:
@@ -57,8 +62,7 @@ def test_deletions_are_confirmed_in_the_browser(
     new = reshared(parties, 3)
     for vertex, party in list(zip(cluster.vertices, parties, strict=True))[:2]:
         page = signed_in(browser, vertex)
-        reshare = reshare_of(party)
-        open_deletion(page, vertex, reshare)
+        open_deletion(page, vertex, reshare_of(party))
         expect(page.locator(".vx-dies [data-copy]").first).to_have_attribute("data-copy", party.key_id)
         expect(page.get_by_text("None was ever exported.")).to_be_visible()
 
@@ -66,13 +70,14 @@ def test_deletions_are_confirmed_in_the_browser(
         page.fill("input[name=password]", "not the password")
         page.click("button:has-text('Confirm deletion')")
         expect(page.locator("p.vx-error", has_text="This is not your password.")).to_be_visible()
-        assert reshare_of(party)["confirmed"] == reshare["confirmed"], "a vote with a wrong password was counted"
+        assert own_vote(party) is None, "a vote with a wrong password was counted"
 
         page.fill("textarea[name=reason]", "the quorum changes")
         page.fill("input[name=password]", vertex.admin_password)
         page.screenshot(path=shots / f"{vertex.name}-decide.png", full_page=True)
         page.click("button:has-text('Confirm deletion')")
         expect(page.get_by_text(re.compile("Confirmed: the share is erased"))).to_be_visible()
+        assert own_vote(party) == "confirmed"
         page.close()
 
     vertex, party = cluster.vertices[0], parties[0]
