@@ -144,17 +144,20 @@ def not_begun(operation_id: UUID) -> QuerySet[Operation]:
     return calls.filter(state=State.PENDING, session=None, parts=None)
 
 
-def _lock_if_not_begun(operation_id: UUID) -> bool:
-    """Lock a call's row, and return whether it has not begun. This waits for a commit that begins the call."""
+def _lock_if_not_begun(operation_id: UUID, **also: Any) -> bool:
+    """Lock a call's row, and return whether it has not begun and matches the filter ``also``.
+
+    The lock waits for a commit that begins the call.
+    """
     execute("SELECT FROM keys_operation WHERE id = %s FOR UPDATE", [operation_id])
-    return not_begun(operation_id).filter(id=operation_id).exists()
+    return not_begun(operation_id).filter(id=operation_id, **also).exists()
 
 
 @transaction.atomic
 def fail_if_not_begun(operation_id: UUID) -> bool:
     """End a call with `not_ready`, which frees its Idempotency-Key, unless it has begun. Return whether it ended."""
     error = ApiError("not_ready", "the call was interrupted before any work began; repeat it", retry_after=1)
-    return _lock_if_not_begun(operation_id) and finish(operation_id=operation_id, error=error)
+    return _lock_if_not_begun(operation_id, task="", arguments={}) and finish(operation_id=operation_id, error=error)
 
 
 def _drop_what_has_not_begun(operation_id: UUID) -> None:

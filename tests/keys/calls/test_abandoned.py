@@ -2,11 +2,12 @@
 
 from datetime import timedelta
 from typing import Any
+from uuid import UUID
 
 import pytest
 
 from keys import clock
-from keys.calls import abandoned, worker_calls
+from keys.calls import abandoned, operations, worker_calls
 from keys.models import Operation, ProtocolSession
 from keys.sessions.sweep import sweep
 from tests.life import Vertex
@@ -73,6 +74,21 @@ def test_call_with_a_session_or_parts_is_not_abandoned(vertex: Vertex) -> None:
     batch.refresh_from_db()
     assert batch.state == State.DONE
     assert [answer["Error"]["err_type"] for answer in batch.result or []] == ["not_ready"]
+
+
+@pytest.mark.parametrize("stored", [{"task": "keys.audit_head"}, {"arguments": {"agreed": "x"}}], ids=str)
+def test_call_that_begins_while_the_sweep_looks_at_it_goes_on(
+    vertex: Vertex, monkeypatch: pytest.MonkeyPatch, stored: dict[str, Any]
+) -> None:
+    operation, fail = stored_call(vertex, LONG), operations.fail_if_not_begun
+
+    def begin_first(operation_id: UUID) -> bool:
+        Operation.objects.filter(id=operation_id).update(**stored)
+        return fail(operation_id)
+
+    monkeypatch.setattr(operations, "fail_if_not_begun", begin_first)
+    assert abandoned.end_abandoned_calls() == 0
+    assert Operation.objects.get(id=operation.id).state == State.PENDING
 
 
 def test_slow_process_begins_nothing_after_its_call_was_ended(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
