@@ -8,6 +8,8 @@ import stat
 import tempfile
 from pathlib import Path
 
+from cluster.process import StartError
+
 PREFIX = "vertex-run-"
 NEEDED = 1 << 30
 TMPFS = Path("/dev/shm")  # noqa: S108  a private directory is made in it
@@ -24,14 +26,18 @@ def server_user() -> int | None:
         return 65534
 
 
+def reachable_by_all(folder: Path) -> bool:
+    """Return whether all users can enter a folder, or those of its parents that exist."""
+    folder = folder.resolve()
+    return all(part.stat().st_mode & stat.S_IXOTH for part in (folder, *folder.parents) if part.exists())
+
+
 def _usable(base: Path) -> bool:
-    """Return whether all users can reach the directory, programs can run in it, and 1 GiB is free."""
-    if not (base.is_dir() and os.access(base, os.W_OK | os.X_OK)):
-        return False
-    if not all(part.stat().st_mode & stat.S_IXOTH for part in (base, *base.parents)):
+    """Return whether all users can reach the directory, and 1 GiB is free."""
+    if not (base.is_dir() and os.access(base, os.W_OK | os.X_OK) and reachable_by_all(base)):
         return False
     space = os.statvfs(base)
-    return not space.f_flag & os.ST_NOEXEC and space.f_bavail * space.f_frsize >= NEEDED
+    return space.f_bavail * space.f_frsize >= NEEDED
 
 
 def _lock(directory: Path) -> int | None:
@@ -69,7 +75,7 @@ class RunDir:
     def __init__(self, *, tmpfs: bool) -> None:
         bases = [base for base in ((TMPFS, *DISKS) if tmpfs else DISKS) if _usable(base)]
         if not bases:
-            raise RuntimeError("no directory has 1 GiB free and can run programs: set DATABASE_URL and REDIS_URL")
+            raise StartError("no temporary directory has 1 GiB free: set DATABASE_URL and REDIS_URL")
         for base in bases:
             clean_stale(base)
         self.path = Path(tempfile.mkdtemp(prefix=PREFIX, dir=bases[0]))

@@ -1,0 +1,108 @@
+"""The commands that use py-rattler: `lock` writes the lock files for this platform, `install` installs one of them.
+
+`install` prints its progress to standard error, and the cause of a failure to standard output.
+"""
+
+import argparse
+import asyncio
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import msgspec
+import rattler
+
+from cluster.programs import SERVERS, Programs, platform
+
+# The oldest system on which the locked builds must run.
+SYSTEM = {"__glibc": "2.28", "__linux": "4.18", "__unix": "0"}
+
+
+class Package(msgspec.Struct, frozen=True):
+    """One file of a channel. `size` is in bytes. It has no URL, so that a lock names no host."""
+
+    subdir: str
+    file: str
+    sha256: str
+    size: int
+
+    def record(self, channel: str) -> rattler.RepoDataRecord:
+        name, version, build = self.file.removesuffix(".conda").removesuffix(".tar.bz2").rsplit("-", 2)
+        package = rattler.PackageRecord(
+            name, version, rattler.BuildString(build), 0, self.subdir, sha256=bytes.fromhex(self.sha256), size=self.size
+        )
+        base = rattler.Channel(channel).base_url
+        return rattler.RepoDataRecord(package, self.file, f"{base}{self.subdir}/{self.file}", base)
+
+
+class Progress(rattler.InstallerReporter):
+    """A reporter that prints a line for each package that has arrived."""
+
+    def __init__(self, packages: list[Package]) -> None:
+        self._total = len(packages)
+        self._names: dict[int, str] = {}
+        self._arrived: list[int] = []
+
+    def on_populate_cache_start(self, operation: int, package_name: str) -> int:
+        self._names[operation] = package_name
+        return operation
+
+    def on_populate_cache_complete(self, cache_entry: int) -> None:
+        self._arrived.append(cache_entry)
+        sys.stderr.write(f"  {len(self._arrived):2}/{self._total} {self._names[cache_entry]}\n")
+
+
+async def lock(programs: Programs) -> None:
+    """Find the newest builds that fit together, and write their lock file."""
+    system = [
+        rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), rattler.BuildString("0"))
+        for name, version in SYSTEM.items()
+    ]
+    platforms = [rattler.Subdir(platform()), rattler.Subdir("noarch")]
+    records = await rattler.solve([programs.channel], programs.specs, platforms=platforms, virtual_packages=system)
+    lines = []
+    for record in sorted(records, key=lambda record: record.file_name):
+        if record.sha256 is None or record.size is None:
+            raise ValueError(f"the channel states no hash or no size for {record.file_name}")
+        lines.append(msgspec.json.encode(Package(record.subdir, record.file_name, record.sha256.hex(), record.size)))
+    programs.lock.write_bytes(b"[\n" + b",\n".join(lines) + b"\n]\n")
+
+
+async def install(lock: Path, prefix: Path, channel: str) -> None:
+    """Download the packages of a lock file, verify their hashes, and install them. No script of a package is run."""
+    packages = msgspec.json.decode(lock.read_bytes(), type=list[Package])
+    print(f"  {len(packages)} packages, {sum(each.size for each in packages) / 1e6:.0f} MB", file=sys.stderr)
+    downloads = prefix / "downloads"
+    await rattler.install(
+        [package.record(channel) for package in packages],
+        prefix,
+        cache_dir=downloads,
+        execute_link_scripts=False,
+        reporter=Progress(packages),
+    )
+    shutil.rmtree(downloads)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m cluster.conda", description=__doc__)
+    commands = parser.add_subparsers(dest="command", required=True)
+    commands.add_parser("lock")
+    installing = commands.add_parser("install")
+    for name, kind in (("lock", Path), ("prefix", Path), ("channel", str)):
+        installing.add_argument(name, type=kind)
+    given = parser.parse_args()
+    try:
+        asyncio.run(lock(SERVERS) if given.command == "lock" else install(given.lock, given.prefix, given.channel))
+    except KeyboardInterrupt:
+        return 130
+    except Exception as error:  # the library's errors have no common base class
+        print(" ".join(str(error).split()))
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    code = main()
+    sys.stdout.flush()
+    os._exit(code)  # after a failure, the library's threads still download and call into Python while it shuts down

@@ -1,0 +1,122 @@
+"""Programs from conda-forge, such as PostgreSQL and Valkey. They are installed once into the user's cache folder.
+
+A lock file in `locks/` names each package and its SHA-256, for one platform. `python -m cluster.conda lock` writes it.
+"""
+
+import fcntl
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+from dataclasses import dataclass
+from importlib.util import find_spec
+from pathlib import Path
+
+from cluster.process import StartError
+from cluster.rundir import reachable_by_all, server_user
+
+LOCKS = Path(__file__).resolve().parent / "locks"
+SYSTEM_CACHE = Path("/var/cache")
+INSTALL_TIMEOUT = 3600.0
+
+
+@dataclass(frozen=True, slots=True)
+class Programs:
+    """Packages that are installed together. `specs` are conda's match specs. `instead` says how to do without them."""
+
+    name: str
+    title: str
+    specs: tuple[str, ...]
+    instead: str
+    channel: str = "conda-forge"
+
+    @property
+    def lock(self) -> Path:
+        """The lock file for this platform, which may not exist."""
+        return LOCKS / f"{self.name}-{platform()}.json"
+
+    def folder(self) -> Path:
+        """Return the folder of the programs, after installing them if necessary. Raise StartError if that fails.
+
+        Several processes may call this at once. An installation that was interrupted is repeated.
+        """
+        if not self.lock.exists():
+            raise self._missing(f"no builds are locked for {platform()}")
+        # The programs contain their own path, so they are installed in their final place, and a file marks the end.
+        prefix = cache_folder() / f"{self.name}-{hashlib.sha256(self.lock.read_bytes()).hexdigest()[:16]}"
+        complete = prefix / "complete"
+        try:
+            if not complete.exists():
+                _make_folders(prefix.parent)
+                with prefix.with_suffix(".lock").open("w") as lock:
+                    fcntl.flock(lock, fcntl.LOCK_EX)
+                    if not complete.exists():
+                        self._install(prefix, lock.fileno())
+                        os.sync()
+                        complete.touch()
+        except OSError as error:
+            raise self._missing(f"the cache can't be written ({error}); XDG_CACHE_HOME names another one") from error
+        return prefix / "bin"
+
+    def _install(self, prefix: Path, lock: int) -> None:
+        """Install in a child process, because the library starts threads, and this process forks later.
+
+        The child inherits the lock, so that it still holds it if this process is killed.
+        """
+        if find_spec("rattler") is None:
+            raise self._missing("py-rattler, which downloads them, is not installed; it is part of the extra `demo`")
+        if prefix.exists():
+            shutil.rmtree(prefix)
+        print(f"Installing {self.title} from {self.channel} into {prefix}, once", file=sys.stderr, flush=True)
+        try:
+            done = subprocess.run(
+                [sys.executable, "-m", "cluster.conda", "install", str(self.lock), str(prefix), self.channel],
+                cwd=Path(__file__).resolve().parent.parent,
+                stdout=subprocess.PIPE,
+                text=True,
+                umask=0o022,  # the servers may run as another user
+                pass_fds=[lock],
+                timeout=INSTALL_TIMEOUT,
+                check=False,
+            )
+        except subprocess.TimeoutExpired as error:
+            raise self._missing(f"the download from {self.channel} did not end") from error
+        if done.returncode:
+            reason = done.stdout.strip() or f"exit code {done.returncode}"
+            raise self._missing(f"the download from {self.channel} failed ({reason}). Check the network and try again")
+
+    def _missing(self, reason: str) -> StartError:
+        return StartError(f"{self.title} are not installed: {reason}.\n{self.instead}")
+
+
+SERVERS = Programs(
+    name="servers",
+    title="PostgreSQL and Valkey",
+    specs=("postgresql=18", "valkey-server=9"),
+    instead="To use servers of your own instead, set DATABASE_URL and REDIS_URL.",
+)
+
+
+def platform() -> str:
+    """Return conda's name for this platform, such as `linux-64`."""
+    return f"{sys.platform}-{os.uname().machine.replace('x86_64', '64')}"
+
+
+def cache_folder() -> Path:
+    """Return Vertex's folder in the user's cache.
+
+    Root runs the servers as another user. If that user can't reach root's cache, the system's cache is used.
+    """
+    chosen = Path(os.environ.get("XDG_CACHE_HOME", ""))
+    base = chosen if chosen.is_absolute() else Path.home() / ".cache"
+    if server_user() is not None and not reachable_by_all(base):
+        base = SYSTEM_CACHE
+    return base / "vertex"
+
+
+def _make_folders(folder: Path) -> None:
+    """Create a folder and its missing parents so that all users can read them, whatever the umask is."""
+    for missing in reversed([each for each in (folder, *folder.parents) if not each.exists()]):
+        missing.mkdir(exist_ok=True)
+        missing.chmod(0o755)
