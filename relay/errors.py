@@ -25,6 +25,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "too_many_waiting": (429, "too many requests of your API key wait for news (RELAY_MAX_WAITERS); try again later"),
     "relay_full": (429, "the relay's memory is full; try again later"),
     "internal_problem": (500, "an internal error occurred: the relay has logged it"),
+    "room_format": (503, "a newer release of the relay has stored this room: upgrade the relay"),
     "not_ready": (503, "Redis does not answer"),
 }
 RETRY_AFTER = 1  # seconds after which a client may repeat a call that got status 429 or 503

@@ -14,6 +14,11 @@ local function pairs_of(key)
 end
 
 local room = pairs_of(ROOM)
+if tonumber(room.format or 0) > ROOM_FORMAT then return {'room_format'} end
+-- The first release stored no groups, which is the same as the empty group. Nor did it store the parties' API keys.
+-- So each party of such a room gets `not_joined`, until it has joined again with its inbox.
+if room.kind and not room.group then room.group = '' end
+room['refused:'] = room['refused:'] or room.refused
 
 -- Wake all requests that wait in this room. The name 'changed' makes each process read the state of its signatures' rooms again.
 local function wake_parties()
@@ -72,7 +77,7 @@ local function make(size, limit)
   if room.size then return room.size ~= size and 'room_size' or nil end
   if counted() >= tonumber(limit) then return 'too_many_rooms' end
   room.size = size
-  redis.call('HSET', ROOM, 'size', size)
+  redis.call('HSET', ROOM, 'size', size, 'format', ROOM_FORMAT)
   keep_until(NOW + UNJOINED_LIFE)
   count(0)
 end
