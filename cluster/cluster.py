@@ -35,6 +35,7 @@ class Cluster:
     """
 
     vertex_type: type[Vertex] = Vertex
+    relay_type: type[Relay] = Relay
     servers_type: type[EmbeddedServers] = EmbeddedServers
 
     def __init__(
@@ -77,7 +78,7 @@ class Cluster:
         if self._existing_servers is not None or not self.servers.ephemeral:
             self._stack.callback(self.databases.drop_all)
         self.databases.prepare()
-        self.relay = Relay(self.servers.redis_url(0), self.run_dir, CHECKOUT)
+        self.relay = self.relay_type(self.servers.redis_url(0), self.run_dir, CHECKOUT)
         self._stack.callback(self.relay.stop)
         self.relay.start()
         self._say(f"{time.monotonic() - begun:5.1f} s  servers and relay are up")

@@ -33,7 +33,7 @@ class Relay:
             options = ["--port", str(self.port), "--patience", "1"]
             self.child = spawn(
                 "relay",
-                python("-m", "server", "relay", *options),
+                self.command(python("-m", "server", "relay", *options)),
                 log=self._log,
                 env=self._env,
                 cwd=self._checkout,
@@ -46,6 +46,10 @@ class Relay:
                     raise
             else:
                 return
+
+    def command(self, argv: list[str | Path]) -> list[str | Path]:
+        """Return the relay's command line. The upgrade test overrides this to start an earlier release."""
+        return argv
 
     def stop(self) -> None:
         if self.child is not None:
