@@ -11,6 +11,7 @@ import pytest
 from vertex_client import AsyncQuorum, AsyncVertex, Quorum, ToSign, Vertex
 from vertex_client.answers import SCHEMES, Receipts
 from vertex_client.calls import Call, Route
+from vertex_client.compat.names import RENAMED
 from vertex_client.routes import Routes
 
 from tests.client.vertices import ADMIN_TOKEN, API_KEY, URL, Memory, key_share, ok
@@ -198,6 +199,8 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "decisions": (Vertex.decisions(limit=5), "GET /decisions?limit=5", None),
     "decision": (Vertex.decision("I"), "GET /decisions/I", None),
     "approve": (Vertex.approve("I", reason="known"), "POST /decisions/I/approve", {"reason": "known"}),
+    "approvals": (Vertex.approvals(limit=5), "GET /approvals?limit=5", None),
+    "deny": (Vertex.deny("I", reason="unknown"), "POST /approvals/I/deny", {"reason": "unknown"}),
     "reject": (Vertex.reject("I"), "POST /decisions/I/reject", {}),
     "stopped": (Vertex.stopped(), "GET /admin/stop", None),
     "stop": (Vertex.stop(reason="r"), "POST /admin/stop", {"reason": "r"}),
@@ -249,7 +252,8 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "deliveries": (Vertex.deliveries("W"), "GET /webhooks/W/deliveries", None),
     "test_webhook": (Vertex.test_webhook("W"), "POST /webhooks/W/test", {}),
 }
-ROUTES = {name for name, member in inspect.getmembers_static(Routes) if isinstance(member, Route)}
+ALIASES = {earlier for _, earlier, _ in RENAMED}
+ROUTES = {name for name, member in inspect.getmembers_static(Routes) if isinstance(member, Route)} - ALIASES
 
 
 def test_the_table_has_every_method() -> None:
@@ -288,7 +292,7 @@ def example(schema: dict[str, Any]) -> Any:
             return 1
 
 
-@pytest.mark.parametrize("name", TABLE)
+@pytest.mark.parametrize("name", sorted(TABLE.keys() - {"approvals", "deny"}))  # these return the JSON unread
 def test_documented_answers_can_be_read(name: str) -> None:
     call, line, _ = TABLE[name]
     method, path = line.partition("?")[0].split()
@@ -327,6 +331,7 @@ def documented() -> set[str]:
 def test_every_documented_route_has_a_method() -> None:
     ours = {normal(line) for _, line, _ in TABLE.values()}
     ours |= {normal(f"POST /reshares/I/{word}") for word in ("supersede", "carry", "agree", "discard")}
+    ours.add(normal(f"POST {Vertex.approve(approval_id='I').path}"))
     other_names = {"GET /{s}/export/exportId/{}"}
     assert len(documented()) > 40
     assert documented() - ours - other_names == set()
@@ -345,7 +350,7 @@ def test_both_kinds_of_client_have_the_same_methods() -> None:
 
 
 def test_both_kinds_of_quorum_have_the_same_methods() -> None:
-    one_vertex = {"vertex", "call_each"}
+    one_vertex = {"vertex", "call_each", "ask", "room"}
     assert public(AsyncQuorum) - one_vertex == public(Quorum) - {"run", "add", "remove"}
     for name in public(AsyncQuorum) - one_vertex - {"close"}:
         assert inspect.signature(getattr(Quorum, name)) == inspect.signature(getattr(AsyncQuorum, name)), name

@@ -1,5 +1,6 @@
 """A client of Vertex. `Vertex` and `AsyncVertex` call one vertex, `Quorum` and `AsyncQuorum` several."""
 
+from vertex_client.compat.names import add_earlier_names as _add_earlier_names
 from vertex_client.errors import BadAnswer, QuorumError, Unreachable, VertexError
 from vertex_client.quorum import AsyncQuorum, Key, Progress, Quorum, Reshared, Share
 from vertex_client.routes.signing import ToSign
@@ -20,3 +21,5 @@ __all__ = [
     "Vertex",
     "VertexError",
 ]
+
+_add_earlier_names()

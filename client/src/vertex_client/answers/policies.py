@@ -4,9 +4,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from vertex_client.compat.answers import AlsoDecisionOption, JsonDict
+
 
 @dataclass(frozen=True)
-class RuleId:
+class RuleId(JsonDict):
     """A new rule's id."""
 
     rule_id: str
@@ -22,14 +24,14 @@ class Rule(RuleId):
 
 
 @dataclass(frozen=True)
-class Rules:
+class Rules(JsonDict):
     """All rules of a vertex."""
 
     rules: tuple[Rule, ...]
 
 
 @dataclass(frozen=True)
-class PolicyId:
+class PolicyId(JsonDict):
     """A new policy's id."""
 
     policy_id: str
@@ -42,25 +44,25 @@ class Policy(PolicyId):
     name: str
     rules: tuple[str, ...]
     confirms_deletion: bool
-    allows: tuple[str, ...]
+    allows: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
-class Policies:
+class Policies(JsonDict):
     """All policies of a vertex."""
 
     policies: tuple[Policy, ...]
 
 
 @dataclass(frozen=True)
-class PolicyChange:
+class PolicyChange(JsonDict):
     """The answer to a change of policies. If `decision_id` is set, the change waits for another operator's approval."""
 
     decision_id: str | None = None
 
 
 @dataclass(frozen=True)
-class Verdict:
+class Verdict(JsonDict):
     """One rule's result for a call. `reason` says why the call does not pass."""
 
     policy_id: str
@@ -71,7 +73,7 @@ class Verdict:
 
 
 @dataclass(frozen=True)
-class Evaluation:
+class Evaluation(JsonDict):
     """The results of all rules for a call. `passes` is True if the call passes every rule."""
 
     passes: bool
@@ -79,7 +81,7 @@ class Evaluation:
 
 
 @dataclass(frozen=True)
-class Decision:
+class Decision(metaclass=AlsoDecisionOption):
     """A decision of operators. `state` is `proposed` until operators approve the decision, then `taken`."""
 
     decision_id: str

@@ -15,6 +15,7 @@ from vertex_client.answers import (
     StopState,
 )
 from vertex_client.calls import Call, Route, path, without_none
+from vertex_client.compat.approvals import read_approved
 from vertex_client.decoding import read, read_nothing
 
 T = TypeVar("T")
@@ -26,6 +27,14 @@ def _post(route: str, read_answer: Callable[[Any], T], **fields: Any) -> Call[T]
 
 def _delete(route: str, **fields: Any) -> Call[None]:
     return Call("DELETE", f"/admin/policies/{route}", read_nothing, without_none(**fields), as_admin=True)
+
+
+def _unchanged(data: Any) -> Any:
+    return data
+
+
+def _decide_call(approval_id: str, word: str, body: Mapping[str, Any]) -> Call[Any]:
+    return Call("POST", path("approvals", approval_id, word), _unchanged, body, as_admin=True)
 
 
 class PolicyRoutes:
@@ -89,9 +98,9 @@ class PolicyRoutes:
         return _delete("delete-policy", policy_id=policy_id)
 
     @Route
-    def add_rule_to_policy(self, policy_id: str, rule_id: str) -> Call[None]:
-        """Add a rule to a policy."""
-        return _post("add-rule-to-policy", read_nothing, policy_id=policy_id, rule_id=rule_id)
+    def add_rule_to_policy(self, policy_id: str, rule_id: str) -> Call[Any]:
+        """Add a rule to a policy. The answer is `{}`."""
+        return _post("add-rule-to-policy", _unchanged, policy_id=policy_id, rule_id=rule_id)
 
     @Route
     def remove_rule_from_policy(self, policy_id: str, rule_id: str) -> Call[PolicyChange]:
@@ -144,11 +153,23 @@ class PolicyRoutes:
 
     @Route
     def approve(
-        self, decision_id: str, *, reason: str | None = None, statement_hash: str | None = None
+        self,
+        decision_id: str | None = None,
+        *,
+        reason: str | None = None,
+        statement_hash: str | None = None,
+        approval_id: str | None = None,
     ) -> Call[Decision]:
-        """Approve a decision (admin). If the vertex requires two people, another operator must approve it too."""
+        """Approve a decision (admin). If the vertex requires two people, another operator must approve it too.
+
+        With `approval_id` instead of `decision_id`, approve a call from `approvals`. The answer is then a plain dict.
+        """
         body = without_none(reason=reason, statement_hash=statement_hash)
-        return Call("POST", path("decisions", decision_id, "approve"), read(Decision), body, as_admin=True)
+        if decision_id is not None and approval_id is None:
+            return Call("POST", path("decisions", decision_id, "approve"), read_approved, body, as_admin=True)
+        if approval_id is not None and decision_id is None:
+            return _decide_call(approval_id, "approve", body)
+        raise TypeError("approve() needs exactly one id: give decision_id or approval_id")
 
     @Route
     def reject(self, decision_id: str, *, reason: str | None = None) -> Call[Decision]:
@@ -156,6 +177,16 @@ class PolicyRoutes:
         return Call(
             "POST", path("decisions", decision_id, "reject"), read(Decision), without_none(reason=reason), as_admin=True
         )
+
+    @Route
+    def approvals(self, *, limit: int | None = None, after: str | None = None) -> Call[Any]:
+        """List the decisions that the rule `operator_approval` has requested, as a dict. `decisions` lists all."""
+        return Call("GET", "/approvals", _unchanged, query=without_none(limit=limit, after=after), idempotent=True)
+
+    @Route
+    def deny(self, approval_id: str, *, reason: str | None = None, statement_hash: str | None = None) -> Call[Any]:
+        """Reject a call from `approvals` (admin), as `reject` does. The answer is a dict."""
+        return _decide_call(approval_id, "deny", without_none(reason=reason, statement_hash=statement_hash))
 
     @Route
     def stopped(self) -> Call[StopState]:
