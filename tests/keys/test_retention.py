@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 from django.conf import settings as configured
+from django.core.management import call_command
 from django.utils import timezone
 
 from audit.models import Decision
@@ -251,14 +252,17 @@ def test_decision_made_late_is_kept_for_its_whole_time(db: None) -> None:
     assert Decision.objects.exists()
 
 
-def test_expired_logins_are_deleted(db: None) -> None:
+@pytest.mark.parametrize(
+    "delete", [retention.delete_expired, lambda: call_command("clearsessions")], ids=["sweep", "command"]
+)
+def test_expired_logins_are_deleted(db: None, delete: Any) -> None:
     store = import_module(configured.SESSION_ENGINE).SessionStore
     sessions = [store(), store()]
     for session, seconds in zip(sessions, (60, -60), strict=True):
         session["operator"] = "olga"
         session.set_expiry(seconds)
         session.save()
-    retention.delete_expired()
+    delete()
     assert [store().exists(session.session_key) for session in sessions] == [True, False]
 
 

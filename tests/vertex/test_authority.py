@@ -43,7 +43,16 @@ DECIDED_AT_THE_CONSOLE = {
 AT_THE_CONSOLE = {"operator_groups", "remove_passkeys"}  # kinds of decisions that no route of the API proposes
 READ_AT_THE_CONSOLE = {"audit.Event changelist_view"}
 # Commands that change data. They need no second person, because only people with full access to the host can run them.
-COMMANDS = {"audit_seal", "decommission", "ensure_operators", "grant_app_role", "keystore_rotate", "listen", "stop"}
+COMMANDS = {
+    "audit_seal",
+    "clearsessions",
+    "decommission",
+    "ensure_operators",
+    "grant_app_role",
+    "keystore_rotate",
+    "listen",
+    "stop",
+}
 READING_COMMANDS = {
     "audit_export",
     "audit_heads",
