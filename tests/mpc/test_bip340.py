@@ -1,6 +1,6 @@
-"""Tests of BIP340 and BIP341 with the published vectors, and of derived signing keys."""
+"""Tests of BIP340 and BIP341 against a reference and the published vectors, and of derived signing keys."""
 
-from typing import Any
+from random import Random
 
 import pytest
 from hypothesis import given, settings
@@ -11,29 +11,66 @@ from mpc.derive import offset
 from mpc.errors import Malformed
 from mpc.frost.keys import SigningKey, signing_key
 from mpc.group import SECP256K1 as G
-from tests.mpc import schnorr
-from tests.mpc.vectors import load
+from tests import vectors
+from tests.references import secp256k1
+from tests.references.secp256k1 import N, P
 
-SIGNATURES = load("bip340")["vectors"]
-TWEAKS = load("bip341")["vectors"]
 CODE = bytes(range(32))
+RANDOM = Random("bip340")
+SECRET, NONCE = (secp256k1.with_even_y(RANDOM.randrange(1, N)) for _ in range(2))
+KEY, MESSAGE = secp256k1.public_key(SECRET)[1:], RANDOM.randbytes(32)
+NO_X = next(x for x in iter(lambda: RANDOM.randrange(P), None) if not secp256k1.lift(x)).to_bytes(32, "big")
+UNREDUCED_X = (P + 1).to_bytes(32, "big")  # modulo p this is 1, a valid x
 
 
-@pytest.mark.parametrize("vector", SIGNATURES, ids=lambda vector: f"{vector['index']} {vector['comment']}")
-def test_published_signatures_of_bip340(vector: dict[str, Any]) -> None:
-    key, message, signature = (bytes.fromhex(vector[name]) for name in ("public_key", "message", "signature"))
-    assert bip340.verify(key, message, signature) == vector["valid"]
-    assert schnorr.verify(key, message, signature) == vector["valid"]
+def signed(message: bytes = MESSAGE, nonce: int = NONCE, secret: int = SECRET, r: bytes = b"") -> bytes:
+    """Return r ‖ s with s = nonce + challenge · secret. `r` replaces the x of the nonce point."""
+    r = r or secp256k1.public_key(nonce)[1:]
+    return r + ((nonce + secp256k1.challenge(r, KEY, message) * secret) % N).to_bytes(32, "big")
 
 
-def test_vector_files_are_complete() -> None:
-    assert [vector["index"] for vector in SIGNATURES] == list(range(19))
-    assert len(TWEAKS) == 7
+def with_s(s: int) -> bytes:
+    return signed()[:32] + s.to_bytes(32, "big")
+
+
+MESSAGES = {f"{size} bytes": RANDOM.randbytes(size) for size in (0, 1, 17, 31, 32, 33, 100)}
+MESSAGES |= {"zeros": bytes(32), "above p and q": b"\xff" * 32}
+VALID = {f"message of {name}": (KEY, message, signed(message)) for name, message in MESSAGES.items()}
+VALID["r with 11 zero bytes"] = (KEY, MESSAGE, signed(nonce=secp256k1.with_even_y(pow(2, -1, N))))
+INVALID = {
+    "another message": (KEY, MESSAGE[::-1], signed()),
+    "message reduced modulo q": (KEY, (2**256 - 1 - N).to_bytes(32, "big"), signed(b"\xff" * 32)),
+    "nonce point with odd y": (KEY, MESSAGE, signed(nonce=N - NONCE)),
+    "key with odd y": (KEY, MESSAGE, signed(secret=N - SECRET)),
+    "negated s": (KEY, MESSAGE, with_s(N - int.from_bytes(signed()[32:], "big"))),
+    "s = 0": (KEY, MESSAGE, with_s(0)),
+    "s = q": (KEY, MESSAGE, with_s(N)),
+    "nonce point at infinity, r = 0": (KEY, MESSAGE, signed(nonce=0, r=bytes(32))),
+    "nonce point at infinity, r = 1": (KEY, MESSAGE, signed(nonce=0, r=(1).to_bytes(32, "big"))),
+    "r not on the curve": (KEY, MESSAGE, signed(r=NO_X)),
+    "r = p": (KEY, MESSAGE, signed(r=P.to_bytes(32, "big"))),
+    "key not on the curve": (NO_X, MESSAGE, signed()),
+    "key not below p": (UNREDUCED_X, MESSAGE, signed()),
+}
+
+
+@pytest.mark.parametrize("name", VALID | INVALID)
+def test_only_valid_signatures_verify(name: str) -> None:
+    case = (VALID | INVALID)[name]
+    assert bip340.verify(*case) == secp256k1.verify(*case) == (name in VALID)
+
+
+def test_published_signatures_of_bip340() -> None:
+    published = vectors.load("bip340")["vectors"]
+    assert [vector["index"] for vector in published] == list(range(19))
+    for vector in published:
+        case = [bytes.fromhex(vector[name]) for name in ("public_key", "message", "signature")]
+        assert bip340.verify(*case) == secp256k1.verify(*case) == vector["valid"], vector["index"]
 
 
 @pytest.mark.parametrize("cut", [slice(0, 63), slice(0, 0)])
 def test_signature_or_key_of_a_wrong_length_is_refused(cut: slice) -> None:
-    key, message, signature = (bytes.fromhex(SIGNATURES[1][name]) for name in ("public_key", "message", "signature"))
+    key, message, signature = KEY, MESSAGE, signed()
     assert not bip340.verify(key, message, signature[cut])
     assert not bip340.verify(key, message, signature + b"\x00")
     assert not bip340.verify(b"\x02" + key, message, signature)
@@ -43,12 +80,12 @@ def test_signature_or_key_of_a_wrong_length_is_refused(cut: slice) -> None:
 
 @pytest.mark.parametrize(
     "key",
-    [SIGNATURES[5]["public_key"], SIGNATURES[14]["public_key"], "00" * 32, "02" + SIGNATURES[1]["public_key"], ""],
+    [NO_X, UNREDUCED_X, bytes(32), b"\x02" + KEY, b""],
     ids=["not on the curve", "not below p", "x = 0", "compressed", "empty"],
 )
-def test_lift_x_refuses_invalid_keys(key: str) -> None:
+def test_lift_x_refuses_invalid_keys(key: bytes) -> None:
     with pytest.raises(Malformed):
-        bip340.lift_x(bytes.fromhex(key))
+        bip340.lift_x(key)
 
 
 def test_lift_x_gives_the_point_with_even_y() -> None:
@@ -59,9 +96,24 @@ def test_lift_x_gives_the_point_with_even_y() -> None:
         assert lifted == (point if bip340.has_even_y(point) else G.negate(point))
 
 
-@pytest.mark.parametrize("vector", TWEAKS, ids=lambda vector: vector["internal_key"][:8])
-def test_published_tweaks_of_bip341(vector: dict[str, str]) -> None:
-    """Compare internal key, tweak and output key with the published vector."""
+def test_tweaks_match_the_reference() -> None:
+    kinds = set()
+    for vector in map(secp256k1.taproot_vector, range(24)):
+        assert_tweak_matches(vector)
+        keys = (secp256k1.public_key(int(vector[f"{name}_private_key"], 16)) for name in ("internal", "output"))
+        kinds.add((bool(vector["root"]), *(key[0] for key in keys)))
+    assert len(kinds) == 8, "the seeds must cover both parities of both keys, with and without a script tree"
+
+
+def test_published_tweaks_of_bip341() -> None:
+    published = vectors.load("bip341")["vectors"]
+    assert len(published) == 7
+    for vector in published:
+        assert_tweak_matches(vector)
+
+
+def assert_tweak_matches(vector: dict[str, str]) -> None:
+    """Compare internal key, tweak and output key with the vector."""
     secret = int(vector["internal_private_key"], 16)
     internal, root = bytes.fromhex(vector["internal_key"]), bytes.fromhex(vector["root"])
     assert bip340.tap_tweak(internal, root) == int(vector["tweak"], 16)

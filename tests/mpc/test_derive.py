@@ -1,19 +1,18 @@
-"""Tests of key derivation, with the published non-hardened vectors of BIP32 and with Ed25519."""
+"""Tests of key derivation: on secp256k1 against a reference and the published vectors of BIP32, and on Ed25519."""
 
 import hashlib
 import hmac
+from random import Random
 
 import pytest
 
 from mpc.derive import HARDENED, child, offset, parse_path
 from mpc.ed25519 import ED25519
 from mpc.group import SECP256K1
-from tests.mpc.vectors import load
+from tests import vectors
+from tests.references import secp256k1
 
 ALPHABET = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
-
-VECTORS = load("bip32")
-STEPS = {step["name"]: (step["parent"], step["index"], step["child"]) for step in VECTORS["steps"]}
 
 
 def parse_xpub(text: str) -> tuple[bytes, bytes]:
@@ -26,19 +25,35 @@ def parse_xpub(text: str) -> tuple[bytes, bytes]:
     return raw[45:78], raw[13:45]
 
 
-@pytest.mark.parametrize(("parent", "index", "expected"), STEPS.values(), ids=STEPS.keys())
-def test_children_match_the_published_vectors(parent: str, index: int, expected: str) -> None:
-    assert child(*parse_xpub(parent), (index,)) == parse_xpub(expected)
+def test_children_match_the_published_vectors() -> None:
+    steps = vectors.load("bip32")["steps"]
+    assert steps
+    for step in steps:
+        assert child(*parse_xpub(step["parent"]), (step["index"],)) == parse_xpub(step["child"]), step["name"]
 
 
-@pytest.mark.parametrize("invalid", VECTORS["invalid"], ids=lambda invalid: invalid["name"])
-def test_published_invalid_keys_are_refused(invalid: dict[str, str]) -> None:
-    with pytest.raises(ValueError, match="not a public key"):
-        child(*parse_xpub(invalid["xpub"]), (0,))
+def test_published_invalid_keys_are_refused() -> None:
+    keys = [parse_xpub(invalid["xpub"]) for invalid in vectors.load("bip32")["invalid"]]
+    assert keys
+    for key in keys:
+        with pytest.raises(ValueError, match="not a public key"):
+            child(*key, (0,))
+
+
+@pytest.mark.parametrize("path", [(0,), (1,), (256,), (HARDENED - 1,), (2, 10**9), (0, HARDENED - 2, 1, 7, 2)], ids=str)
+@pytest.mark.parametrize("sign", [1, -1])
+def test_public_derivation_matches_the_private_derivation_of_the_reference(path: tuple[int, ...], sign: int) -> None:
+    random = Random(f"bip32 {path}")
+    root, root_code = sign * random.randrange(1, secp256k1.N) % secp256k1.N, random.randbytes(32)
+    secret, code = root, root_code
+    for index in path:
+        secret, code = secp256k1.private_child(secret, code, index)
+    assert child(secp256k1.public_key(root), root_code, path) == (secp256k1.public_key(secret), code)
+    assert offset(secp256k1.public_key(root), root_code, path)[0] == (secret - root) % secp256k1.N
 
 
 def test_offset_is_the_difference_of_the_keys() -> None:
-    public_key, chain_code = parse_xpub(STEPS["2: m -> 0"][0])
+    public_key, chain_code = SECP256K1.base_mul(1234567).to_bytes(), bytes(range(32))
     delta, derived = offset(public_key, chain_code, (0, 7, 2**31 - 1))
     parent = SECP256K1.decode(public_key)
     assert SECP256K1.add(parent, SECP256K1.base_mul(delta)) == SECP256K1.decode(derived)

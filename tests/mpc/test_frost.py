@@ -20,8 +20,8 @@ from mpc.hello import hello_session
 from mpc.protocol import Checkpoint, Frame, Release, SeededRng, SystemRng
 from mpc.shares import Share
 from mpc.sign import SignRequest
-from tests.mpc import schnorr
 from tests.mpc.simulator import Network, Stalled, identities, identity, key, refuse, run_sign
+from tests.references import secp256k1
 
 SCHEMES = ("ed25519", "bip340")
 PARTIES = identities("ABC")
@@ -36,7 +36,7 @@ def request(size: int = 2, **more: Any) -> FrostRequest:
 def is_valid(scheme: str, public_key: bytes, message: bytes, signature: bytes) -> bool:
     """Verify the signature with OpenSSL, or with the independent code for BIP340."""
     if scheme == "bip340":
-        return schnorr.verify(public_key[-32:], message, signature)
+        return secp256k1.verify(public_key[-32:], message, signature)
     try:
         Ed25519PublicKey.from_public_bytes(public_key).verify(signature, message)
     except InvalidSignature:

@@ -1,4 +1,4 @@
-"""Tests of FROST's algebra with the vectors of RFC 9591 (appendix E). Nonces must work only once."""
+"""Tests of FROST's algebra against a reference and the published vectors. Nonces must work only once."""
 
 from typing import Any
 
@@ -8,17 +8,19 @@ from mpc.errors import Abort
 from mpc.frost.core import Nonces, Signing, make_nonce
 from mpc.frost.keys import SigningKey
 from mpc.frost.suites import SUITES, Secp256k1Sha256, Suite
-from tests.mpc.vectors import load
+from tests import vectors
+from tests.references import frost
 
 ALL: dict[str, Suite] = {**SUITES, "secp256k1": Secp256k1Sha256()}
-VECTORS = {name: load(f"frost-{name}") for name in ALL}
+# The arguments of the reference: seed, signers and the length of the message.
+SEEDED = {"2 signers": (0, (1, 3), 4), "3 signers": (6, (2, 4, 5), 0), "5 signers": (2, (1, 2, 3, 7, 16), 200)}
 
 
 class Run:
-    """A published test vector, and the values that are computed from it: signing key, nonces and commitments."""
+    """A test vector, and the values that are computed from it: signing key, nonces and commitments."""
 
-    def __init__(self, name: str) -> None:
-        self.suite, self.vector = ALL[name], VECTORS[name]
+    def __init__(self, name: str, vector: dict[str, Any]) -> None:
+        self.suite, self.vector = ALL[name], vector
         self.group = self.suite.group
         self.message = bytes.fromhex(self.vector["message"])
         self.secrets = {int(x): self.scalar(share) for x, share in self.vector["shares"].items()}
@@ -40,11 +42,25 @@ class Run:
         return {x: self.signing.share(x, self.nonces[x], self.secrets[x]) for x in self.signers}
 
 
+@pytest.fixture
+def source() -> str:
+    return "2 signers"
+
+
 @pytest.fixture(params=ALL)
-def run(request: pytest.FixtureRequest) -> Run:
-    return Run(request.param)
+def run(request: pytest.FixtureRequest, source: str) -> Run:
+    name = request.param
+    return Run(name, vectors.load(f"frost-{name}") if source == "published" else frost.vector(name, *SEEDED[source]))
 
 
+with_every_vector = pytest.mark.parametrize("source", [*SEEDED, "published"])
+
+
+def test_seeded_vectors_of_bip340_have_nonce_points_of_both_parities() -> None:
+    assert {frost.vector("bip340", *arguments)["negated"] for arguments in SEEDED.values()} == {True, False}
+
+
+@with_every_vector
 def test_nonces_and_commitments_match_the_vector(run: Run) -> None:
     for x, signer in run.signers.items():
         commitment = run.nonces[x].commitment
@@ -53,6 +69,7 @@ def test_nonces_and_commitments_match_the_vector(run: Run) -> None:
         assert run.nonces[x].take() == (run.scalar(signer["hiding_nonce"]), run.scalar(signer["binding_nonce"]))
 
 
+@with_every_vector
 def test_binding_factors_match_the_vector(run: Run) -> None:
     for x, signer in run.signers.items():
         hashed = run.signing.binding_prefix() + run.group.encode_scalar(x)
@@ -66,6 +83,7 @@ def test_commitments_are_hashed_in_the_order_of_identifiers(run: Run) -> None:
     assert Signing(run.suite, run.key, run.message, commitments).binding_prefix() == run.signing.binding_prefix()
 
 
+@with_every_vector
 def test_signature_shares_and_signature_match_the_vector(run: Run) -> None:
     shares = run.shares()
     for x, signer in run.signers.items():

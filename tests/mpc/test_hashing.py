@@ -2,13 +2,15 @@
 
 import hashlib
 from itertools import combinations
+from random import Random
 
 import numpy as np
 import pytest
+from Crypto.Hash import SHAKE128
 
 from mpc import hashing
 from mpc.hashing import TH, XOF, encode, encode_rows, th_rows, xof_counted, xof_rows
-from tests.mpc.vectors import load
+from tests import vectors
 
 ENCODED = b"\x00\x00\x00\x10vertex-mpc/1/tag" + b"\x00\x00\x00\x02ab" + b"\x00\x00\x00\x00"
 
@@ -60,13 +62,25 @@ def test_xof_rows_accepts_strided_columns():
     assert xof_rows(8, "rows", b"", data)[3].tobytes() == XOF(8, "rows", b"", bytes(range(48, 64, 2)))
 
 
-@pytest.mark.parametrize("vector", load("shake128"), ids=lambda vector: f"{len(vector['msg']) // 2} B")
-def test_xof_matches_the_published_vectors_of_shake128(vector, monkeypatch):
-    """The test switches off the encoding of tag and parts, because plain SHAKE-128 has none."""
-    message, digest = bytes.fromhex(vector["msg"]), bytes.fromhex(vector["md"])
+def assert_xof_gives(digest, message, monkeypatch):
+    """Compare XOF with plain SHAKE-128, which has no encoding of tag and parts."""
     monkeypatch.setattr(hashing, "encode", lambda tag, *parts: message)
-    assert XOF(len(digest), "tag") == digest
+    assert XOF(len(digest), "tag") == digest, len(message)
     assert XOF(32, "tag") == digest[:32]
+
+
+@pytest.mark.parametrize("size", [0, 1, 135, 136, 166, 167, 168, 169, 255, 335, 336, 337])
+def test_xof_matches_shake128_of_a_second_library(size, monkeypatch):
+    """A block of SHAKE-128 has 168 bytes."""
+    message = Random(size).randbytes(size)
+    assert_xof_gives(SHAKE128.new(message).read(512), message, monkeypatch)
+
+
+def test_xof_matches_the_published_vectors_of_shake128(monkeypatch):
+    published = vectors.load("shake128")
+    assert published
+    for vector in published:
+        assert_xof_gives(bytes.fromhex(vector["md"]), bytes.fromhex(vector["msg"]), monkeypatch)
 
 
 def test_th_rows_is_th_of_every_row():

@@ -23,13 +23,13 @@ from mpc.identity import encode_keygen_id
 from relay.client import RelayRefused, RelayUnavailable
 from reshare.models import Reshare
 from tests.api import Api, error_of
-from tests.mpc.vectors import load
+from tests.references import secp256k1
 
 NO_KEY = (400, "key_id_not_exists")
-# BIP32, test vector 1: the key m/0' and its public child m/0'/1.
-PUBLIC = "035a784662a4a20a65bf6aab9ae98a6c068a81c52e4b032c0fb5400c706cfccc56"
-CHAIN = "47fdacbd0f1097043b78c63c20c34ef4ed9a111d980047ad16282c7ae6236141"
-CHILD = "03501e454bf00751f24b1b489aa925215d66af2234e3891c3b21a52bedb3cd711c"
+# A key, its chain code, and its child m/1.
+SECRET, CHAIN = 3**150, bytes(range(32)).hex()
+PUBLIC = secp256k1.public_key(SECRET).hex()
+CHILD = secp256k1.public_key(secp256k1.private_child(SECRET, bytes.fromhex(CHAIN), 1)[0]).hex()
 
 
 def new_key(api: Api, **fields: Any) -> KeyShare:
@@ -190,9 +190,10 @@ def test_ed25519_public_keys_are_derived(alice: Api, path: Any, own: bool) -> No
     assert (child == ED_PUBLIC) == own
 
 
-@pytest.mark.parametrize("vector", load("bip341")["vectors"], ids=lambda vector: vector["root"][:8])
+@pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("prefix", ["02", "03"])
-def test_bip340_public_keys_are_tweaked_as_in_bip341(alice: Api, prefix: str, vector: dict[str, str]) -> None:
+def test_bip340_public_keys_are_tweaked_as_in_bip341(alice: Api, prefix: str, seed: int) -> None:
+    vector = secp256k1.taproot_vector(seed)
     key = new_active_key(alice, scheme="bip340", public_key=bytes.fromhex(prefix + vector["internal_key"]))
     body = {"key_id": str(key.id), "derivation_path": []}
     answers = [

@@ -11,6 +11,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from Crypto.Hash import HMAC, SHA256
 from django.db import transaction
 from django.utils import timezone
 
@@ -59,13 +60,11 @@ def seconds_until_due(delivery: WebhookDelivery) -> float:
     return (delivery.next_at - timezone.now()).total_seconds()
 
 
-def test_signature_equals_the_example_of_the_standard() -> None:
-    # This is a test vector of the Standard Webhooks libraries.
-    secret = base64.b64decode("MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw")
-    headers = signing.headers(
-        secret, message_id="msg_p5jXN8AQM9LWM0D4loKWxJek", timestamp=1614265330, payload=b'{"test": 2432232314}'
-    )
-    assert headers["webhook-signature"] == "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
+def test_signature_is_the_hmac_of_id_timestamp_and_payload() -> None:
+    secret = bytes(range(24))
+    headers = signing.headers(secret, message_id="msg_1", timestamp=1700000000, payload=b'{"a": 1}')
+    mac = HMAC.new(secret, b'msg_1.1700000000.{"a": 1}', SHA256).digest()
+    assert headers["webhook-signature"] == f"v1,{base64.b64encode(mac).decode()}"
 
 
 def test_an_event_arrives_signed(alice: Api, receiver: Receiver, tasks: list[str]) -> None:
