@@ -1,9 +1,11 @@
-"""Tasks of the `life` queue. Each may safely run twice."""
+"""The task that runs a reshare, and tasks of the `life` queue. Each may safely run twice."""
 
 from uuid import UUID
 
 from celery import shared_task
 
+from keys.sessions.dispatch import task_name
+from keys.sessions.tasks import run_protocol
 from reshare.engine.executor import advance
 from reshare.models import Reshare
 from reshare.services.clean_up import clean_up_task
@@ -12,7 +14,21 @@ from reshare.services.reconcile import reconcile, reconcile_lock
 from reshare.services.restore_backup import agreed_task, restore_task
 from vertex.liveness import reconciled
 
-__all__ = ["advance_task", "agreed_task", "clean_up_task", "delete_task", "reconcile_task", "restore_task"]
+__all__ = [
+    "advance_task",
+    "agreed_task",
+    "clean_up_task",
+    "delete_task",
+    "reconcile_task",
+    "reshare_task",
+    "restore_task",
+]
+
+
+@shared_task(name=task_name("reshare"))
+def reshare_task(session_id: str) -> None:
+    """Run a reshare or a refresh until it ends or has to wait."""
+    run_protocol("reshare", session_id)
 
 
 @shared_task(name="reshare.advance")

@@ -11,6 +11,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +26,8 @@ from keys.services.key_export import export_request
 from keys.services.key_import import import_request
 from keys.services.keygen import keygen_request
 from keys.services.signing import sign_request
-from keys.sessions import driver, evidence, relays, rooms, services, session_queue, worker
+from keys.sessions import driver, evidence, relays, rooms, services, signature_queue, worker
+from keys.sessions.handler import queue_of
 from keys.shares.identities import identity_create
 from mpc.identity import encode_keygen_id
 from mpc.importing import ImportedKey
@@ -252,8 +254,8 @@ class Vertex:
 
     def run_signers(self) -> None:
         """Run all waiting signatures and exports, each in a thread of its own."""
-        waiting = ProtocolSession.objects.filter(kind__in=("sign", "export"), finished_at=None).count()
-        in_parallel([lambda: worker.run_next_session("sign")] * waiting)
+        waiting = ProtocolSession.objects.filter(kind__in=("sign", "export"), finished_at=None)
+        in_parallel([partial(worker.run_next_session, queue_of(each.kind), each.id) for each in waiting])
 
     def ask_export(self, party: Party, to: Party, room: str, answer_to: bytes = bytes(31) + b"\x09") -> Operation:
         """Request an export of the private key to one party (`to`), and approve the request with the admin token."""
@@ -375,5 +377,5 @@ def vertex(transactional_db: None, tmp_path: Path, settings: Any, monkeypatch: p
         made.tasks.append((name, list(args)))
 
     monkeypatch.setattr(app, "send_task", record_task)
-    monkeypatch.setattr(session_queue, "push", lambda queue, session_id: record_task("run session", [queue]))
+    monkeypatch.setattr(signature_queue, "push", lambda session_id: record_task("signature", [str(session_id)]))
     return made

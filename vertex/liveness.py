@@ -28,12 +28,12 @@ def _name(what: str) -> str:
 
 
 def send_heartbeat(process: str) -> None:
-    """Record that a process (`worker` or `listen`) is alive."""
+    """Record that a process (`worker`, `listen`, or a worker for `webhooks`) is alive."""
     connection().set(_name(f"heartbeat:{process}"), str(time.time()), ex=ALIVE_FOR)
 
 
 def alive(process: str) -> bool:
-    """Return whether a process (`worker` or `listen`) has sent a heartbeat in the last `ALIVE_FOR` seconds."""
+    """Return whether a process has sent a heartbeat in the last `ALIVE_FOR` seconds."""
     return bool(connection().exists(_name(f"heartbeat:{process}")))
 
 

@@ -87,7 +87,7 @@ def export_request(
 
 class ExportHandler(SessionHandler):
     name: ClassVar[str] = "export"
-    queue: ClassVar[str] = "sign"  # the queue for sessions that can't be replayed after a crash
+    queue: ClassVar[str] = "protocol"
     durable: ClassVar[bool] = False
     time_limit: ClassVar[timedelta] = timedelta(seconds=30)
 

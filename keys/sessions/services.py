@@ -18,10 +18,10 @@ from django.db.models.functions import Now
 from audit import services as audit
 from keys.calls import abandoned, operations
 from keys.models import KeyShare, Operation, ProtocolSession
-from keys.sessions import session_queue
 from keys.sessions.batches import step_aside
+from keys.sessions.dispatch import dispatch
 from keys.sessions.evidence import blame_data, send_evidence
-from keys.sessions.handler import handler_of, queue_of
+from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.relays import inbox, relay, resolve
 from keys.sessions.rooms import ROOM_REFUSALS, Room, RoomRefused, group_of, join, refused_error, size_range
@@ -200,8 +200,7 @@ def _wake(condition: str, parameters: list[Any], *, polled: bool) -> None:
 
 def enqueue(session: ProtocolSession) -> None:
     """Have a worker run this session after the commit. If Redis does not answer, the periodic sweep does it later."""
-    queue = queue_of(session.kind)
-    transaction.on_commit(lambda: session_queue.push(queue, session.id), robust=True)
+    transaction.on_commit(lambda: dispatch(session.kind, session.id), robust=True)
 
 
 def running_fields(session: ProtocolSession) -> dict[str, Any]:

@@ -10,7 +10,8 @@ from django.db.models.functions import Now
 from keys import clock
 from keys.calls import abandoned, operations
 from keys.models import ProtocolSession
-from keys.sessions.handler import handler_of
+from keys.sessions.dispatch import PROTOCOL, backlog
+from keys.sessions.handler import handler_of, queue_of
 from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.rooms import rejoin
 from keys.sessions.services import (
@@ -54,12 +55,14 @@ def sweep() -> int:
     # Only signing sessions have a worker while they join. Other joining sessions have neither a lease nor the flag
     # `woken`, so `lost` is never true for them.
     stale = lost & (begun | Q(state=State.JOINING)) | begun & Q(lease_until=None, poll_at__lt=Now())
+    # While no worker takes tasks, each sweep would add the same ones again until Redis is full.
+    may_send_tasks = backlog() < AT_ONCE
     # Take some at random. In a fixed order, the many waiting sessions of one user could keep all others out.
     for session in unfinished.filter(stale).order_by("?")[:AT_ONCE]:
         too_late = session.state == State.JOINING and session.deadline < clock.now()  # no worker may claim it any more
         if too_late or (session.state == State.RUNNING and not handler_of(session).durable):
             _end_lost_session(session)
-        else:
+        elif may_send_tasks or queue_of(session.kind) != PROTOCOL:
             wake(session, polled=True)
         found += 1
     waiting = unfinished.filter(state__in=(State.JOINING, State.WAITING), poll_at__lt=Now())

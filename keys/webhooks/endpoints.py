@@ -8,8 +8,7 @@ from django.db.models.functions import Now
 from audit import services as audit
 from keys.models import ApiUser, WebhookDelivery, WebhookEndpoint
 from keys.webhooks import signing
-from keys.webhooks.events import SEND, TEST, queue_deliveries
-from vertex.celery import app
+from keys.webhooks.events import TEST, queue_deliveries, request_sending
 from vertex.errors import ApiError
 from vertex.outbound import url_problem
 
@@ -66,4 +65,4 @@ def delivery_retry(*, delivery_id: UUID, actor: str) -> None:
     if not rows:
         raise ApiError("bad_request_params", "only a failed delivery to an enabled endpoint can be sent again")
     audit.record(action="webhook.retried", actor=actor, subject=str(delivery_id), data={})
-    transaction.on_commit(lambda: app.send_task(SEND, queue="webhooks"), robust=True)
+    transaction.on_commit(request_sending, robust=True)

@@ -15,6 +15,7 @@ from django.utils import timezone
 from audit.models import Decision
 from audit.signals import decision_proposed
 from keys.models import Operation, WebhookDelivery, WebhookEndpoint
+from vertex import liveness
 from vertex.celery import app
 
 log = structlog.get_logger()
@@ -27,7 +28,7 @@ EVENTS = (
     "decision.proposed",
 )
 TEST = "webhook.test"
-SEND = "keys.webhooks_send"
+SEND, QUEUE = "keys.webhooks_send", "webhooks"
 
 
 def announce(event: str, *, user_id: UUID | None, data: Mapping[str, Any]) -> None:
@@ -54,8 +55,13 @@ def queue_deliveries(event: str, *, endpoints: list[WebhookEndpoint], data: Mapp
     rows = [WebhookDelivery(endpoint=each, event=event, payload=payload, next_at=now) for each in endpoints]
     WebhookDelivery.objects.bulk_create(rows)
     # If the broker does not answer, the periodic sweep sends the task later.
-    transaction.on_commit(lambda: app.send_task(SEND, queue="webhooks"), robust=True)
+    transaction.on_commit(request_sending, robust=True)
     return rows
+
+
+def request_sending() -> None:
+    """Have a worker send the due messages. If no worker takes the queue `webhooks`, use the queue `life`."""
+    app.send_task(SEND, queue=QUEUE if liveness.alive(QUEUE) else "life")
 
 
 def operation_finished(operation_id: UUID) -> None:

@@ -16,6 +16,7 @@ from typing import Any
 import httpx
 import structlog
 from celery import shared_task
+from celery.signals import worker_ready
 from django.db import connection, transaction
 from django.db.models import F
 from django.db.models.functions import Now
@@ -25,9 +26,8 @@ from audit import services as audit
 from keys import clock
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.webhooks import signing
-from keys.webhooks.events import SEND
-from vertex import outbound
-from vertex.celery import app
+from keys.webhooks.events import QUEUE, SEND, request_sending
+from vertex import liveness, outbound
 from vertex.postgres.rows import execute
 
 log = structlog.get_logger()
@@ -68,6 +68,12 @@ def send_task() -> None:
             _senders.release()
 
 
+@worker_ready.connect
+def _announce_sender(sender: Any, **kwargs: Any) -> None:
+    if QUEUE in sender.app.amqp.queues.consume_from:
+        liveness.start_heartbeat(QUEUE)
+
+
 def schedule_due_deliveries() -> bool:
     """Queue the task that sends webhook messages if a message is due. Return whether one is due.
 
@@ -77,7 +83,7 @@ def schedule_due_deliveries() -> bool:
         execute("SELECT FROM keys_webhookdelivery WHERE state = 'pending' AND next_at <= %s LIMIT 1", [clock.now()])
     )
     if due:
-        app.send_task(SEND, queue="webhooks")
+        request_sending()
     return due
 
 

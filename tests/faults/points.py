@@ -116,7 +116,7 @@ def _stored_session(**which: Any) -> SiteCall:
     return SiteCall("", "") if session is None else _kind(session)
 
 
-def _queued(queue: str, session_id: Any) -> SiteCall:
+def _queued(session_id: Any) -> SiteCall:
     return _stored_session(id=session_id)
 
 
@@ -160,7 +160,7 @@ SITES = {
         Site("keygen STORED", "keys.services.keygen:issue_keygen_receipt", _identity),
         Site("keygen active", "keys.services.keygen:keygen_advance", _kept),
         # Steps of a signature, in their order.
-        Site("queued", "keys.sessions.session_queue:push", _queued, WEB),
+        Site("queued", "keys.sessions.signature_queue:push", _queued, WEB),
         Site("answer awaited", "keys.calls.operations:wait_for", _call, WEB),
         Site("room joined", "keys.sessions.worker:_join", _kind),
         Site("sid stored", "keys.services.signing:begin", _kind),

@@ -10,12 +10,13 @@ from django.utils import timezone
 
 from audit.models import Event
 from keys.models import Operation, ProtocolSession
-from keys.sessions import services, session_queue, worker
+from keys.sessions import services, worker
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease, LeaseLost, claim
 from keys.sessions.sweep import sweep
 from keystore import KeystoreUnavailable, keystore
 from tests.life import Party, Vertex, in_parallel
+from vertex.celery import app
 from vertex.errors import ApiError
 from vertex.postgres.rows import execute, fetch
 
@@ -148,7 +149,7 @@ def test_session_is_not_parked_if_it_was_woken_meanwhile(session_of: Any) -> Non
 
 def test_session_is_woken_even_if_redis_is_unavailable(session_of: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     session = session_of(woken=False)
-    monkeypatch.setattr(session_queue, "push", Mock(side_effect=ConnectionError("no Redis")))
+    monkeypatch.setattr(app, "send_task", Mock(side_effect=ConnectionError("no Redis")))
     services.wake(session)
     session.refresh_from_db()
     assert session.woken
@@ -169,7 +170,7 @@ def test_sweep_queues_sessions_without_a_worker(
     session = session_of(state=state, **fields)
     vertex.tasks.clear()
     sweep()
-    assert vertex.tasks == [("run session", ["protocol"])]
+    assert vertex.tasks == [("protocol.keygen", [str(session.id)])]
     assert claimed().session_id == session.id
 
 

@@ -10,7 +10,7 @@ from django.utils import timezone
 from keys import clock
 from keys.models import ProtocolSession
 from keys.services.keygen import KeygenHandler
-from keys.sessions import driver, services, session_queue, worker
+from keys.sessions import driver, services, signature_queue, worker
 from keys.sessions.lease import claim
 from keys.sessions.message_log import SessionLog
 from keys.sessions.sweep import sweep
@@ -89,7 +89,7 @@ def test_worker_is_queued_only_if_the_session_has_none(vertex: Vertex, lease_in:
     services.wake(session)
     session.refresh_from_db()
     assert session.woken, "the current worker looks again before it parks the session"
-    assert vertex.tasks == [("run session", ["protocol"])] * queued
+    assert [name for name, _ in vertex.tasks] == ["protocol.keygen"] * queued
 
 
 def test_news_that_was_read_before_does_not_replay_a_session(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -140,7 +140,7 @@ def test_signature_that_no_worker_has_begun_is_queued_again(
     vertex: Vertex, monkeypatch: pytest.MonkeyPatch, worker_died: bool
 ) -> None:
     queued: list[Any] = []
-    monkeypatch.setattr(session_queue, "push", lambda _, session_id: queued.append(session_id))
+    monkeypatch.setattr(signature_queue, "push", queued.append)
     parties, room = vertex.keygen("ab", 2, "ed25519"), vertex.room(2)
     operations = [vertex.ask_sign(party, room) for party in parties]
     session = ProtocolSession.objects.get(operation=operations[0])

@@ -9,6 +9,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from Crypto.Hash import HMAC, SHA256
@@ -26,6 +27,7 @@ from tests.api import Api, error_of
 from tests.keys.conftest import NameServer
 from tests.keys.policed import SIGN, bind, rule
 from tests.keys.webhooks.receiver import Receiver, signature_is_valid
+from vertex import liveness
 from vertex.celery import app
 from vertex.errors import ApiError
 
@@ -365,3 +367,16 @@ def test_few_threads_wait_for_endpoints(monkeypatch: pytest.MonkeyPatch) -> None
         sending.send_task()
         answered.set()
     assert not waiting.acquire(blocking=False)
+
+
+@pytest.mark.parametrize(
+    ("queues", "used"), [("sign,protocol,life", "life"), ("sign,protocol,life,webhooks", "webhooks")]
+)
+def test_messages_go_to_a_queue_that_a_worker_takes(monkeypatch: pytest.MonkeyPatch, queues: str, used: str) -> None:
+    sent: list[str] = []
+    monkeypatch.setattr(app, "send_task", lambda name, queue: sent.append(queue))
+    monkeypatch.setattr(liveness, "start_heartbeat", liveness.send_heartbeat)
+    liveness.connection().flushdb()
+    sending._announce_sender(Mock(**{"app.amqp.queues.consume_from": queues.split(",")}))
+    sending.request_sending()
+    assert sent == [used]

@@ -10,8 +10,8 @@ from django.utils import timezone
 
 from audit.models import Event
 from keys.models import ApiUser, KeyShare, PairState, PartyIdentity, ProtocolSession, Receipt, Statement
+from keys.sessions.turns import Turns
 from keys.shares.storage import material_destroy, share_key_exists, share_open
-from keys.tasks import run_session
 from keys.vertex_identity import WrongKeystore
 from keystore import KeystoreUnavailable, keystore
 from reshare import tasks
@@ -70,7 +70,7 @@ def test_compared_key_signs_while_another_one_cannot_be_compared(
         room = vertex.room(2)
         calls = [vertex.ask_sign(party, room).id for party in key]
         sessions = ProtocolSession.objects.filter(operation__in=calls)
-        in_parallel([partial(run_session, "sign", session.id, False) for session in sessions])
+        in_parallel([partial(Turns("sign", threads=4).run, "sign", session.id, False) for session in sessions])
         return {session.state for session in sessions.all()} == {"done"}
 
     def advance(identity: bytes, gid: bytes) -> None:

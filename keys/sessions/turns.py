@@ -1,0 +1,54 @@
+"""The rules by which the sessions of a queue share the threads of one worker."""
+
+from contextlib import suppress
+from threading import BoundedSemaphore
+from uuid import UUID
+
+from keys.models import ProtocolSession
+from keys.sessions.dispatch import dispatch
+from keys.sessions.worker import run_next_session
+from vertex.liveness import compared
+from vertex.postgres.rows import execute
+
+
+class Turns:
+    """The sessions of one queue in this worker. A session that gets no thread is queued again when another one ends.
+
+    `threads` is the number of the worker's threads, of which one user gets half. `reserved` of them run no session.
+    """
+
+    def __init__(self, queue: str, *, threads: int, reserved: int = 0) -> None:
+        self._queue, self._threads = queue, threads
+        self._free = BoundedSemaphore(threads - reserved)
+        self._waiting: dict[UUID, str] = {}  # the kinds, in the order in which the sessions came
+
+    def run(self, kind: str, session_id: UUID, reconciled: bool) -> None:
+        """Run a session until it ends or has to wait.
+
+        While the vertex compares its database with the keystore (`reconciled` is false), only sign, and only with keys
+        that are compared. The periodic sweep queues the other sessions again.
+        """
+        if not (reconciled or _signs_with_compared_key(session_id)):
+            return
+        if not self._free.acquire(blocking=False):
+            self._waiting[session_id] = kind
+            return
+        try:
+            has_run = run_next_session(self._queue, session_id, threads=self._threads)
+        finally:
+            self._free.release()
+        if not has_run and _has_work(session_id):
+            self._waiting[session_id] = kind
+        elif longest := next(iter(self._waiting.copy()), None):
+            with suppress(KeyError):  # another thread has queued it
+                dispatch(self._waiting.pop(longest), longest)
+
+
+def _signs_with_compared_key(session_id: UUID) -> bool:
+    signature = ProtocolSession.objects.filter(id=session_id, kind="sign")
+    return any(compared(bytes(party)) for party in signature.values_list("share__identity__public", flat=True))
+
+
+def _has_work(session_id: UUID) -> bool:
+    query = "SELECT FROM keys_protocolsession WHERE id = %s AND woken AND finished_at IS NULL"
+    return bool(execute(query, [session_id]))

@@ -1,0 +1,81 @@
+"""Tests of the way of a session to a worker's thread."""
+
+from functools import partial
+from uuid import uuid4
+
+import pytest
+
+from keys.models import ProtocolSession
+from keys.sessions import dispatch, sweep, turns
+from keys.sessions.turns import Turns
+from keys.tasks import keygen_task, next_session_task
+from vertex import liveness
+from vertex.celery import app
+
+SEND_TASK = app.send_task
+
+
+@pytest.fixture
+def reconciled():
+    liveness.set_reconciled(True)
+    yield
+    liveness.set_reconciled(False)
+
+
+@pytest.fixture
+def keygens(vertex):
+    """The two sessions of a key generation whose room is full."""
+    parties, room = [vertex.party(name, "ed25519") for name in "ab"], vertex.room(2)
+    for party in parties:
+        vertex.ask_keygen(party, parties, 2, room)
+    return ProtocolSession.objects.order_by("created_at")
+
+
+@pytest.mark.parametrize("kind", ["keygen", "import", "export", "reshare"])
+def test_protocol_is_a_registered_task_on_the_queue_protocol(kind, monkeypatch):
+    sent, session = [], uuid4()
+    monkeypatch.setattr(app, "send_task", lambda name, **options: sent.append((name, options)))
+    dispatch.dispatch(kind, session)
+    assert sent == [(f"protocol.{kind}", {"args": [str(session)], "queue": "protocol"})]
+    app.loader.import_default_modules()
+    assert f"protocol.{kind}" in app.tasks
+
+
+def test_signature_is_no_task(vertex):
+    session = uuid4()
+    dispatch.dispatch("sign", session)
+    assert vertex.tasks == [("signature", [str(session)])]
+
+
+@pytest.mark.parametrize("task", [lambda id_: keygen_task(str(id_)), lambda _: next_session_task("protocol")])
+def test_task_runs_a_session_only_after_reconciliation(keygens, reconciled, task):
+    liveness.set_reconciled(False)
+    task(keygens[0].id)
+    assert [each.state for each in keygens.all()] == ["ready", "ready"]
+    liveness.set_reconciled(True)
+    task(keygens[0].id)
+    assert sorted(each.state for each in keygens.all()) == ["ready", "running"]
+
+
+def test_sweep_adds_no_tasks_to_a_queue_that_no_worker_takes(keygens, monkeypatch):
+    monkeypatch.setattr(app, "send_task", SEND_TASK)
+    monkeypatch.setattr(sweep, "AT_ONCE", dispatch.backlog() + 4)
+    for _ in range(5):
+        sweep.sweep()
+    assert dispatch.backlog() == sweep.AT_ONCE
+
+
+def test_reserved_threads_run_no_session_and_waiting_sessions_are_queued_again(vertex, monkeypatch):
+    shared, sessions, running = Turns("protocol", threads=4, reserved=1), [uuid4() for _ in range(5)], []
+    arrivals = iter([partial(shared.run, "reshare", session, True) for session in sessions])
+
+    def run_while_the_others_arrive(queue, session_id, *, threads):
+        running.append(session_id)
+        for arrive in arrivals:
+            arrive()
+        return True
+
+    monkeypatch.setattr(turns, "run_next_session", run_while_the_others_arrive)
+    next(arrivals)()
+    assert running == sessions[:3]
+    assert vertex.tasks == [("protocol.reshare", [str(session)]) for session in sessions[3:]]
