@@ -9,7 +9,7 @@ from typing import Any
 
 import httpx
 import pytest
-from vertex_client import Progress, Quorum, QuorumError, Vertex, VertexError
+from vertex_client import Key, Progress, Quorum, QuorumError, Share, Vertex, VertexError
 from vertex_client.answers import Decision, DecisionOption, PolicyChange, Receipts, Reshare, RuleId
 from vertex_client.config import load
 from vertex_client.decoding import read
@@ -128,6 +128,13 @@ def test_ask_and_room_call_the_named_vertices() -> None:
     assert (cluster.requests("a"), cluster.requests("b")) == ({}, {"/create-room": {"room_size": 3}})
     asked = cluster.run(lambda quorum: quorum.ask(at=["a"], ask=lambda _, vertex: vertex.create_room(2)))
     assert {name: room.room_uuid for name, room in asked.answers.items()} == {"a": "A"}
+
+
+@pytest.mark.parametrize("caught", [QuorumError, ValueError])
+def test_too_few_signers_raise_the_error_of_either_release(caught: type[Exception]) -> None:
+    key = Key("ecdsa", "02", 2, (Share("a", "k", "id-a", "active"),))
+    with pytest.raises(caught, match=r"^2 vertices must sign, but only 1 can"):
+        Cluster(a={}).run(lambda quorum: quorum.sign(key, b""))
 
 
 def test_progress_has_its_earlier_properties() -> None:

@@ -18,8 +18,6 @@ class ApprovedCall(Decision, dict[str, Any]):
     def __ne__(self, other: object) -> bool:
         return not self == other
 
-    __hash__ = None  # type: ignore[assignment]  # a Decision can't be hashed either, because it contains a dict
-
 
 def read_approved(data: Any) -> Decision:
     """Convert the answer of `POST /decisions/{id}/approve`. Raises BadAnswer."""

@@ -4,6 +4,7 @@ from collections.abc import Coroutine, Sequence
 from typing import Any
 
 from vertex_client.answers import Problem, Signature
+from vertex_client.compat.errors import TooFewSigners
 from vertex_client.errors import DISAGREEMENT
 from vertex_client.quorum.keys import Key
 from vertex_client.quorum.members import Members, new_room, require_agreement
@@ -74,7 +75,7 @@ def _signers(key: Key, by: Sequence[str] | None) -> Sequence[str]:
     if by is not None:
         return key.only(dict.fromkeys(by)).names
     if len(key.usable) < key.threshold:
-        raise ValueError(f"{key.threshold} vertices must sign, but only {len(key.usable)} can: {key.states}")
+        raise TooFewSigners(f"{key.threshold} vertices must sign, but only {len(key.usable)} can: {key.states}")
     return key.usable[: key.threshold]
 
 
