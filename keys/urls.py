@@ -6,6 +6,7 @@ from keys.models import Scheme
 from keys.views import (
     admin,
     api_keys,
+    approvals,
     audit,
     decisions,
     exports,
@@ -83,6 +84,9 @@ urlpatterns = [
     path("decisions/<str:decision_id>", decisions.DecisionView.as_view()),
     path("decisions/<str:decision_id>/approve", decisions.Approve.as_view()),
     path("decisions/<str:decision_id>/reject", decisions.Reject.as_view()),
+    path("approvals", approvals.Approvals.as_view()),
+    path("approvals/<str:approval_id>/approve", approvals.Approve.as_view()),
+    path("approvals/<str:approval_id>/deny", approvals.Deny.as_view()),
     path("admin/stop", decisions.StopVertex.as_view()),
     path("admin/start", decisions.StartVertex.as_view()),
     path("webhooks", webhooks.Webhooks.as_view()),

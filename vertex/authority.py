@@ -71,6 +71,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "POST /reshares/{name}/abort",
             "POST /moves/{move_id}/pause",
             "POST /decisions/{decision_id}/reject",
+            "POST /approvals/{approval_id}/deny",
         ),
         "",
     ),
@@ -90,6 +91,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /reshares/{name}/discard": "discard",
         "POST /reshares/{name}/supersede": "supersede",
         "POST /decisions/{decision_id}/approve": "any",
+        "POST /approvals/{approval_id}/approve": "any",
     },
     Decider.USER_AND_OPERATORS: {
         "POST /{scheme}/export/full": "export",
@@ -108,6 +110,7 @@ PROTECTING = frozenset(
         "POST /reshares/{name}/abort",
         "POST /moves/{move_id}/pause",
         "POST /decisions/{decision_id}/reject",
+        "POST /approvals/{approval_id}/deny",
     }
 )
 

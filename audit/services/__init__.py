@@ -2,6 +2,7 @@
 
 from audit.services.decisions import LIFE as PROPOSAL_LIFE
 from audit.services.decisions import (
+    AliasEvent,
     DecisionKind,
     OperatorAnswer,
     Question,
@@ -29,6 +30,7 @@ from audit.services.segments import seal
 
 __all__ = [
     "PROPOSAL_LIFE",
+    "AliasEvent",
     "DecisionKind",
     "DeleteShare",
     "OperatorAnswer",

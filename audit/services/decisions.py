@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 from uuid import UUID
 
 import msgspec
@@ -60,6 +60,14 @@ class Question:
     condition: str = ""
 
 
+class AliasEvent(NamedTuple):
+    """A second event about a step of a decision, for programs that know the step under another name."""
+
+    action: str
+    subject: str
+    data: dict[str, Any]
+
+
 class DecisionKind(ABC):
     """One kind of decision, such as the deletion of a share.
 
@@ -86,6 +94,10 @@ class DecisionKind(ABC):
 
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
         """Do what a rejection requires, such as a vote to abort a reshare. By default do nothing."""
+
+    def alias_event(self, action: str, decision: Decision) -> AliasEvent | None:
+        """Return the event to record after the event `action`, such as `decision.taken`. By default there is none."""
+        return None
 
 
 DECISION_KINDS: dict[str, DecisionKind] = {}
@@ -177,8 +189,11 @@ def use_decision(decision: Decision, *, actor: str) -> bool:
 
 
 @transaction.atomic
-def reject(*, kind: str, subject: str, answer: OperatorAnswer) -> None:
-    """Reject a change. One operator is enough for that. Raise `already_voted` if there is nothing to reject."""
+def reject(*, kind: str, subject: str, answer: OperatorAnswer) -> Decision | None:
+    """Reject a change, and return its proposal if it has one. One operator is enough for that.
+
+    Raise `already_voted` if there is nothing to reject.
+    """
     check_permission(answer.actor, PROPOSE)
     decision = _open().select_for_update().filter(kind=kind, subject=subject).first()
     if decision is None and not DECISION_KINDS[kind].may_reject(subject):
@@ -187,6 +202,7 @@ def reject(*, kind: str, subject: str, answer: OperatorAnswer) -> None:
     if decision is not None:
         _end(decision, State.REJECTED, answer)
         _record("decision.rejected", decision, answer.actor, answer.proof)
+    return decision
 
 
 def expire() -> int:
@@ -250,4 +266,7 @@ def _record(action: str, decision: Decision, actor: str, proof: Proof | None = N
     }
     if proof is not None:
         data["passkey"] = msgspec.to_builtins(proof)
+    alias = DECISION_KINDS[decision.kind].alias_event(action, decision)
     record(action=action, actor=actor, subject=decision.subject, data=data)
+    if alias is not None:
+        record(action=alias.action, actor=actor, subject=alias.subject, data=alias.data)

@@ -14,7 +14,15 @@ from django.utils import timezone
 
 from audit import signals
 from audit.models import Decision, Deletion
-from audit.services.decisions import DecisionKind, OperatorAnswer, Question, owner_actors, statement_hash
+from audit.services.decisions import (
+    AliasEvent,
+    DecisionKind,
+    OperatorAnswer,
+    Question,
+    open_proposal,
+    owner_actors,
+    statement_hash,
+)
 from audit.services.events import record
 from audit.services.people import PROPOSE, check_permission
 from audit.statement import DeletionStatement
@@ -114,6 +122,13 @@ class DeleteShare(DecisionKind):
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
         deletion_reject(deletion_id=UUID(subject), actor=answer.actor, reason=answer.reason)
 
+    def alias_event(self, action: str, decision: Decision) -> AliasEvent | None:
+        if action != "decision.proposed":
+            return None
+        data = _facts(Deletion.objects.get(pk=decision.subject))
+        data |= {"proposed_by": decision.proposed_by, "reason": decision.reason}
+        return AliasEvent("deletion.proposed", decision.subject, data)
+
 
 @transaction.atomic
 def deletion_confirm(*, deletion_id: UUID, actor: str, reason: str, proposed_by: str | None = None) -> Deletion:
@@ -142,9 +157,10 @@ def deletion_reject(*, deletion_id: UUID, actor: str, reason: str) -> Deletion:
     if deletion.state != _STATE.PENDING:
         raise ApiError("already_voted", "this deletion is decided already")
     previous = deletion.state
+    proposal = open_proposal(kind=DeleteShare.name, subject=str(deletion_id))
     _decide(deletion, _STATE.ABORTED, actor, reason)
     signals.deletion_rejected.send(sender=Deletion, deletion=deletion, actor=actor, previous=previous)
-    _record("deletion.rejected", deletion, actor)
+    _record("deletion.rejected", deletion, actor, proposed_by=proposal.proposed_by if proposal else None)
     return deletion
 
 
@@ -169,16 +185,14 @@ def _decide(deletion: Deletion, state: str, actor: str, reason: str) -> None:
 
 
 def _record(action: str, deletion: Deletion, actor: str, **data: Any) -> None:
-    record(
-        action=action,
-        actor=actor,
-        subject=str(deletion.pk),
-        data={
-            "attempt": deletion.attempt,
-            "key_id": str(deletion.key_id),
-            "gid": bytes(deletion.gid).hex(),
-            "statement": statement_hash(deletion.statement).hex(),
-            "reason": deletion.reason,
-            **data,
-        },
-    )
+    record(action=action, actor=actor, subject=str(deletion.pk), data=_facts(deletion) | data)
+
+
+def _facts(deletion: Deletion) -> dict[str, Any]:
+    return {
+        "attempt": deletion.attempt,
+        "key_id": str(deletion.key_id),
+        "gid": bytes(deletion.gid).hex(),
+        "statement": statement_hash(deletion.statement).hex(),
+        "reason": deletion.reason,
+    }

@@ -4,7 +4,7 @@ The rule `operator_approval` requires one operator. Giving a share or a key to a
 use, requires two.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -13,9 +13,10 @@ from django.conf import settings
 
 from audit import services as audit
 from audit.models import Decision
-from audit.services import DecisionKind, Question
+from audit.services import AliasEvent, DecisionKind, Question
 from keys import clock
 from keys.models import ApiKey, KeyShare, Rule
+from keys.policies.as_approval import approval_event
 from keys.policies.ethereum import NotATransaction, describe, parse_transaction
 from keys.policies.request import GuardedCall
 from keys.selectors import public_key_hex
@@ -34,23 +35,16 @@ class _Call(DecisionKind):
         key = keys.filter(id=UUID(arguments["key_id"])).first() if "key_id" in arguments else None
         if key is None:
             raise ApiError("already_voted", "no call waits for this decision")
-        call = GuardedCall(key, arguments["action"], arguments["request"])
-        statement = {
-            "action": call.action,
-            "user": key.user.name,
-            "key_id": str(key.id),
-            "public_key": public_key_hex(key.scheme, key.public_key),
-            "rule": arguments["rule"],
-            "api_key": arguments["api_key"] or "any of this user",
-            **describe_call(call),
-        }
         involved = audit.owner_actors(key.user.owner_name)
         if self.people == 1:
             # An operator who has seen an API key of this user can't approve the call, because the operator may have
             # sent the call with that key. This also holds for a revoked API key, because the operator may have created
             # another one with it.
             involved |= set(ApiKey.objects.filter(user=key.user).values_list("issued_to", flat=True))
-        return Question(statement, user_id=key.user_id, involved=involved)
+        return Question(statement_of(key, arguments), user_id=key.user_id, involved=involved)
+
+    def alias_event(self, action: str, decision: Decision) -> AliasEvent | None:
+        return approval_event(action, decision)
 
 
 class PassCall(_Call):
@@ -99,6 +93,20 @@ class DeleteActiveShare(_Call):
 CALLS: tuple[DecisionKind, ...] = (PassCall(), ExportKey(), BackUpShare(), ReshareKey(), DeleteActiveShare())
 
 
+def statement_of(key: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the facts that operators see about a call. `arguments` are those of its decision."""
+    call = GuardedCall(key, arguments["action"], arguments["request"])
+    return {
+        "action": call.action,
+        "user": key.user.name,
+        "key_id": str(key.id),
+        "public_key": public_key_hex(key.scheme, key.public_key),
+        "rule": arguments["rule"],
+        "api_key": arguments["api_key"] or "any of this user",
+        **describe_call(call),
+    }
+
+
 def describe_call(call: GuardedCall) -> dict[str, Any]:
     """Return a description of a call for the operators who decide about it.
 
@@ -128,22 +136,31 @@ def find_approval(call: GuardedCall, rule: Rule | None = None) -> Decision:
 
     Raise NotApproved if they have not decided yet, have rejected the call, or approved it too long ago.
     """
-    last = audit.last_decision(kind=_kind(call, rule), subject=_subject(call, rule))
+    last = _last(call, rule)
     if last is not None and last.state == State.PROPOSED:
-        then = "repeat it once they have approved, in a new room if it names one"
-        raise NotApproved(f"the call waits for operators, decision {last.id}: {then}", last.id)
-    if last is None or last.decided_at is None or clock.now() > last.decided_at + _life():
+        # Programs that use `/approvals` read the id from the text about a rule.
+        waits = (
+            f"it waits for an operator's approval {last.id}; repeat the call once that is given"
+            if rule is not None
+            else f"the call waits for operators, decision {last.id}: repeat it once they have approved"
+        )
+        raise NotApproved(f"{waits}, in a new room if it names one", last.id)
+    if last is None or not _is_recent(last):
         raise NotApproved("an operator must approve" if rule is not None else "two operators must approve")
     if last.state == State.REJECTED:
         raise NotApproved("an operator rejected this call", last.id)
     return last
 
 
-def request_approval(call: GuardedCall, rule: Rule | None = None) -> None:
+def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of: Sequence[Rule] = ()) -> None:
     """Raise NotApproved if operators have not approved this call.
 
-    If there is no pending or recent decision about the call, ask operators for one.
+    If there is no pending or recent decision about the call, ask operators for one. `instead_of`: the rules that hold
+    the call, if two operators must approve it anyway. A rejection under one of these rules still refuses it.
     """
+    for replaced in instead_of:
+        if (last := _last(call, replaced)) is not None and last.state == State.REJECTED and _is_recent(last):
+            raise NotApproved("an operator rejected this call", last.id)
     try:
         find_approval(call, rule)
     except NotApproved as missing:
@@ -154,18 +171,10 @@ def request_approval(call: GuardedCall, rule: Rule | None = None) -> None:
     waiting = Decision.objects.filter(user_id=call.key.user_id, state=State.PROPOSED, asked_by__startswith="user:")
     if waiting.count() >= MAX_OPEN:
         raise NotApproved(f"{MAX_OPEN} calls of this user already wait for operators, who must decide on some first")
-    name = rule.name if rule is not None else None
-    arguments = {
-        "key_id": str(call.key.id),
-        "action": call.action,
-        "request": call.without_room,
-        "rule": name,
-        "api_key": call.api_key if rule is None else "",
-    }
     audit.request_decision(
         kind=_kind(call, rule),
-        subject=_subject(call, rule),
-        arguments=arguments,
+        subject=subject_of(call, rule),
+        arguments=arguments_of(call, rule, instead_of),
         asked_by=f"user:{call.key.user_id}",
     )
     find_approval(call, rule)
@@ -180,14 +189,33 @@ def use_approval(call: GuardedCall, rule: Rule | None = None) -> None:
         raise NotApproved("another call has used the approval: repeat this call to request a new one")
 
 
-def _kind(call: GuardedCall, rule: Rule | None) -> str:
-    return PassCall.name if rule is not None else call.action
+def arguments_of(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule] = ()) -> dict[str, Any]:
+    """Return the arguments of the decision about a call. `rule_id` and `room` are only for `/approvals`."""
+    arguments = {
+        "key_id": str(call.key.id),
+        "action": call.action,
+        "request": call.without_room,
+        "rule": rule.name if rule is not None else None,
+        "api_key": call.api_key if rule is None else "",
+    }
+    holding = rule or next(iter(instead_of), None)
+    return arguments if holding is None else arguments | {"rule_id": str(holding.id), "room": call.room}
 
 
-def _subject(call: GuardedCall, rule: Rule | None) -> str:
+def subject_of(call: GuardedCall, rule: Rule | None) -> str:
+    """Return the subject of the decision about a call, by which the repeated call finds the decision."""
     by = rule.id.bytes if rule is not None else call.api_key.encode()
     return TH("asked", by, call.digest).hex()
 
 
-def _life() -> timedelta:
-    return timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
+def _kind(call: GuardedCall, rule: Rule | None) -> str:
+    return PassCall.name if rule is not None else call.action
+
+
+def _last(call: GuardedCall, rule: Rule | None) -> Decision | None:
+    return audit.last_decision(kind=_kind(call, rule), subject=subject_of(call, rule))
+
+
+def _is_recent(decision: Decision) -> bool:
+    life = timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
+    return decision.decided_at is not None and clock.now() <= decision.decided_at + life

@@ -126,12 +126,12 @@ def policy_check(
         _check_rules(call, bindings)
         planned = Counter() if planned is None else planned
         operators = operators or _needs_operators(call, bindings)
-        counts, approvers = _claims(call, bindings, operators)
+        counts, holding = _claims(call, bindings)
         for binding, count in counts:
             _check_count(call, binding, count, planned)
-        for rule in approvers if not decided else ():
+        for rule in _approvers(holding, operators) if not decided else ():
             try:
-                approvals.request_approval(call, rule)
+                approvals.request_approval(call, rule, instead_of=holding if operators else ())
             except NotApproved as missing:
                 raise Denied(call, rule, str(missing), missing.decision) from missing
     planned.update({_count_id(call, binding, count): count.amount for binding, count in counts})
@@ -175,10 +175,10 @@ def use_permits(permits: Sequence[Permit]) -> None:
     approvers: list[tuple[GuardedCall, Rule | None]] = []
     for permit in permits:
         operators = permit.operators or _needs_operators(permit.call, bindings)
-        counts, rules = _claims(permit.call, bindings, operators)
+        counts, holding = _claims(permit.call, bindings)
         for binding, count in counts:
             _count(permit.call, binding, count)
-        approvers += [(permit.call, rule) for rule in rules if not permit.decided]
+        approvers += [(permit.call, rule) for rule in _approvers(holding, operators) if not permit.decided]
     # Use up approvals last, because this locks the event log until the commit.
     for call, rule in approvers:
         try:
@@ -273,17 +273,17 @@ def _check_server_approvals(permit: Permit, bindings: Iterable[Binding]) -> None
             raise Denied(permit.call, rule, "the approval of the rule's server is missing or too old: repeat the call")
 
 
-def _claims(
-    call: GuardedCall, bindings: Iterable[Binding], operators: bool
-) -> tuple[list[tuple[Binding, Count]], list[Rule | None]]:
-    """Return the parts of limits that the call uses up, and the rules for which an operator must approve it.
-
-    Instead of these rules, return `[None]` if two operators must approve the call.
-    """
+def _claims(call: GuardedCall, bindings: Iterable[Binding]) -> tuple[list[tuple[Binding, Count]], list[Rule]]:
+    """Return the parts of limits that the call uses up, and the rules for which an operator must approve it."""
     built_in = _each_rule_once(bindings, external=False)
     claims = [(each, KINDS[each.rule.kind].claim(call, each.rule.parameters)) for each in built_in]
     counts = [(each, claim) for each, claim in claims if isinstance(claim, Count)]
-    return counts, [None] if operators else [each.rule for each, claim in claims if isinstance(claim, Approval)]
+    return counts, [each.rule for each, claim in claims if isinstance(claim, Approval)]
+
+
+def _approvers(holding: Sequence[Rule], operators: bool) -> Sequence[Rule | None]:
+    """Return the rules that each need an operator's approval, or `[None]` if two operators must approve instead."""
+    return [None] if operators else holding
 
 
 def _check_count(call: GuardedCall, binding: Binding, claim: Count, planned: Mapping[CountId, int]) -> None:

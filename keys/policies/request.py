@@ -62,6 +62,11 @@ class GuardedCall:
         """The request without its room and relay, which have no meaning for the operators who decide about it."""
         return {name: value for name, value in self.request.items() if name not in _PLACE}
 
+    @property
+    def room(self) -> dict[str, Any]:
+        """The fields of the request that name its room and relay."""
+        return {name: value for name, value in self.request.items() if name in _PLACE}
+
     @cached_property
     def digest(self) -> bytes:
         """The hash (32 bytes) by which a repeated call is recognised, even if it names another room.

@@ -78,7 +78,7 @@ def policy_create(
     policy = Policy(name=name, confirms_deletion=confirms_deletion, allows=sorted(allows))
     _unique(policy, "a policy")
     policy.rules.set(found)
-    _record("policy.created", actor, str(policy.id), **content_of(policy))
+    _record("policy.created", actor, str(policy.id), **content_of(policy), rule_ids=[str(each.id) for each in found])
     return policy
 
 

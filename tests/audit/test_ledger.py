@@ -137,11 +137,11 @@ def test_deletion_needs_a_second_operator_who_may_approve(
     deletion = ready_deletion(owner=owner)
     proposed = confirm(deletion, first)
     assert (proposed.state, proposed_by(deletion), proposed.decided_by) == ("pending", first, None)
-    assert actions() == ["decision.proposed"]
+    assert actions() == ["decision.proposed", "deletion.proposed"]
     if outcome == "confirmed":
         decided = confirm(deletion, second)
         assert (decided.state, decided.decided_by) == ("confirmed", second)
-        assert actions() == ["decision.proposed", "deletion.confirmed", "decision.taken"]
+        assert actions() == ["decision.proposed", "deletion.proposed", "deletion.confirmed", "decision.taken"]
         assert Event.objects.get(action="deletion.confirmed").data["proposed_by"] == first
     else:
         with assert_refused("policy_validation_failed", deletion):
@@ -164,6 +164,20 @@ def test_admin_token_can_reject_but_not_propose() -> None:
     with assert_refused("policy_validation_failed", deletion):
         confirm(deletion, "admin")
     assert reject(deletion, "admin").state == "aborted"
+
+
+@pytest.mark.usefixtures("two_person")
+def test_events_of_a_rejected_proposal_name_the_share_and_the_proposer() -> None:
+    deletion = ready_deletion()
+    confirm(deletion, "operator:anna", reason="planned")
+    reject(deletion, "admin", "too early")
+    facts = {"attempt": RID, "key_id": str(deletion.key_id), "gid": "cc" * 32, "proposed_by": "operator:anna"}
+    facts["statement"] = current_hash(deletion).hex()
+    events = Event.objects.filter(action__startswith="deletion.", subject=str(deletion.id)).order_by("seq")
+    assert [(each.action, each.data) for each in events] == [
+        ("deletion.proposed", facts | {"reason": "planned"}),
+        ("deletion.rejected", facts | {"reason": "too early"}),
+    ]
 
 
 @pytest.mark.usefixtures("two_person")

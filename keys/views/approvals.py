@@ -1,0 +1,98 @@
+"""/approvals: aliases of /decisions for the calls that the rule `operator_approval` holds."""
+
+from typing import Any
+
+from django.db import transaction
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.generics import get_object_or_404
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import OperatorAnswer
+from keys.accounts.tokens import principal_in
+from keys.policies.as_approval import STATES, approval_of, approvals
+from keys.policies.request import ACTIONS
+from keys.request_fields import PageSerializer
+from keys.selectors import seen_by
+from keys.serializers.answer_fields import Hex
+from keys.serializers.people import DecisionSerializer
+from keys.views.base import AdminView, ApiView, paged, valid
+from vertex.errors import ApiError
+from vertex.openapi import refuses
+
+
+class ApprovalAnswer(serializers.Serializer[Any]):
+    approval_id = serializers.UUIDField(help_text="Also the id of the decision.")
+    rule_id = serializers.UUIDField()
+    key_id = serializers.UUIDField()
+    user_id = serializers.UUIDField()
+    action = serializers.ChoiceField(choices=ACTIONS)
+    request = serializers.DictField()
+    statement_hash = Hex(32)
+    state = serializers.ChoiceField(choices=STATES)
+    asked_at = serializers.DateTimeField()
+    decided_by = serializers.CharField(allow_null=True)
+    decided_at = serializers.DateTimeField(allow_null=True)
+
+
+class ApprovalListAnswer(serializers.Serializer[Any]):
+    results = ApprovalAnswer(many=True)
+    next = serializers.CharField(allow_null=True)
+
+
+class Approvals(ApiView):
+    """GET /approvals"""
+
+    @extend_schema(parameters=[PageSerializer], responses=ApprovalListAnswer)
+    def get(self, request: Request) -> Response:
+        """List the calls that wait or waited for an approval. Users see their own, admins see all."""
+        return paged(request, seen_by(principal_in(request), approvals()), approval_of)
+
+
+class _Decide(AdminView):
+    """An approver's answer to a call that waits."""
+
+    operator_groups = frozenset({"approver"})
+
+    def answer(self, request: Request, approval_id: str, *, approve: bool) -> Response:
+        fields, decision = valid(DecisionSerializer, request.data), get_object_or_404(approvals(), id=approval_id)
+        approval, seen = approval_of(decision), fields.get("statement_hash")
+        if seen is not None and seen.hex() != approval["statement_hash"]:
+            raise ApiError("policy_validation_failed", "statement_hash is not that of this approval: read it again")
+        if decision.state != Decision.State.PROPOSED:
+            raise ApiError("already_voted", f"this call is {approval['state']} already")
+        answer = OperatorAnswer(principal_in(request).actor, fields["reason"], bytes(decision.statement_hash))
+        with transaction.atomic():
+            if approve:
+                ended = audit.decide(
+                    kind=decision.kind, subject=decision.subject, answer=answer, arguments=decision.arguments
+                )
+            else:
+                ended = audit.reject(kind=decision.kind, subject=decision.subject, answer=answer)
+            # The services find a decision by its call. Roll back if this one ended meanwhile, and they found another.
+            if ended is None or ended.id != decision.id:
+                raise ApiError("already_voted", "this call no longer waits: it was decided, or has expired")
+        return Response(approval_of(ended))
+
+
+class Approve(_Decide):
+    """POST /approvals/{id}/approve"""
+
+    @refuses("not_found", "already_voted", "policy_validation_failed")
+    @extend_schema(request=DecisionSerializer, responses={200: ApprovalAnswer})
+    def post(self, request: Request, approval_id: str) -> Response:
+        """Approve a call, which then passes once. Where two people decide, the last approval needs the console."""
+        return self.answer(request, approval_id, approve=True)
+
+
+class Deny(_Decide):
+    """POST /approvals/{id}/deny"""
+
+    @refuses("not_found", "already_voted", "policy_validation_failed")
+    @extend_schema(request=DecisionSerializer, responses={200: ApprovalAnswer})
+    def post(self, request: Request, approval_id: str) -> Response:
+        """Deny a call. The same call is then refused for a while."""
+        return self.answer(request, approval_id, approve=False)
