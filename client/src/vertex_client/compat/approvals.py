@@ -7,7 +7,7 @@ from vertex_client.answers import Decision
 from vertex_client.decoding import decode, read
 
 
-class ApprovedCall(Decision, dict[str, Any]):
+class ApprovedCall(Decision, dict[str, Any]):  # noqa: PLW1641  # neither base can be hashed
     """A decision about a call that is also a dict like those of `approvals`."""
 
     def __eq__(self, other: object) -> bool:
