@@ -1,29 +1,38 @@
-# The image for all processes of a vertex (compose.yaml), for the relay (relay/compose.yaml), and for `manage.py init`.
-FROM python:3.12-slim AS build
+# The image for all processes of a vertex (deploy/compose.yaml), for the relay (relay/compose.yaml), and for `vertex init`.
+# Its context is a checkout, or the folder with a wheel that `vertex image` writes.
+FROM python:3.12-slim AS dependencies
+COPY requirements.lock .
+RUN python -m venv /venv && /venv/bin/pip install --no-cache-dir --require-hashes -r requirements.lock
+
+FROM dependencies AS build
+COPY requirements-sbom.lock .
+RUN python -m venv /tools && /tools/bin/pip install --no-cache-dir --require-hashes -r requirements-sbom.lock
 WORKDIR /build
-COPY requirements.lock requirements-sbom.lock ./
-RUN python -m venv /venv && /venv/bin/pip install --no-cache-dir --require-hashes -r requirements.lock \
-    && /venv/bin/pip check
-RUN python -m venv /sbom && /sbom/bin/pip install --no-cache-dir --require-hashes -r requirements-sbom.lock \
-    && /sbom/bin/cyclonedx-py environment --output-file sbom.json /venv/bin/python
+COPY . .
+RUN if [ -e pyproject.toml ]; then /tools/bin/hatchling build --target wheel --directory .; fi \
+    && /venv/bin/pip install --no-cache-dir --no-index --no-compile ./*.whl \
+    && /tools/bin/cyclonedx-py environment --output-file sbom.json /venv/bin/python \
+    && mkdir /app && chmod 0755 manage.py && chmod 0644 LICENSE requirements.lock \
+    && mv ./*.whl sbom.json manage.py LICENSE requirements.lock /app
 
 FROM python:3.12-slim
 # User and group have fixed ids, because orchestrators refer to them.
 RUN groupadd --gid 10001 vertex \
     && useradd --no-log-init --uid 10001 --gid vertex --home-dir /nonexistent --no-create-home --shell /usr/sbin/nologin vertex \
     && install -d -o vertex -g vertex -m 0700 /keystore
-COPY --from=build /venv /venv
+COPY --from=dependencies /venv /venv
+COPY --from=build /app /app
 WORKDIR /app
-COPY . .
-COPY --from=build /build/sbom.json .
 ENV PATH=/venv/bin:/app:$PATH \
     PYTHONPATH=/app \
     PYTHONUNBUFFERED=1 \
     PYTHONDONTWRITEBYTECODE=1 \
     OPENBLAS_NUM_THREADS=1 \
     VERTEX_STATIC_ROOT=/app/staticfiles
-RUN DATABASE_URL=postgresql://build@localhost/build REDIS_URL=redis://localhost VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load \
-    manage.py collectstatic --no-input
+# Without an index, pip fails if the lock lacks a dependency of the wheel.
+RUN pip install --no-cache-dir --no-index ./*.whl && pip check \
+    && DATABASE_URL=postgresql://build@localhost/build REDIS_URL=redis://localhost VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load \
+    vertex collectstatic --no-input
 ARG VERSION=unreleased REVISION=unknown
 LABEL org.opencontainers.image.title=Vertex \
     org.opencontainers.image.description="A self-hosted MPC node that can change its quorum safely" \

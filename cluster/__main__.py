@@ -1,4 +1,4 @@
-"""`python -m cluster --parties 5`: a cluster that runs until it is interrupted."""
+"""Vertices and a relay on this machine, which run until they are interrupted. Their files are in ./.cluster."""
 
 import argparse
 import fcntl
@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from types import FrameType
 
-from cluster.cluster import CHECKOUT, MAX_PARTIES, Cluster
+from cluster.cluster import MAX_PARTIES, Cluster
 from cluster.process import StartError
 
 # Environment variables that a user can set for all vertices. The cluster sets all others itself.
@@ -49,12 +49,17 @@ def _watch(cluster: Cluster) -> None:
         time.sleep(0.5)
 
 
-def main(run_dir: Path = CHECKOUT / ".cluster") -> int:
-    parser = argparse.ArgumentParser(prog="python -m cluster", description=__doc__)
+def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, prog: str = "python -m cluster") -> int:
+    parser = argparse.ArgumentParser(prog=prog, description=__doc__)
     parser.add_argument("--parties", type=int, default=5, choices=range(1, MAX_PARTIES + 1), metavar=f"1…{MAX_PARTIES}")
-    arguments = parser.parse_args()
-    run_dir.mkdir(mode=0o700, exist_ok=True)
-    with (run_dir / "lock").open("w") as lock:
+    options = parser.parse_args(arguments)
+    try:
+        run_dir.mkdir(mode=0o700, exist_ok=True)
+        lock = (run_dir / "lock").open("w")
+    except OSError as error:
+        _say(f"{run_dir.resolve()} can't be written ({error.strerror}): run this command in another folder")
+        return 1
+    with lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
@@ -65,7 +70,7 @@ def main(run_dir: Path = CHECKOUT / ".cluster") -> int:
         try:
             (run_dir / "cluster.json").unlink(missing_ok=True)
             settings = {name: os.environ[name] for name in TUNABLE if name in os.environ}
-            with Cluster(arguments.parties, run_dir, settings=settings, say=_say) as cluster:
+            with Cluster(options.parties, run_dir, settings=settings, say=_say) as cluster:
                 _say(f"described in {cluster.write_description()}; Ctrl-C stops it")
                 _watch(cluster)
         except KeyboardInterrupt:

@@ -14,10 +14,11 @@ import redis
 
 from cluster.database import Databases
 from cluster.embedded import EmbeddedServers, Servers, open_servers
-from cluster.process import Child, StartError, base_env, python, run
+from cluster.process import Child, StartError, base_env, manage, run
 from cluster.relay import Relay
 from cluster.vertex import Vertex
 
+# The folder with the code that the processes run: a checkout, or site-packages. Nothing is written there.
 CHECKOUT = Path(__file__).resolve().parent.parent
 READY_TIMEOUT = 120.0
 MIGRATE_TIMEOUT = 120.0
@@ -93,7 +94,7 @@ class Cluster:
     def _migrate(self) -> None:
         run(
             "migrate",
-            python("manage.py", "migrate", "--no-input"),
+            manage(CHECKOUT, "migrate", "--no-input"),
             timeout=MIGRATE_TIMEOUT,
             log=self.run_dir / "migrate.log",
             env=base_env()

@@ -127,6 +127,11 @@ def python(*arguments: str | Path) -> list[str | Path]:
     return [sys.executable, *arguments]
 
 
+def manage(checkout: Path, *arguments: str | Path) -> list[str | Path]:
+    """Return the command line of `vertex` for a child that runs in `checkout`, which may also be site-packages."""
+    return python("manage.py", *arguments) if (checkout / "manage.py").exists() else python("-m", "vertex", *arguments)
+
+
 def base_env() -> dict[str, str]:
     """Return the environment for Python children, without the settings and secrets of this process."""
     kept = {name: os.environ[name] for name in ("PATH", "TMPDIR", "SSL_CERT_FILE") if name in os.environ}

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from cluster.process import Child, base_env, python, spawn
+from cluster.process import Child, base_env, manage, python, spawn
 from cluster.relay import ready
 
 WEB, WORKER, LISTEN = PROCESSES = ("web", "worker", "listen")
@@ -75,7 +75,7 @@ class Vertex:
             {"username": self.admin_user, "password": self.admin_password, "groups": ["operator"]},
             {"username": self.approver_user, "password": self.approver_password, "groups": ["approver"]},
         ]
-        self._spawn(OPERATORS, python("manage.py", "ensure_operators"), stdin=json.dumps(operators).encode())
+        self._spawn(OPERATORS, manage(self.checkout, "ensure_operators"), stdin=json.dumps(operators).encode())
 
     def restart(self, process: str) -> None:
         """Kill one of `web`, `worker` and `listen` if it runs, and start it again."""
@@ -87,7 +87,7 @@ class Vertex:
             queues = ["--prefetch-multiplier", "1", "-Q", "sign,protocol,life,webhooks", "-n", f"{self.name}@%h"]
             self._spawn(WORKER, [*celery, *queues], env=self.worker_env)
         else:
-            self._spawn(LISTEN, python("manage.py", "listen"))
+            self._spawn(LISTEN, manage(self.checkout, "listen"))
 
     def _start_web(self) -> None:
         # Bind the port here and pass the socket on, so that no other process can take the port meanwhile.

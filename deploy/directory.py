@@ -10,14 +10,14 @@ from deploy.credentials import new_secret, redis_user, self_signed
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
 
-CHECKOUT = Path(__file__).resolve().parent.parent
+PACKAGES = Path(__file__).resolve().parent.parent  # a checkout, or site-packages
 
 
 def check_new(directory: Path) -> None:
     """Raise InvalidAnswer if the directory contains files, or if it isn't below the working directory.
 
-    Existing files may contain secrets that are in use. `init` runs in a container, which keeps only files below the
-    working directory.
+    Existing files may contain secrets that are in use. `init` may run in a container, which keeps only files below
+    the working directory.
     """
     if not directory.resolve().is_relative_to(Path.cwd()):
         raise InvalidAnswer(f"{directory} is not in the current directory: go to its parent first")
@@ -28,14 +28,14 @@ def check_new(directory: Path) -> None:
 def write(directory: Path, files: Mapping[str, str], copies: Sequence[str]) -> None:
     """Create the directory of an installation. If this fails, no directory is left.
 
-    `files` maps names to contents. `copies` contains the paths of files to copy from the repository. Only the owner can
+    `files` maps names to contents. `copies` contains the paths of files to copy from PACKAGES. Only the owner can
     enter the directory. The files in it are readable for all, because containers run as other users.
     """
     directory.parent.mkdir(parents=True, exist_ok=True)
     unfinished = Path(tempfile.mkdtemp(prefix=f".{directory.name}-", dir=directory.parent))  # mkdtemp sets mode 700
     try:
         for each in copies:
-            shutil.copyfile(CHECKOUT / each, unfinished / Path(each).name)
+            shutil.copyfile(PACKAGES / each, unfinished / Path(each).name)
         for name, content in files.items():
             path = unfinished / name
             path.parent.mkdir(exist_ok=True)

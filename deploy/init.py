@@ -1,22 +1,23 @@
-"""`manage.py init vertex|relay|update DIRECTORY`: write the files with which containers run a vertex or a relay.
+"""The command that writes the files with which containers run a vertex or a relay.
 
-The command asks for values that are not given as options. It never changes the secrets of an existing directory. If it
-fails, it writes nothing.
+It asks for values that are not given as options. It never changes the secrets of an existing directory. If it fails, it
+writes nothing.
 """
 
 import argparse
 import sys
 from pathlib import Path
 
+from deploy.image import about_image
 from deploy.questions import InvalidAnswer
 from deploy.relay import make_relay
 from deploy.update import update
 from deploy.vertex import make_vertex
 
 
-def main(arguments: list[str]) -> int:
+def main(arguments: list[str], prog: str = "vertex init") -> int:
     """Run the command. Return its exit code."""
-    options = _parser().parse_args(arguments)
+    options = _parser(prog).parse_args(arguments)
     try:
         lines = options.make(options)
     except (InvalidAnswer, OSError) as error:
@@ -25,12 +26,12 @@ def main(arguments: list[str]) -> int:
     except (EOFError, KeyboardInterrupt):
         print("\ninit: stopped, nothing was written", file=sys.stderr)
         return 1
-    print("\n".join(lines))
+    print("\n".join([*lines, *about_image()]))
     return 0
 
 
-def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="manage.py init", description=__doc__)
+def _parser(prog: str) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog=prog, description=__doc__)
     kinds = parser.add_subparsers(required=True, metavar="vertex|relay|update")
     common = argparse.ArgumentParser(add_help=False)
     common.add_argument("directory", type=Path, help="a new directory for settings and secrets")

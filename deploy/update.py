@@ -13,7 +13,7 @@ from cryptography import x509
 
 from deploy import relay, vertex
 from deploy.credentials import self_signed
-from deploy.directory import CHECKOUT, url_of
+from deploy.directory import PACKAGES, url_of
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
 
@@ -27,9 +27,9 @@ def update(options: argparse.Namespace) -> list[str]:
     directory: Path = options.directory
     is_vertex = (directory / "vertex.env").exists()
     if not is_vertex and not (directory / "relay.env").exists():
-        raise InvalidAnswer(f"{directory} was not made by `manage.py init`; name the directory of an installation")
+        raise InvalidAnswer(f"{directory} was not made by `vertex init`; name the directory of an installation")
     for copy in vertex.COPIES if is_vertex else relay.COPIES:
-        shutil.copyfile(CHECKOUT / copy, directory / Path(copy).name)
+        shutil.copyfile(PACKAGES / copy, directory / Path(copy).name)
     settings = directory / ".env"
     settings.write_text(re.sub("(?m)^VERTEX_IMAGE=.*$", f"VERTEX_IMAGE='vertex:{VERSION}'", settings.read_text()))
     renewed = is_vertex and _renew_certificate(directory)

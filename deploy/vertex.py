@@ -10,7 +10,7 @@ from deploy.directory import about_certificate, check_new, common_files, env_fil
 from deploy.questions import ask, ask_yes_no, host_of
 
 CERTIFICATE_DAYS = 800  # some browsers refuse certificates with a longer life
-COPIES = ("compose.yaml", "deploy/proxy.cfg", "deploy/backup.sh", "deploy/roles.sh")
+COPIES = ("deploy/compose.yaml", "deploy/proxy.cfg", "deploy/backup.sh", "deploy/roles.sh")
 
 
 def make_vertex(options: argparse.Namespace) -> list[str]:

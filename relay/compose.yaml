@@ -1,4 +1,4 @@
-# One relay behind TLS, for any number of vertices. `manage.py init relay DIRECTORY` writes this file into the directory,
+# One relay behind TLS, for any number of vertices. `vertex init relay DIRECTORY` writes this file into the directory,
 # with every file that it names (docs/production.md). Set the limits of docs/relay.md in relay.env.
 x-service: &service
   restart: unless-stopped

@@ -10,7 +10,7 @@ from vertex.version import VERSION
 
 env = Env()
 
-BASE_DIR = Path(__file__).resolve().parent.parent
+BASE_DIR = Path(__file__).resolve().parent.parent  # a checkout, or site-packages
 
 # --- identity and keystore ----------------------------------------------------------------------------------------
 VERTEX_NAME: str = env.str("VERTEX_NAME", default="vertex")
@@ -282,7 +282,8 @@ FORMAT_MODULE_PATH = "vertex.formats"
 TIME_ZONE = "UTC"
 USE_TZ = True
 STATIC_URL = "/static/"
-STATIC_ROOT = env.str("VERTEX_STATIC_ROOT", default=str(BASE_DIR / "staticfiles"))
+_WRITABLE = BASE_DIR if (BASE_DIR / "manage.py").exists() else Path()  # never site-packages
+STATIC_ROOT = env.str("VERTEX_STATIC_ROOT", default=str(_WRITABLE / "staticfiles"))
 WHITENOISE_USE_FINDERS = True
 WHITENOISE_AUTOREFRESH = False
 _ICON = f"{STATIC_URL}audit/icon.svg"

@@ -1,4 +1,4 @@
-"""`python -m cluster.demo`: the whole life of a key on real vertices. Exit code 0 means that every step succeeded."""
+"""The whole life of a key on real vertices. Exit code 0 means that every step succeeded."""
 
 import argparse
 import signal
@@ -16,15 +16,15 @@ from cluster.demo.story import StepFailed, Story
 PARTIES = 6
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m cluster.demo", description=__doc__)
+def main(arguments: list[str] | None = None, prog: str = "python -m cluster.demo") -> int:
+    parser = argparse.ArgumentParser(prog=prog, description=__doc__)
     parser.add_argument("--run-dir", type=Path, help="directory for the cluster and its logs (default: temporary)")
-    arguments = parser.parse_args()
+    options = parser.parse_args(arguments)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # make SIGTERM stop the servers, like Ctrl-C
     console = Console(width=None if sys.stdout.isatty() else 160)
     story = Story(console)
     with ExitStack() as stack:
-        run_dir = arguments.run_dir or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vertex-demo-")))
+        run_dir = options.run_dir or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vertex-demo-")))
         try:
             with story.step("Six vertices and a relay start") as show:
                 cluster = stack.enter_context(Cluster(PARTIES, run_dir, say=lambda line: show(line.strip())))

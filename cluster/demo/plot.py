@@ -20,7 +20,7 @@ from cluster.demo import copies, ethereum, schnorr
 from cluster.demo.client import PATIENCE, mixed_key, names_text, quorum_of, sign_refusals, states, until, user_at
 from cluster.demo.console import Operator, confirm
 from cluster.demo.story import Story, check
-from cluster.process import Child, base_env, python, spawn
+from cluster.process import Child, base_env, manage, spawn
 from cluster.vertex import WORKER, Vertex
 
 GWEI = 10**9
@@ -244,7 +244,7 @@ def copies_do_not_mix() -> str:
 
 
 def audit_verify(cluster: Cluster) -> str:
-    """Run `manage.py audit_verify` on each vertex's database, with the key that the vertex publishes."""
+    """Run `vertex audit_verify` on each vertex's database, with the key that the vertex publishes."""
     running = {vertex.name.upper(): _audit_verify(vertex) for vertex in cluster.vertices}
     for name, child in running.items():
         child.wait(60)
@@ -264,7 +264,7 @@ def _audit_verify(vertex: Vertex) -> Child:
     }
     return spawn(
         f"audit_verify of {vertex.name}",
-        python("manage.py", "audit_verify", "--pubkey", pem),
+        manage(CHECKOUT, "audit_verify", "--pubkey", pem),
         log=vertex.log_dir / "audit_verify.log",
         env=base_env() | settings,
         cwd=CHECKOUT,

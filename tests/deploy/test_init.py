@@ -1,4 +1,4 @@
-"""Tests of `manage.py init`, which creates the directory of an installation. The directory must have all files or not
+"""Tests of `vertex init`, which creates the directory of an installation. The directory must have all files or not
 be created at all, and no secret may be lost.
 """
 
@@ -70,7 +70,7 @@ def test_vertex_reads_addresses_and_scheme_from_its_proxy(tmp_path: Path, access
     assert {"VERTEX_PROXIES='1'", "VERTEX_PUBLIC_URL='https://alpha.test'"} <= set(settings)
 
 
-@pytest.mark.parametrize("file", ["compose.yaml", "relay/compose.yaml"])
+@pytest.mark.parametrize("file", ["deploy/compose.yaml", "relay/compose.yaml"])
 def test_services_have_limits_and_only_some_reach_the_databases(file: str) -> None:
     compose = yaml.safe_load((CHECKOUT / file).read_text())
     services = compose["services"]
