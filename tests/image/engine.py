@@ -112,6 +112,11 @@ def keep_bridges() -> None:
         run("ip", "link", "set", "dev", bridge.name, "address", (bridge / "address").read_text().strip())
 
 
+def host_address() -> str:
+    """Return the address at which containers reach this host, as docs/production.md finds it."""
+    return run("hostname", "-I").split()[0]
+
+
 def free_ports(count: int) -> int:
     """Find `count` consecutive ports that are free at the moment, and return the first one."""
     for first in range(18_440, 60_000, count):

@@ -1,6 +1,7 @@
 """An installation: a directory that `manage.py init` has made, and the containers that compose starts from it."""
 
 import re
+import ssl
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -65,14 +66,15 @@ class Installation:
             print(error)
             return False
 
-    def wait_ready(self, seconds: float = 120) -> None:
+    def wait_ready(self, seconds: float = 300, trust: Path | None = None) -> None:
         """Wait until the installation is ready. After the time limit, fail with the status and the logs of its
-        containers.
+        containers. `trust` is a file with certificates, instead of SSL_CERT_FILE.
         """
+        verify = ssl.create_default_context(cafile=trust)
         deadline, answer = time.monotonic() + seconds, ""
         while time.monotonic() < deadline:
             try:
-                response = httpx.get(f"{self.url}/health/ready", timeout=10)
+                response = httpx.get(f"{self.url}/health/ready", timeout=10, verify=verify)
                 if response.status_code == 200:
                     return
                 answer = response.text

@@ -1,0 +1,93 @@
+"""Tests of what the wheel and the sdist contain, and of the dependencies that they declare."""
+
+import ast
+import re
+import subprocess
+import sys
+import tarfile
+from importlib.metadata import Distribution, packages_distributions
+from pathlib import Path
+from zipfile import ZipFile
+
+import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+from packaging.version import Version
+
+from tests.package.wheel import CHECKOUT, build
+from vertex.version import VERSION
+
+METADATA = f"vertex_mpc-{VERSION}.dist-info"
+NOT_PRODUCT = ("tests", "docs", "client", ".ci")
+# Packages that the code needs, but only names in a string, or that another package imports for it.
+NOT_IMPORTED = {"whitenoise", "httptools"}
+
+
+def contents(wheel: ZipFile) -> dict[str, bytes]:
+    return {name: wheel.read(name) for name in wheel.namelist()}
+
+
+def locked(name: str) -> set[tuple[str, str]]:
+    return set(re.findall(r"^([\w.-]+)==(\S+)", (CHECKOUT / name).read_text(), re.MULTILINE))
+
+
+@pytest.fixture
+def declared(packages: Path) -> dict[str, Requirement]:
+    requirements = map(Requirement, Distribution.at(packages / METADATA).requires)
+    return {canonicalize_name(each.name): each for each in requirements}
+
+
+def test_wheel_has_every_file_of_the_product_and_no_other(wheel: ZipFile) -> None:
+    command = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
+    listed = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=True).stdout.splitlines()
+    names = {name.removeprefix("client/src/") for name in listed if (CHECKOUT / name).is_file()}
+    product = {name for name in names if "/" in name and name.partition("/")[0] not in NOT_PRODUCT}
+    assert {".html", ".css", ".lua", ".yaml", ".json", ".sh", ".cfg"} <= {Path(name).suffix for name in product}
+    assert {name for name in wheel.namelist() if not name.startswith((METADATA, "deploy/context/"))} == product
+
+
+def test_sdist_builds_the_same_wheel(wheel: ZipFile, tmp_path: Path) -> None:
+    with tarfile.open(build(CHECKOUT, "sdist", tmp_path)) as sdist:
+        for member in sdist:
+            (tmp_path / member.name).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / member.name).write_bytes(sdist.extractfile(member).read())
+    again = build(tmp_path / f"vertex_mpc-{VERSION}", "wheel", tmp_path)
+    assert contents(ZipFile(again)) == contents(wheel)
+
+
+def test_own_wheel_of_the_client_has_the_same_code(wheel: ZipFile, tmp_path: Path) -> None:
+    def code(archive: ZipFile) -> dict[str, bytes]:
+        return {name: data for name, data in contents(archive).items() if name.startswith("vertex_client/")}
+
+    assert code(ZipFile(build(CHECKOUT / "client", "wheel", tmp_path))) == code(wheel) != {}
+
+
+def test_declared_dependencies_are_the_imported_packages(wheel: ZipFile, declared: dict[str, Requirement]) -> None:
+    modules = set()
+    for name in wheel.namelist():
+        for node in ast.walk(ast.parse(wheel.read(name))) if name.endswith(".py") else ():
+            if isinstance(node, ast.Import):
+                modules |= {alias.name.partition(".")[0] for alias in node.names}
+            elif isinstance(node, ast.ImportFrom) and not node.level:
+                modules.add(node.module.partition(".")[0])
+    foreign = modules - sys.stdlib_module_names - {name.partition("/")[0] for name in wheel.namelist()}
+    providers = packages_distributions()
+    imported = {canonicalize_name(package) for module in foreign for package in providers.get(module, [module])}
+    assert imported | NOT_IMPORTED == declared.keys()
+
+
+def test_lock_of_the_image_has_the_tested_version_of_each_dependency(declared: dict[str, Requirement]) -> None:
+    pins = locked("requirements.lock")
+    assert {pin for pin in pins if pin[0] in declared} <= locked("requirements-dev.lock")
+    assert {name for name, each in declared.items() if not each.marker} <= {name for name, _ in pins}
+    assert [pin for pin in pins if pin[0] in declared and pin[1] not in declared[pin[0]].specifier] == []
+
+
+def test_packages_whose_internals_are_used_allow_only_tested_minor_versions(declared: dict[str, Requirement]) -> None:
+    marked = re.findall(r"^([\w-]+).*# .*Internals:", (CHECKOUT / "requirements.txt").read_text(), re.MULTILINE)
+    assert {"Django", "psycopg", "uvicorn"} <= set(marked)
+    for name in map(canonicalize_name, marked):
+        tested = sorted(Version(version) for package, version in locked("requirements.lock") if package == name)
+        oldest, newest = tested[0], tested[-1]
+        untested = [f"{newest.major}.{newest.minor + 1}", f"{oldest.major}.{max(oldest.minor - 1, 0)}.dev0"]
+        assert list(declared[name].specifier.filter(untested, prereleases=True)) == [], name
