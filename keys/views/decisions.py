@@ -12,10 +12,12 @@ from audit.models import Decision
 from keys import stopping
 from keys.accounts.tokens import principal_in
 from keys.models import Stop
+from keys.policies.as_approval import approval_of, approvals
 from keys.request_fields import PageSerializer
 from keys.selectors import fields_of, seen_by
 from keys.serializers.decisions import DecisionDetailAnswer, DecisionListAnswer, ReasonSerializer, StopAnswer
 from keys.serializers.people import DecisionSerializer
+from keys.views.approvals import ApprovalAnswer
 from keys.views.base import ApiView, OperatorDecision, ReaderView, operator_answer, paged, valid
 from vertex.errors import ApiError
 from vertex.openapi import refuses
@@ -60,17 +62,25 @@ class DecisionView(ApiView):
         return Response(_shown(_found(request, decision_id)))
 
 
+class ApprovedAnswer(DecisionDetailAnswer):
+    approval = ApprovalAnswer(required=False, help_text="The decision as `/approvals` lists it, if it is listed there.")
+
+
 class Approve(OperatorDecision):
     """POST /decisions/{id}/approve"""
 
     @refuses("not_found", "already_voted", "policy_validation_failed")
-    @extend_schema(request=DecisionSerializer, responses={200: DecisionDetailAnswer})
+    @extend_schema(request=DecisionSerializer, responses={200: ApprovedAnswer})
     def post(self, request: Request, decision_id: str) -> Response:
         """Approve a request or a proposal. If two operators must decide, the second one does it at the console."""
         fields, decision = valid(DecisionSerializer, request.data), _open(request, decision_id)
+        # The client's `approve(id)` calls this route, also in programs that took the id and the hash from `/approvals`.
+        is_approval = approvals().filter(id=decision.id).exists()
+        if is_approval and fields.get("statement_hash") == bytes.fromhex(approval_of(decision)["statement_hash"]):
+            fields = {**fields, "statement_hash": bytes(decision.statement_hash)}
         answer = operator_answer(request, fields, acknowledged=True)
         taken = audit.decide(kind=decision.kind, subject=decision.subject, answer=answer, arguments=decision.arguments)
-        return Response(_shown(taken))
+        return Response(_shown(taken) | ({"approval": approval_of(taken)} if is_approval else {}))
 
 
 class Reject(OperatorDecision):

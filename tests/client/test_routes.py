@@ -292,7 +292,7 @@ def example(schema: dict[str, Any]) -> Any:
             return 1
 
 
-@pytest.mark.parametrize("name", sorted(TABLE.keys() - {"approvals", "deny"}))  # these return the JSON unread
+@pytest.mark.parametrize("name", TABLE)
 def test_documented_answers_can_be_read(name: str) -> None:
     call, line, _ = TABLE[name]
     method, path = line.partition("?")[0].split()

@@ -139,3 +139,16 @@ def test_stored_decision_with_only_the_name_of_its_rule_is_listed(
     holding.delete()
     [shown] = listed(admin)
     assert (shown["state"], shown["rule_id"]) == ("expired", "00000000-0000-0000-0000-000000000000")
+
+
+def test_route_of_decisions_accepts_the_hash_of_an_approval_and_returns_the_approval(
+    key: KeyShare, holding: Rule, admin: Api
+) -> None:
+    assert not passes(key)
+    [shown] = listed(admin)
+    route = f"POST /decisions/{shown['approval_id']}/approve"
+    assert error_of(admin.call(route, {"statement_hash": "00" * 32})) == (400, "bad_request_params")
+    taken = json.loads(admin.call(route, {"statement_hash": shown["statement_hash"]}).content)
+    assert (taken["state"], taken["approval"]["state"]) == ("taken", "approved")
+    assert [taken["approval"]] == listed(admin)
+    assert passes(key)
