@@ -1,4 +1,5 @@
 from django.apps import AppConfig
+from django.db.models.signals import post_migrate, pre_migrate
 
 
 class KeysConfig(AppConfig):
@@ -12,6 +13,7 @@ class KeysConfig(AppConfig):
         from keys import names as own
         from keys.accounts.logins import login_failure_record, login_record, logout_record
         from keys.accounts.operators import OperatorGroups, RemovePasskeys
+        from keys.migrating import check_way_back, update_groups
         from keys.policies.approvals import CALLS
         from keys.policies.services import CHANGES
         from keys.services.key_export import ExportHandler
@@ -40,6 +42,8 @@ class KeysConfig(AppConfig):
             *CHANGES,
         ):
             services.register(decision_kind)
+        pre_migrate.connect(check_way_back, sender=self)
+        post_migrate.connect(update_groups, sender=self)
         user_logged_in.connect(login_record)
         user_logged_out.connect(logout_record)
         user_login_failed.connect(login_failure_record)

@@ -1,4 +1,68 @@
 from django.db import migrations, models
+from django.db.models import F
+from django.db.models.functions import Coalesce
+
+from audit import chain
+
+# The kinds of decisions that exist before this migration, with the same facts.
+KEPT = ("lift_bans", "supersede", "carry", "agree", "discard")
+
+
+def digest(tag, statement):
+    return chain.digest(tag, chain.canonical(statement).encode())
+
+
+def proposals_to_decisions(apps, schema_editor):
+    """Make a decision of each proposal to delete a share."""
+    Decision, Deletion = apps.get_model("audit", "Decision"), apps.get_model("audit", "Deletion")
+    Decision.objects.update(asked_by=F("proposed_by"))
+    # Letting a restored share act is another kind of decision now, whose facts include the share's policy.
+    Decision.objects.filter(state="proposed", kind="agree", statement__has_key="key_id").update(state="void")
+    for deletion in Deletion.objects.filter(own=True).exclude(proposed_by=None).iterator():
+        state = state_of(deletion)
+        decided = state in ("taken", "rejected")
+        decision = Decision.objects.create(
+            kind="deletion",
+            subject=str(deletion.id),
+            state=state,
+            statement=deletion.statement,
+            statement_hash=digest("decision", deletion.statement),
+            reason=deletion.reason,
+            asked_by=deletion.proposed_by,
+            proposed_by=deletion.proposed_by,
+            decided_by=deletion.decided_by if decided else None,
+            decided_at=deletion.decided_at if decided else None,
+        )
+        Decision.objects.filter(id=decision.id).update(created_at=deletion.proposed_at)
+
+
+def state_of(deletion):
+    """Return the state of a deletion's proposal. After a vote to abort, only a later proposal is open."""
+    if deletion.decided_at is not None and deletion.decided_at >= deletion.proposed_at:
+        return "rejected" if deletion.confirmed_at is None else "taken"
+    waits = deletion.state == "pending" or (deletion.state == "aborted" and deletion.aborted_at < deletion.proposed_at)
+    return "proposed" if waits and bytes(deletion.proposed_hash) == bytes(deletion.statement_hash) else "void"
+
+
+def decisions_to_proposals(apps, schema_editor):
+    """Move the proposals of deletions back into the ledger, and make void what the older tables can't hold."""
+    Decision, Deletion = apps.get_model("audit", "Decision"), apps.get_model("audit", "Deletion")
+    proposals = Decision.objects.filter(kind="deletion", state__in=["proposed", "taken"]).exclude(proposed_by=None)
+    newest = {each.subject: each for each in proposals.order_by("created_at")}
+    for deletion in Deletion.objects.iterator():
+        deletion.statement_hash = digest("deletion", deletion.statement)
+        deletion.approved_hash = deletion.statement_hash if deletion.decided_at is not None else None
+        proposal = newest.get(str(deletion.id))
+        if proposal is not None and proposal.statement == deletion.statement:
+            deletion.proposed_by, deletion.proposed_at = proposal.proposed_by, proposal.created_at
+            deletion.proposed_hash, deletion.reason = deletion.statement_hash, proposal.reason
+        deletion.save()
+    Decision.objects.filter(kind="deletion").delete()
+    Decision.objects.filter(proposed_by=None).update(proposed_by=Coalesce("decided_by", "asked_by"))
+    # The older release marks no approval as used, so none may be valid after the next upgrade. The event log keeps
+    # who decided what.
+    others = Decision.objects.exclude(kind__in=KEPT, state__in=["proposed", "taken"])
+    others.update(state="void", decided_by=None, decided_at=None)
 
 
 class Migration(migrations.Migration):
@@ -33,6 +97,39 @@ class Migration(migrations.Migration):
             old_name='proposed_at',
             new_name='created_at',
         ),
+        migrations.AddField(
+            model_name='decision',
+            name='arguments',
+            field=models.JSONField(default=dict),
+        ),
+        migrations.AddField(
+            model_name='decision',
+            name='asked_by',
+            field=models.CharField(default='', max_length=200),
+            preserve_default=False,
+        ),
+        migrations.AddField(
+            model_name='decision',
+            name='user_id',
+            field=models.UUIDField(null=True),
+        ),
+        migrations.AlterField(
+            model_name='decision',
+            name='proposed_by',
+            field=models.CharField(max_length=200, null=True),
+        ),
+        migrations.AlterField(
+            model_name='decision',
+            name='state',
+            field=models.CharField(choices=[('proposed', 'Proposed'), ('taken', 'Taken'), ('used', 'Used'), ('rejected', 'Rejected'), ('void', 'Void'), ('expired', 'Expired')], default='proposed', max_length=8),
+        ),
+        # On the way back the column must be empty at first.
+        migrations.AlterField(
+            model_name='deletion',
+            name='statement_hash',
+            field=models.BinaryField(max_length=32, null=True),
+        ),
+        migrations.RunPython(proposals_to_decisions, decisions_to_proposals),
         migrations.RemoveField(
             model_name='deletion',
             name='approved_hash',
@@ -52,37 +149,6 @@ class Migration(migrations.Migration):
         migrations.RemoveField(
             model_name='deletion',
             name='statement_hash',
-        ),
-        migrations.AddField(
-            model_name='decision',
-            name='arguments',
-            field=models.JSONField(default=dict),
-        ),
-        migrations.AddField(
-            model_name='decision',
-            name='asked_by',
-            field=models.CharField(default='', max_length=200),
-            preserve_default=False,
-        ),
-        # Make open proposals void, because statements have other facts now. Operators must propose them again.
-        migrations.RunSQL(
-            "UPDATE audit_decision SET asked_by = proposed_by, state = CASE state WHEN 'proposed' THEN 'void' ELSE state END",
-            migrations.RunSQL.noop,
-        ),
-        migrations.AddField(
-            model_name='decision',
-            name='user_id',
-            field=models.UUIDField(null=True),
-        ),
-        migrations.AlterField(
-            model_name='decision',
-            name='proposed_by',
-            field=models.CharField(max_length=200, null=True),
-        ),
-        migrations.AlterField(
-            model_name='decision',
-            name='state',
-            field=models.CharField(choices=[('proposed', 'Proposed'), ('taken', 'Taken'), ('used', 'Used'), ('rejected', 'Rejected'), ('void', 'Void'), ('expired', 'Expired')], default='proposed', max_length=8),
         ),
         migrations.AddIndex(
             model_name='decision',

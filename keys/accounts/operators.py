@@ -61,7 +61,7 @@ class OperatorEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_
 def groups_ensure() -> None:
     """Create the groups of operators and set their permissions.
 
-    Run this after the database migrations, because these create the permissions.
+    `migrate` calls this at its end, because the migrations create the permissions.
     """
     for name, permissions in GROUPS.items():
         group, _ = Group.objects.get_or_create(name=name)

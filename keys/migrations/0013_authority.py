@@ -1,9 +1,96 @@
+from datetime import timedelta
+
+from django.conf import settings
 from django.db import migrations, models
+from django.utils import timezone
+
+# Subject and facts come from the running code, because it must recognise the repeated call.
+from audit.services import statement_hash
+from keys.policies.approvals import arguments_of, statement_of, subject_of
+from keys.policies.as_approval import request_digest
+from keys.policies.request import GuardedCall
+
+DECISION_STATE = {"pending": "proposed", "approved": "taken", "denied": "rejected", "used": "used", "expired": "expired"}
+APPROVAL_STATE = {new: old for old, new in DECISION_STATE.items()} | {"void": "expired"}
+
+
+def approvals_to_decisions(apps, schema_editor):
+    """Make a decision of each approval, with the same id and times."""
+    Approval, Decision = apps.get_model("keys", "Approval"), apps.get_model("audit", "Decision")
+    rows = Approval.objects.select_related("rule", "share__user").order_by("created_at")
+    # Several spellings of a signature are one call now. A recent denial of one holds for all, and only one can wait.
+    recent = timezone.now() - timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
+    denied = {subject_of(call_of(row), row.rule) for row in rows.filter(state="denied", decided_at__gte=recent)}
+    waiting = set()
+    for row in rows.iterator():
+        call, state = call_of(row), DECISION_STATE[row.state]
+        subject, arguments = subject_of(call, row.rule), arguments_of(call, row.rule)
+        if (state in ("proposed", "taken") and subject in denied) or (state == "proposed" and subject in waiting):
+            state = "void"
+        if state == "proposed":
+            waiting.add(subject)
+        decided = {"decided_by": row.decided_by, "decided_at": row.decided_at} if row.decided_at is not None else {}
+        if decided and state in ("void", "expired"):  # a constraint forbids the two fields in these states
+            arguments |= {"decided_by": row.decided_by, "decided_at": row.decided_at.isoformat()}
+            decided = {}
+        statement = statement_of(row.share, arguments)
+        Decision.objects.create(
+            id=row.id,
+            kind="call",
+            subject=subject,
+            arguments=arguments,
+            state=state,
+            statement=statement,
+            statement_hash=statement_hash(statement),
+            reason=row.reason,
+            user_id=row.user_id,
+            asked_by=f"user:{row.user_id}",
+            **decided,
+        )
+        Decision.objects.filter(id=row.id).update(created_at=row.created_at)
+
+
+def call_of(approval):
+    return GuardedCall(approval.share, approval.action, approval.request)
+
+
+def decisions_to_approvals(apps, schema_editor):
+    """Make an approval of each decision about a held call, unless its rule or its key was deleted."""
+    Approval, Decision = apps.get_model("keys", "Approval"), apps.get_model("audit", "Decision")
+    Rule, KeyShare = apps.get_model("keys", "Rule"), apps.get_model("keys", "KeyShare")
+    calls, unused = Decision.objects.filter(kind="call"), set()
+    for decision in calls.order_by("-created_at").iterator():
+        arguments, state = decision.arguments, APPROVAL_STATE[decision.state]
+        by_name = {"name": arguments["rule"], "created_at__lte": decision.created_at}
+        rule = Rule.objects.filter(**({"id": arguments["rule_id"]} if "rule_id" in arguments else by_name)).first()
+        share = KeyShare.objects.filter(id=arguments["key_id"]).first()
+        if rule is None or share is None:
+            continue
+        digest = request_digest(arguments)
+        if state in ("pending", "approved"):  # only the newest approval of a call can be in these states
+            state = "expired" if (rule.id, digest) in unused else state
+            unused.add((rule.id, digest))
+        Approval.objects.create(
+            id=decision.id,
+            rule=rule,
+            share=share,
+            user_id=share.user_id,
+            action=arguments["action"],
+            request=arguments["request"] | arguments.get("room", {}),
+            digest=digest,
+            state=state,
+            decided_by=decision.decided_by or arguments.get("decided_by", ""),
+            decided_at=decision.decided_at or arguments.get("decided_at"),
+            reason=decision.reason,
+        )
+        Approval.objects.filter(id=decision.id).update(created_at=decision.created_at)
+    calls.delete()
 
 
 class Migration(migrations.Migration):
 
     dependencies = [
+        ('audit', '0003_authority'),
         ('keys', '0012_inbox'),
     ]
 
@@ -38,6 +125,7 @@ class Migration(migrations.Migration):
                 'constraints': [models.CheckConstraint(condition=models.Q(('id', 1)), name='one_stop')],
             },
         ),
+        migrations.RunPython(approvals_to_decisions, decisions_to_approvals),
         migrations.DeleteModel(
             name='Approval',
         ),
