@@ -21,6 +21,7 @@ from relay.settings import Settings, SettingsError
 from relay.store import Store
 from relay.wakes import Wakes
 from server.tuning import tune_process
+from vertex.version import RELAY_API_VERSION, VERSION
 
 READY_TIMEOUT = 2.0
 SIGTERM_DELAY = 0.3  # seconds that uvicorn needs to mark its connections as closing
@@ -115,6 +116,8 @@ class Application:
             if not await service.ready():
                 raise Refusal("not_ready")
             await answer(send, 200, {})
+        elif path == "/version":
+            await answer(send, 200, {"version": VERSION, "relay_api_version": RELAY_API_VERSION})
         else:
             api_key = authorise(scope, service.settings.api_keys)
             handler, name = find(scope["method"], path)

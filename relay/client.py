@@ -18,8 +18,13 @@ from relay.connection import Connection, ConnectionFailed, idle_connections
 from relay.wire import (
     INBOX,
     MAX_ROOMS,
+    MAX_SIGNERS,
     MAX_WAIT,
+    PROTOCOL_SLOT,
+    RELEASES_DIFFER,
     ROOM,
+    SIGNER_DIGITS,
+    SIGNERS_HEADER,
     Error,
     Exchanged,
     ExchangeQuery,
@@ -35,6 +40,9 @@ from relay.wire import (
 __all__ = [
     "MAX_ROOMS",
     "MAX_WAIT",
+    "PROTOCOL_SLOT",
+    "RELEASES_DIFFER",
+    "TOO_OLD",
     "ExchangeQuery",
     "Exchanged",
     "Inbox",
@@ -51,6 +59,7 @@ TIMEOUT = 5.0  # seconds without any data after which a call fails, not counting
 MAX_ERR_MSG = 500  # characters of an error message that are kept
 REPEAT_FOR = 2.0  # seconds for which a failed call is repeated; a relay restarts in about one second
 REPEAT_EVERY = 0.1
+TOO_OLD = "relay_too_old"  # the error type for a relay that doesn't know a field of the request
 _GATEWAY = (502, 503, 504)  # a proxy's answers while the relay restarts
 T = TypeVar("T")
 log = logging.getLogger(__name__)
@@ -96,6 +105,8 @@ def _read(status: int, body: bytes, decoder: _Decoder[T]) -> T:
 
 def _exception(status: int, error: Error) -> RelayRefused | RelayUnavailable:
     message = "".join(filter(str.isprintable, error.err_msg[:MAX_ERR_MSG]))
+    if error.err_type == "bad_request_params" and "unknown field" in message:
+        return RelayRefused(TOO_OLD, "the relay is too old for this vertex: its operator must upgrade it")
     if 400 <= status < 500 and status != HTTPStatus.TOO_MANY_REQUESTS:
         return RelayRefused(error.err_type, message)
     return (_Restarting if status in _GATEWAY else RelayUnavailable)(f"the relay answered {status}: {message}")
@@ -141,6 +152,7 @@ class Relay:
         min_size: int,
         max_size: int,
         group: str = "",
+        signers: Sequence[str] = (),
         wait: int = 0,
         room_size: int = 0,
         messages: Sequence[Message] = (),
@@ -154,7 +166,8 @@ class Relay:
         relay reports it to `inbox`.
 
         The room expires if not all parties have joined by `until` (Unix seconds). Only parties that name the same
-        `group` (hex) can join the room, or refuse to join it."""
+        `group` (hex) can join the room, or refuse to join it. `signers` are the parties of the key that signs. If one
+        of them tries to join with protocol 1, which has no groups, the relay refuses the room with `RELEASES_DIFFER`."""
         body = {
             "party": party,
             "inbox": inbox,
@@ -165,7 +178,9 @@ class Relay:
             "group": group,
             **_if_given(room_size=room_size, messages=messages),
         }
-        return self._call("POST", f"{_room(room)}/join", _JOINED, wait=wait or None, body=msgspec.json.encode(body))
+        named = ",".join(each[:SIGNER_DIGITS] for each in signers[:MAX_SIGNERS])
+        path, headers = f"{_room(room)}/join", [f"{SIGNERS_HEADER}: {named}"] if named else []
+        return self._call("POST", path, _JOINED, wait=wait or None, body=msgspec.json.encode(body), headers=headers)
 
     def exchange(
         self,
@@ -240,6 +255,7 @@ class Relay:
         query: str = "",
         body: bytes = b"",
         kind: str = "application/json",
+        headers: Sequence[str] = (),
     ) -> T:
         """Make a call, and repeat it while the relay restarts or if the relay has closed an idle connection.
 
@@ -248,14 +264,14 @@ class Relay:
         """
         begun, first_failure, remaining = time.monotonic(), None, 0
         with self._log_failure():
-            headers = [*self._headers, f"Content-Type: {kind}"]
+            sent = [*self._headers, *headers, f"Content-Type: {kind}"]
             while True:
                 target = path
                 if wait is not None:
                     remaining = max(0, min(wait, MAX_WAIT) - int(1000 * (time.monotonic() - begun)))
                     target = f"{path}?wait={remaining}{query}"
                 try:
-                    return _read(*self._send(method, target, headers, body, remaining / 1000), decoder)
+                    return _read(*self._send(method, target, sent, body, remaining / 1000), decoder)
                 except _Restarting:
                     if first_failure is None:
                         first_failure = time.monotonic()

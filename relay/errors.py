@@ -8,6 +8,11 @@ ERRORS: dict[str, tuple[int, str]] = {
     "method_not_allowed": (405, "this path does not support the method"),
     "room_size": (409, "the room has another size"),
     "room_kind": (409, "the room is used for another kind of session"),
+    "other_release": (
+        409,
+        "the parties run different releases, one with protocol version 1 and one with a later version: "
+        "upgrade all parties",
+    ),
     "room_full": (409, "the room is full"),
     "room_used": (409, "the room was used before and has ended"),
     "party_taken": (409, "the party has joined with another inbox"),

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 import msgspec
 
 from relay.errors import Refusal
-from relay.http import JSON, MSGPACK, Receive, Scope, T, decode, read_body, read_query
+from relay.http import JSON, MSGPACK, Receive, Scope, T, decode, header, read_body, read_query
 from relay.settings import Settings
 from relay.store import Store
 from relay.wakes import Waiter
@@ -15,7 +15,10 @@ from relay.wire import (
     INBOX,
     MAX_BATCH,
     MAX_JSON,
+    MAX_SIGNERS,
     ROOM,
+    SIGNER_DIGITS,
+    SIGNERS_HEADER,
     Batch,
     Done,
     ExchangeQuery,
@@ -30,6 +33,7 @@ from relay.wire import (
 
 _BATCH: msgspec.msgpack.Decoder[Batch] = msgspec.msgpack.Decoder(Batch)
 _ROOMS: msgspec.msgpack.Decoder[RoomExchanges] = msgspec.msgpack.Decoder(RoomExchanges)
+_SIGNERS = re.compile(rb"([0-9a-f]{%d},?){0,%d}" % (SIGNER_DIGITS, MAX_SIGNERS))
 
 
 class Request(msgspec.Struct, frozen=True):
@@ -75,10 +79,14 @@ async def join(request: Request) -> tuple[object, bytes]:
     request.check(body.messages, body.party)
     if body.until <= time.time():
         raise Refusal("bad_request_params", "until is in the past")
+    signers = header(request.scope, SIGNERS_HEADER.lower().encode()) or b""
+    if not _SIGNERS.fullmatch(signers):
+        raise Refusal("bad_request_params", f"the header {SIGNERS_HEADER} is malformed")
+    asked = request.api_key, request.name, body, signers.decode()
     if not (query.wait or body.messages):
-        return await request.store.join(request.api_key, request.name, body), JSON
+        return await request.store.join(*asked), JSON
     with Waiter(request.receive) as waiter:
-        return await request.store.join_and_wait(request.api_key, request.name, body, query.wait, waiter), JSON
+        return await request.store.join_and_wait(*asked, query.wait, waiter), JSON
 
 
 async def exchange(request: Request) -> tuple[object, bytes]:

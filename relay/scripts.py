@@ -10,6 +10,7 @@ from redis import exceptions
 from redis.asyncio import ConnectionPool
 
 from relay.settings import INBOX_LIFE, INBOX_NEWS, UNJOINED_LIFE
+from relay.wire import RELEASES_DIFFER
 
 TIMEOUT = 5.0  # seconds after which a script fails
 CONNECTIONS = 64
@@ -19,7 +20,7 @@ ROOM_FORMAT = 2  # version of a room's fields in Redis; `room.lua` also reads ro
 def _script(*parts: str) -> tuple[str, str]:
     """Return the hash by which Redis knows the script that consists of these files, and its text."""
     text = f"local INBOX_LIFE, INBOX_NEWS, UNJOINED_LIFE = {INBOX_LIFE}, {INBOX_NEWS}, {UNJOINED_LIFE}\n"
-    text += f"local ROOM_FORMAT = {ROOM_FORMAT}\n"
+    text += f"local ROOM_FORMAT, RELEASES_DIFFER = {ROOM_FORMAT}, '{RELEASES_DIFFER}'\n"
     text += "".join((Path(__file__).with_name("lua") / f"{part}.lua").read_text() for part in parts)
     return hashlib.sha1(text.encode(), usedforsecurity=False).hexdigest(), text
 

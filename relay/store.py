@@ -67,32 +67,36 @@ class Store:
             raise Refusal("bad_request_params", f"room_size may be at most {self._settings.max_room_size}")
         return room_size
 
-    async def join_and_wait(self, api_key: str, uuid: str, join: Join, wait: int, waiter: Waiter) -> Joined:
+    async def join_and_wait(
+        self, api_key: str, uuid: str, join: Join, signers: str, wait: int, waiter: Waiter
+    ) -> Joined:
         """Join a room. Return when the room is full or a party has refused, or after `wait` ms.
 
         If the room is full by then, post the request's messages, and return those of the other parties."""
         deadline = monotonic() + wait / 1000
-        joined = await self._join_until(deadline, api_key, uuid, join, waiter)
+        joined = await self._join_until(deadline, api_key, uuid, join, signers, waiter)
         if not (joined.full and join.messages) or waiter.disconnected:
             return joined
         left = max(0, int(1000 * (deadline - monotonic())))
         query = ExchangeQuery(party=join.party, wait=left, want=joined.room_size - 1 or 1)
         return replace(joined, exchanged=await self.exchange(api_key, uuid, query, join.messages, waiter))
 
-    async def _join_until(self, deadline: float, api_key: str, uuid: str, join: Join, waiter: Waiter) -> Joined:
+    async def _join_until(
+        self, deadline: float, api_key: str, uuid: str, join: Join, signers: str, waiter: Waiter
+    ) -> Joined:
         with self._wakes.waiting(api_key, f"join:{uuid}", waiter):
             while True:
                 waiter.reset()
                 last = monotonic() >= deadline or waiter.disconnected or self._wakes.ending
-                joined = await self.join(api_key, uuid, join, waits=not last)
+                joined = await self.join(api_key, uuid, join, signers, waits=not last)
                 if last or joined.full or joined.refused:
                     return joined
                 await waiter.sleep(deadline - monotonic())
                 if waiter.joined:
                     return waiter.joined
 
-    async def join(self, api_key: str, uuid: str, join: Join, *, waits: bool = False) -> Joined:
-        """Join a room, or join it again.
+    async def join(self, api_key: str, uuid: str, join: Join, signers: str, *, waits: bool = False) -> Joined:
+        """Join a room, or join it again. `signers` is the value of the header `SIGNERS_HEADER`, or empty.
 
         Set `waits` if this request waits until the room is full. The party's inbox then gets no news about that.
         """
@@ -109,11 +113,13 @@ class Store:
             join.max_size,
             lives.LONGEST_WAIT,
             full_life(join.kind),
-            join.group,
+            join.group or "",
             self.signatures.process,
             int(waits),
             self._checked(join.room_size),
             self._settings.max_rooms,
+            int(join.group is msgspec.UNSET),
+            signers,
         )
         answer = Joined(
             full=bool(filled),
@@ -215,6 +221,7 @@ class Store:
             limits.max_answer,
             self.signatures.process,
             math.ceil(query.wait / 1000),
+            next((version for each in messages if (version := each.hello_version) is not None), ""),
             *posted,
         )
         if not epoch:  # the room is for a signature, and `answer` is its state

@@ -3,7 +3,7 @@
 import re
 from typing import Annotated, Literal
 
-from msgspec import Meta, Struct
+from msgspec import UNSET, Meta, Struct, UnsetType
 
 MAX_WAIT = 10_000  # milliseconds that one request may wait for messages or events
 MAX_BATCH = 4096  # maximum number of messages in one exchange
@@ -11,6 +11,13 @@ MAX_ROOMS = 16  # maximum number of rooms in one request
 MAX_NEWS = 500  # maximum number of events in one answer
 MAX_JSON = 16 << 10  # maximum size of a JSON body in bytes
 MAX_ROUND = (1 << 31) - 1
+
+PROTOCOL_SLOT = "protocol"  # the `session` of a protocol's messages; receipts and evidence have other names
+# The refusal that the relay itself makes. It is a sentence, because older vertices show it (40 characters) to callers.
+RELEASES_DIFFER = "releases_differ_upgrade_all_parties"
+# A header of `join` that names a key's parties by the first digits of their ids. Older relays refuse unknown fields of
+# the body, but ignore headers.
+SIGNERS_HEADER, SIGNER_DIGITS, MAX_SIGNERS = "Vertex-Signers", 16, 128
 
 ROOM = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 INBOX = re.compile(r"[0-9a-f]{16,128}")
@@ -38,6 +45,12 @@ class Message(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     receiver: Annotated[str, Meta(pattern=r"\A([0-9a-f]{64})?\Z")]
     body: bytes
 
+    @property
+    def hello_version(self) -> int | None:
+        """The protocol version, if this is a hello: a party's first message, which begins with that number."""
+        is_hello = self.round == 0 and self.session == PROTOCOL_SLOT and not self.receiver
+        return self.body[0] if is_hello and self.body else None
+
 
 Batch = Annotated[tuple[Message, ...], Meta(max_length=MAX_BATCH)]
 
@@ -50,7 +63,9 @@ class Join(Struct, frozen=True, forbid_unknown_fields=True):
     """A party's request to join a room. The party waits until `until` (Unix seconds) for the others.
 
     The request is refused if the room's size is not between `min_size` and `max_size`. If there is no such room,
-    `room_size` creates it. `messages` are posted once the room is full, but only if this request still waits then."""
+    `room_size` creates it. `messages` are posted once the room is full, but only if this request still waits then.
+
+    Only vertices of protocol 1 leave out `group`. It then counts as empty."""
 
     party: Identity
     inbox: Annotated[str, Meta(pattern=rf"\A{INBOX.pattern}\Z")]
@@ -58,7 +73,7 @@ class Join(Struct, frozen=True, forbid_unknown_fields=True):
     until: Annotated[int, Meta(ge=0, le=1 << 40)]
     min_size: Annotated[int, Meta(ge=0, le=1 << 16)]
     max_size: Annotated[int, Meta(ge=0, le=1 << 16)]
-    group: Group = ""
+    group: Group | UnsetType = UNSET
     room_size: Annotated[int, Meta(ge=0, le=1 << 16)] = 0
     messages: Batch = ()
 

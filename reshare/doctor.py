@@ -19,6 +19,7 @@ from keys.sessions.relays import relay, resolve
 from relay.client import Message, RelayRefused, RelayUnavailable
 from reshare.services.reconcile import NotDurable, check_durability
 from vertex import liveness
+from vertex.relay_version import RelayTooOld, check_relay_version
 from vertex.version import VERSION
 
 EXPIRES_SOON = timedelta(days=30)
@@ -108,6 +109,11 @@ def _relay() -> Iterator[Fault]:
             yield Fault(str(error), "let the proxy in front of the relay pass bodies of 17 MB")
     except RelayUnavailable as error:
         yield Fault(str(error), "check VERTEX_RELAY_URL, and VERTEX_RELAY_CA if its certificate is self-signed")
+        return
+    try:
+        check_relay_version()
+    except RelayTooOld as error:
+        yield Fault(str(error), f"ask its operator to upgrade it to release {VERSION}: docs/relay.md")
 
 
 def _processes() -> Iterator[Fault]:
@@ -126,7 +132,7 @@ def _address() -> Iterator[Fault]:
     # API clients verify the certificate themselves. So this only checks that the address reaches this vertex, and that
     # the certificate does not expire soon.
     answer = httpx.get(url.join("/version"), verify=False, timeout=5)  # noqa: S501
-    if answer.status_code != httpx.codes.OK or answer.json() != {"version": VERSION}:
+    if answer.status_code != httpx.codes.OK or answer.json().get("version") != VERSION:
         yield Fault(f"{url} does not reach this vertex", "let the proxy pass calls on to `web`, with their Host header")
     pem = ssl.get_server_certificate((url.host, url.port or 443), timeout=5)
     ends = x509.load_pem_x509_certificate(pem.encode()).not_valid_after_utc

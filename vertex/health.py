@@ -9,6 +9,7 @@ import structlog
 from django.conf import settings
 from django.db import connection
 from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
@@ -17,7 +18,8 @@ from vertex import liveness
 from vertex.errors import ApiError
 from vertex.openapi import Text, refuses
 from vertex.outbound import relay_trust
-from vertex.version import VERSION
+from vertex.relay_version import RelayTooOld, check_relay_version
+from vertex.version import PROTOCOL_VERSION, RELAY_API_VERSION, VERSION
 
 logger = structlog.get_logger(__name__)
 
@@ -37,6 +39,7 @@ def _redis() -> bool:
 def _relay() -> bool:
     url = f"{settings.VERTEX_RELAY_URL.rstrip('/')}/health/ready"
     httpx.get(url, timeout=2, verify=relay_trust()).raise_for_status()
+    check_relay_version()
     return True
 
 
@@ -72,7 +75,7 @@ class Readiness:
         return list(self._failing)
 
     def _check(self) -> None:
-        failing = {name: why for name, check in CHECKS.items() if (why := _failure(check)) is not None}
+        failing = dict(failure for name, check in CHECKS.items() if (failure := _failure(name, check)))
         for name, why in failing.items():
             if why != self._failing.get(name):  # log a failure once, not at each probe
                 logger.warning("health_check_failed", check=name, error=why)
@@ -82,12 +85,17 @@ class Readiness:
 readiness = Readiness()
 
 
-def _failure(check: Callable[[], bool]) -> str | None:
-    """Return the reason why a check fails, or None if it passes. Catch all exceptions, so that the probe can't fail."""
+def _failure(name: str, check: Callable[[], bool]) -> tuple[str, str] | None:
+    """Return what callers and the log learn about a failed check, or None if it passes.
+
+    Catch all exceptions, so that the probe can't fail.
+    """
     try:
-        return None if check() else "no heartbeat"
+        return None if check() else (name, "no heartbeat")
+    except RelayTooOld as error:
+        return f"{name} (too old: upgrade it)", str(error)
     except Exception as error:
-        return f"{type(error).__name__}: {error}"
+        return name, f"{type(error).__name__}: {error}"
 
 
 class Probe(APIView):
@@ -120,10 +128,20 @@ class Ready(Probe):
         return Response({"status": "ready"})
 
 
+class VersionAnswer(serializers.Serializer[dict[str, object]]):
+    """The release of a vertex, and what it works with."""
+
+    version = serializers.CharField()
+    protocol_version = serializers.IntegerField(help_text="All parties of a call need the same.")
+    relay_api_version = serializers.IntegerField(help_text="The relay needs this version of its API, or a later one.")
+
+
 class Version(Probe):
     """GET /version"""
 
-    @extend_schema(responses=Text("version"), auth=[])
+    @extend_schema(responses=VersionAnswer, auth=[])
     def get(self, request: Request) -> Response:
-        """Return the version of this software."""
-        return Response({"version": VERSION})
+        """Return the version of this software, of its protocol, and of the relay's API that it needs."""
+        return Response(
+            {"version": VERSION, "protocol_version": PROTOCOL_VERSION, "relay_api_version": RELAY_API_VERSION}
+        )

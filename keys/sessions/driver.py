@@ -18,14 +18,15 @@ from keys.sessions.lease import Lease
 from keys.sessions.message_log import SessionLog
 from keys.sessions.receipt_exchange import RECEIPT
 from keys.sessions.relays import exchange
-from keys.sessions.rooms import JOIN_WAIT, is_unknown_room, join, refused_error, restore_room
-from mpc.envelope import is_equivocation, session_of
+from keys.sessions.rooms import JOIN_WAIT, is_unknown_room, join, refused_error, releases_differ, restore_room
+from mpc.envelope import is_equivocation, open_body, session_of
 from mpc.hello import HELLO_ROUND
-from mpc.protocol import Frame, Protocol, SeededRng, Step, SystemRng
+from mpc.params import VERSION
+from mpc.protocol import BROADCAST, Frame, Protocol, SeededRng, Step, SystemRng
 from mpc.sharing import ranks
-from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
+from relay.client import PROTOCOL_SLOT, Exchanged, Message, RelayRefused, RelayUnavailable
+from vertex.errors import ApiError
 
-SLOT = "protocol"  # name of the protocol's messages in a room; receipts and evidence have other names
 # Seconds without new messages after which a worker releases a durable session. Other parties may compute for seconds if
 # many keys are generated or moved at once, and the replay of a released session costs more than a waiting thread.
 PARK_AFTER = 6.0
@@ -57,7 +58,7 @@ class Refused(Exception):
     """
 
     def __init__(self, err_type: str) -> None:
-        super().__init__(f"another party refused the call that names this room ({err_type})")
+        super().__init__(refused_error(err_type).message)
 
 
 class Driver:
@@ -107,7 +108,7 @@ class Driver:
             self._log.send(step.round, step.frames)
             inbound = [frame for frame in self._log.inbound(step.round) if step.accept(frame)]
         stored = len(inbound)
-        outgoing = [Message(SLOT, f.round, f.sender.hex(), f.receiver.hex(), f.body) for f in step.frames]
+        outgoing = [Message(PROTOCOL_SLOT, f.round, f.sender.hex(), f.receiver.hex(), f.body) for f in step.frames]
         quiet_until = time.monotonic() + (PARK_AFTER if self._log else ROUND_WAIT)
         while missing := self._missing(step, inbound):
             if time.monotonic() > self._until:
@@ -210,15 +211,18 @@ class Driver:
         for message in answer.messages:
             if message.session == EVIDENCE:
                 self._check_evidence(message.body)
+            _check_version(message)
         if answer.refused:
             raise Refused(answer.refused)
-        if self._session.cursor == self._cursor and all(message.session == SLOT for message in answer.messages):
+        if self._session.cursor == self._cursor and all(
+            message.session == PROTOCOL_SLOT for message in answer.messages
+        ):
             self._session.cursor = answer.cursor  # the exchange of receipts need not read these messages again
         self._cursor = answer.cursor
         for message in answer.messages:
             if message.session.startswith(RECEIPT):
                 self._handler.receive_early_receipt(self._session, self._lease, message.body)
-            elif message.session == SLOT:
+            elif message.session == PROTOCOL_SLOT:
                 sender, receiver = bytes.fromhex(message.sender), bytes.fromhex(message.receiver)
                 self._keep_unread(Frame(message.round, sender, receiver, message.body))
 
@@ -246,3 +250,15 @@ class Driver:
         scheme = self._session.share.scheme
         if blame := judge_evidence(evidence, sid=self._sid, scheme=scheme, coordinates=ranks(parties)):
             raise blame
+
+
+def _check_version(message: Message) -> None:
+    """Raise ApiError if the message is a signed hello of another protocol version.
+
+    Only the envelope is read, because the content of a later version may be unreadable here.
+    """
+    version = message.hello_version
+    if version is not None and version != VERSION:
+        hello = Frame(HELLO_ROUND, bytes.fromhex(message.sender), BROADCAST, message.body)
+        if open_body(hello, "hello", session_of(hello), version) is not None:
+            raise ApiError("executor_result", releases_differ(version))

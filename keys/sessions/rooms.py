@@ -13,8 +13,9 @@ from keys.models import KeyShare, ProtocolSession
 from keys.sessions.batches import step_aside
 from keys.sessions.relays import inbox, relay
 from mpc.hashing import TH
-from relay.client import Joined, Message, RelayRefused, RelayUnavailable
+from relay.client import RELEASES_DIFFER, TOO_OLD, Joined, Message, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
+from vertex.version import PROTOCOL_VERSION, VERSION
 
 # Seconds that a worker waits for the other parties to join a room. A call can't be cancelled meanwhile, so this wait
 # must be shorter than the shortest time limit of a call (1 second).
@@ -60,8 +61,19 @@ class RoomRefused(ApiError):
     """The error for a room that this party can't use. It is not reported to the other parties in the room."""
 
 
+def releases_differ(other: int | None = None) -> str:
+    """Return the message for parties with different protocol versions. ``other`` is another party's, if known."""
+    return (
+        f"the parties run different releases: {VERSION} with protocol version {PROTOCOL_VERSION} here, "
+        f"{'another protocol version' if other is None else f'protocol version {other}'} at another party; "
+        "upgrade all parties to the same release, then repeat the call with a new room"
+    )
+
+
 def refused_error(err_type: str) -> RoomRefused:
-    """Return the error for a call that another party has refused."""
+    """Return the error for a call that another party, or the relay, has refused."""
+    if err_type == RELEASES_DIFFER:
+        return RoomRefused("executor_result", releases_differ())
     return RoomRefused("executor_result", f"another party refused the call that names this room ({err_type[:40]})")
 
 
@@ -98,11 +110,16 @@ def join(session: ProtocolSession, *, wait: float = 0.0, messages: Sequence[Mess
             min_size=min_size,
             max_size=max_size,
             group=group_of(session.share, session.room) if session.kind == "sign" else "",
+            signers=session.share.parties if session.kind == "sign" else (),
             wait=int(1000 * wait),
             room_size=session.room_size or 0,
             messages=messages,
         )
     except RelayRefused as refusal:
+        if refusal.err_type == TOO_OLD:
+            raise RoomRefused("executor_result", refusal.message) from refusal
+        if refusal.err_type == "other_release":  # the relay says this only of protocol 1
+            raise RoomRefused("executor_result", releases_differ(1)) from refusal
         if messages and refusal.err_type not in ROOM_REFUSALS:
             raise
         message = ROOM_REFUSALS.get(refusal.err_type, refusal.message)

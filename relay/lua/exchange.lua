@@ -1,9 +1,10 @@
 -- Arguments: uuid, party, epoch and position to read after, least number of messages to return, epoch for an empty Redis,
 -- limits on messages and bytes of the room, on bytes of the API key and on bytes of the answer, id of the relay's process,
--- seconds that the request waits if there are too few messages, then slot, receiver, body of each message
+-- seconds that the request waits if there are too few messages, protocol version of the party's hello or '',
+-- then slot, receiver, body of each message
 -- Returns: epoch, position, refused or '', then slot, body of each message
 -- In the room of a signature, it stores no messages, and returns: '', then the result of `claim`
-local ME, PROCESS, FIRST = ARGV[2], ARGV[11], 13
+local ME, PROCESS, PROTOCOL, FIRST = ARGV[2], ARGV[11], ARGV[13], 14
 if not room.size then return {'room_not_found'} end
 if room.ended then return {'room_used'} end
 if room['by:' .. ME] ~= USED then return {'not_joined'} end
@@ -58,6 +59,14 @@ if #fresh > 0 then
     end
   end
   if #names > 0 then wake(names) end
+end
+
+-- Compare the hellos, not the parties' releases, because parties of all releases can exchange receipts.
+if PROTOCOL ~= '' and not room.protocol then
+  redis.call('HSET', ROOM, 'protocol', PROTOCOL)
+elseif PROTOCOL ~= '' and PROTOCOL ~= room.protocol and not refused then
+  refused = RELEASES_DIFFER
+  refuse(room.group, refused, ME)
 end
 
 local age, position, start = epoch(ARGV[6]), '0-0', '-'

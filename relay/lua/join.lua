@@ -1,6 +1,7 @@
 -- Arguments: uuid, party, inbox, kind, until, smallest and largest size, longest wait, seconds that a full room lives,
 -- group, id of the relay's process, 1 if the request waits in this process until the room is full or else 0,
--- size of the room to create if there is none or else 0, limit on rooms
+-- size of the room to create if there is none or else 0, limit on rooms, 1 if the party speaks protocol 1 or else 0,
+-- the beginnings of the ids of the key's parties (comma separated)
 -- Returns: size, joined, filled or '', refused or '', then the result of `claim` if the party has filled a signature's room
 local PROCESS, state = ARGV[11], {}
 if not room.size and ARGV[13] ~= '0' then
@@ -9,6 +10,16 @@ if not room.size and ARGV[13] ~= '0' then
   if why then return {why} end
 end
 if not room.size then return {'room_not_found'} end
+local SPEAKS_1, SIGNERS = ARGV[15] == '1', ARGV[16]
+if room.kind == 'sign' and ARGV[4] == 'sign' and room.group ~= ARGV[10] and (SPEAKS_1 or room.protocol == '1') then
+  -- Protocol 1 has no groups, so its signers never meet later ones. A stranger must not end a group's signature
+  -- in this way. So the party must be one that the group has named.
+  local named = (room.signers or ''):find(ARGV[2]:sub(1, 16), 1, true)
+  if (named or room.group == '') and not (room.filled or room.ended or room['refused:' .. room.group]) then
+    refuse(room.group, RELEASES_DIFFER)
+  end
+  return {'other_release'}
+end
 local refused = room['refused:' .. ARGV[10]]
 if room.ended and (room.filled or not refused) then return {'room_used'} end
 if room.kind and (room.kind ~= ARGV[4] or room.group ~= ARGV[10]) then return {'room_kind'} end
@@ -34,7 +45,10 @@ if not refused then
   if not inbox then
     redis.call('HSET', PARTIES, ARGV[2], ARGV[3])
     redis.call('HSET', ROOM, 'kind', ARGV[4], 'group', ARGV[10])
-    count(#ARGV[2] + #ARGV[3] + #USED)
+    count(#ARGV[2] + #ARGV[3] + #USED + #SIGNERS)
+    if ARGV[4] == 'sign' and not room.kind then
+      redis.call('HSET', ROOM, unpack(SPEAKS_1 and {'protocol', 1} or {'signers', SIGNERS}))
+    end
   end
   if room.process and room['by:' .. ARGV[2]] ~= USED then wake_parties() end
   room['by:' .. ARGV[2]] = USED -- only the API key that knows the inbox acts for the party

@@ -13,10 +13,5 @@ for name in pairs(room) do if name:sub(1, 8) == 'refused:' then refusals = refus
 local refused = 'refused:' .. ARGV[4]
 if room.ended or room[refused] or (room.filled and room.kind ~= 'sign') then return {''} end
 if (room.group or ARGV[4]) ~= ARGV[4] or refusals >= MAX_REFUSALS then return {''} end
-redis.call('HSET', ROOM, refused, ARGV[3])
-local news = '{"room":"' .. UUID .. '","event":"refused","err_type":"' .. ARGV[3] .. '"}'
-for party, inbox in pairs(pairs_of(PARTIES)) do
-  if party ~= ARGV[2] then notify(inbox, news) end
-end
-wake_parties()
+refuse(ARGV[4], ARGV[3], ARGV[2])
 return {''}

@@ -17,7 +17,10 @@ local room = pairs_of(ROOM)
 if tonumber(room.format or 0) > ROOM_FORMAT then return {'room_format'} end
 -- The first release stored no groups, which is the same as the empty group. Nor did it store the parties' API keys.
 -- So each party of such a room gets `not_joined`, until it has joined again with its inbox.
-if room.kind and not room.group then room.group = '' end
+if room.kind and not room.group then
+  room.group = ''
+  if room.kind == 'sign' then room.protocol = '1' end
+end
 room['refused:'] = room['refused:'] or room.refused
 
 -- Wake all requests that wait in this room. The name 'changed' makes each process read the state of its signatures' rooms again.
@@ -25,6 +28,16 @@ local function wake_parties()
   local names = {'changed', 'join:' .. UUID}
   for _, party in ipairs(redis.call('HKEYS', PARTIES)) do names[#names + 1] = 'room:' .. UUID .. ':' .. party end
   wake(names)
+end
+
+-- Store the refusal of a group, and report it to all parties but `sender`.
+local function refuse(group, err_type, sender)
+  redis.call('HSET', ROOM, 'refused:' .. group, err_type)
+  local news = '{"room":"' .. UUID .. '","event":"refused","err_type":"' .. err_type .. '"}'
+  for party, inbox in pairs(pairs_of(PARTIES)) do
+    if party ~= sender then notify(inbox, news) end
+  end
+  wake_parties()
 end
 
 -- Let this process of the relay keep the messages of a signature. Return what it must know about the room: refused or '',

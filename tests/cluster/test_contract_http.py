@@ -43,7 +43,7 @@ def test_open_routes_need_no_token(cluster: Cluster) -> None:
     anonymous = Caller(cluster.vertices[0].url, None)
     assert anonymous.ok("GET /health/live") == {"status": "live"}
     assert anonymous.ok("GET /health/ready") == {"status": "ready"}
-    assert set(anonymous.ok("GET /version")) == {"version"}
+    assert set(anonymous.ok("GET /version")) == {"version", "protocol_version", "relay_api_version"}
     assert anonymous.ok("GET /identity-pubkey").startswith("-----BEGIN PUBLIC KEY-----\n")
     schema = anonymous.ok("GET /schema")
     assert schema["openapi"].startswith("3.1")

@@ -9,8 +9,10 @@ from unittest.mock import Mock
 import pytest
 import redis
 
+from mpc import params
 from tests.api import Api, error_of
 from vertex import health, liveness
+from vertex.version import VERSION
 
 
 @pytest.fixture(autouse=True)
@@ -96,7 +98,11 @@ def test_real_checks_find_missing_services(db: None, settings: Any) -> None:
 
 
 def test_version_is_returned(anonymous: Api) -> None:
-    assert anonymous.call("GET /version").json() == {"version": "0.1.0"}
+    assert anonymous.call("GET /version").json() == {
+        "version": VERSION,
+        "protocol_version": params.VERSION,
+        "relay_api_version": 2,
+    }
 
 
 def test_metrics_need_an_admin_or_the_metrics_token(

@@ -124,6 +124,8 @@ class Health:
 
 @dataclass(frozen=True)
 class Version:
-    """The version of the vertex's software."""
+    """The version of the vertex's software. Release 0.1.0 states neither its protocol nor the relay API it needs."""
 
     version: str
+    protocol_version: int | None = None
+    relay_api_version: int | None = None

@@ -1,0 +1,66 @@
+"""Tests of the errors that callers get if another party or the relay runs a release that doesn't fit."""
+
+import pytest
+
+from keys.models import Operation
+from keys.sessions import services
+from mpc.envelope import make_body, make_header
+from mpc.identity import Identity
+from mpc.protocol import BROADCAST
+from relay.client import RELEASES_DIFFER, TOO_OLD, Message, RelayRefused
+from vertex.errors import ApiError
+
+
+def keygen_with_hello(vertex, version, *, signed=True):
+    """Run a key generation whose other party sends a hello of this version, with content that is unreadable here."""
+    party, absent, other, room = vertex.party("a"), vertex.party("b"), Identity(bytes(range(32))), vertex.room(2)
+    body = make_body(other, make_header("hello", 0, bytes(32), other.public, BROADCAST, version), b"\xff" * 80)
+    hello = Message("protocol", 0, other.public.hex(), "", body if signed else body[:-64] + bytes(64))
+    vertex.relay.join(room, party=hello.sender, until=1 << 40, messages=())
+    operation = vertex.ask_keygen(party, [party, absent], 2, room)
+    vertex.relay.exchange(room, party=hello.sender, messages=[hello])
+    vertex.run()
+    return Operation.objects.get(id=operation.id)
+
+
+@pytest.mark.parametrize("version", [1, 3])
+def test_hello_of_another_version_ends_the_call(vertex, version):
+    message = keygen_with_hello(vertex, version).result["err_msg"]
+    assert f"protocol version 2 here, protocol version {version} at another party; upgrade all parties" in message
+
+
+def test_unsigned_hello_of_another_version_is_ignored(vertex):
+    assert keygen_with_hello(vertex, 3, signed=False).finished_at is None
+
+
+def test_waiting_call_explains_the_refusal_of_the_relay(vertex):
+    made, room = [vertex.party(name) for name in "ab"], vertex.room(2)
+    operation = vertex.ask_keygen(made[0], made, 2, room)
+    services.room_refused(room=room, err_type=RELEASES_DIFFER)
+    operation.refresh_from_db()
+    assert operation.result["err_msg"].startswith("the parties run different releases")
+
+
+def test_signer_names_the_parties_and_explains_a_refused_join(vertex, monkeypatch):
+    parties, named = vertex.keygen("ab", 2, "ed25519"), []
+    for err_type, expected in {"other_release": "protocol version 1 at another party", TOO_OLD: "too old"}.items():
+
+        def join(room, err_type=err_type, **asked):
+            named.append(set(asked["signers"]))
+            raise RelayRefused(err_type, "the relay is too old")
+
+        monkeypatch.setattr(vertex.relay, "join", join)
+        operation = vertex.ask_sign(parties[0], vertex.room(2), room_size=2)
+        vertex.run_signers()
+        operation.refresh_from_db()
+        assert expected in operation.result["err_msg"]
+        assert "did not deliver" not in operation.result["err_msg"]
+    assert named == [{party.identity.hex() for party in parties}] * 2
+
+
+def test_key_generation_fails_if_the_relay_is_too_old(vertex):
+    made, room = [vertex.party(name) for name in "ab"], vertex.room(2)
+    vertex.relay.down = RelayRefused(TOO_OLD, "the relay is too old")
+    with pytest.raises(ApiError, match="the relay is too old") as refused:
+        vertex.ask_keygen(made[0], made, 2, room)
+    assert refused.value.err_type == "executor_result"
