@@ -1,9 +1,11 @@
 """Checks of an exported event log, without a database or settings.
 
 The log consists of JSON lines: events in order, and signed heads. A head is an event's number and hash, signed by a
-vertex. The log can be in several files, such as sealed segments.
+vertex. The log can be in several files, such as sealed segments. A segment's first line states its format. Files
+without that line have format 1.
 """
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -18,11 +20,14 @@ T = TypeVar("T")
 # Upper limit for a line's length in bytes. An event has at most 64 KiB of data, besides its other fields.
 MAX_LINE = 262_144
 _EVENT = '{"action":'
+SEGMENT_FORMAT = 1
+SEGMENT_HEADER = chain.canonical({"format": f"vertex-audit-segment/{SEGMENT_FORMAT}"})
+_FORMAT = re.compile(rb'{"format":"vertex-audit-segment/([1-9][0-9]{0,8})"')
 BEGINNING = chain.Claim(0, chain.EMPTY, "the beginning of the log")
 
 
 class UnreadableInput(Exception):
-    """The error raised if a given public key or signed head can't be read. The log was then not checked."""
+    """The error raised if a given key or head can't be read, or a file has a newer format. The log was not checked."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +94,7 @@ class Report:
 def verify_files(paths: Sequence[Path], checks: Checks) -> Report:
     """Check an exported log. `paths` are the files with its parts, in order.
 
-    Raise Broken, which names the first bad event, or OSError if a file can't be read.
+    Raise Broken, which names the first bad event, OSError if a file can't be read, or UnreadableInput.
     """
     own = heads_in(paths)
     report = checks.verify(entries_in(paths), own)
@@ -178,10 +183,19 @@ def _parse(number: int, line: str, parse: Callable[[str], T]) -> T:
 
 
 def _lines(file: BinaryIO) -> Iterator[tuple[int, str]]:
-    """Yield each line's number and text, without the newline. Raise ValueError for a line that is not ASCII."""
+    """Yield each line's number and text, without the newline. Skip the line that states the format.
+
+    Raise ValueError for a line that is not ASCII, and UnreadableInput for a newer format.
+    """
     number = 0
     while raw := file.readline(MAX_LINE + 1):
         number += 1
+        if stated := _FORMAT.match(raw):  # in any line, because files may have been joined
+            if (found := int(stated[1])) > SEGMENT_FORMAT:
+                known = f"this release reads format {SEGMENT_FORMAT}"
+                raise UnreadableInput(f"{file.name} has format {found}, and {known}: upgrade Vertex")
+            if raw == f"{SEGMENT_HEADER}\n".encode():
+                continue
         if len(raw) > MAX_LINE:
             raise ValueError(f"line {number}: longer than any line of an audit log")
         if not raw.isascii():

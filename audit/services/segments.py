@@ -10,7 +10,7 @@ from django.conf import settings
 from django.db import transaction
 
 from audit import chain, log, selectors
-from audit.exported import BEGINNING, Checks, Report, verify_files
+from audit.exported import BEGINNING, SEGMENT_HEADER, Checks, Report, verify_files
 from audit.heads import PublicKey
 from audit.models import AuditHead, Event, Segment
 from audit.services.events import record
@@ -29,7 +29,7 @@ def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Colle
     event is moved, it is recorded again.
 
     The process must use the database role that owns the tables, because no other role may delete events. Raise Broken
-    if the log or a file is damaged, and OSError if the file can't be written.
+    if the log or a file is damaged, OSError if the file can't be written, and UnreadableInput for a newer format.
     """
     with database_lock(_LOCK):
         last = selectors.last_segment()
@@ -75,6 +75,7 @@ def _delete(path: Path, report: Report, still_read: Collection[str]) -> Segment:
 
 def _write(path: Path, last: int) -> None:
     with path.open("w", encoding="ascii") as file:
+        file.write(f"{SEGMENT_HEADER}\n")
         file.writelines(f"{line}\n" for line in log.export_until(last))
         file.flush()
         os.fsync(file.fileno())

@@ -2,9 +2,12 @@
 
 `vertex-client proof` writes the file. Each line is a JSON object: a move with its decision, or a key with its receipts.
 The parties' receipts are signed, decisions are not. So auditors compare the decisions with the event log.
+
+The line of a move states the `format`. Files without it have format 1.
 """
 
 import json
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -15,6 +18,12 @@ from keys.selectors import public_key_hex
 from mpc.errors import ProtocolError
 from mpc.identity import encode_keygen_id
 from mpc.reshare import ReshareStatement, verify_preimage
+
+FORMAT = 1
+
+
+class NewerProof(Exception):
+    """The error for a file in a format that this release doesn't know. The file was not checked."""
 
 
 class BadProof(ValueError):
@@ -42,7 +51,7 @@ class Verdict:
 
 
 def verify(lines: Iterable[str]) -> tuple[list[Decided], list[Verdict]]:
-    """Return all decisions, and a verdict about each key. Raise BadProof if the file is not correct.
+    """Return all decisions, and a verdict about each key. Raise BadProof if the file is not correct, or NewerProof.
 
     If the same old shares were in several moves, the best proof counts.
     """
@@ -52,6 +61,7 @@ def verify(lines: Iterable[str]) -> tuple[list[Decided], list[Verdict]]:
     for number, line in enumerate(lines, 1):
         try:
             entry = json.loads(line)
+            _check_format(entry.get("format", "vertex-moves/1"))
             if "key" not in entry:
                 decided[entry["move_id"]] = _decided(entry["move_id"], entry["decision"])
                 facts[entry["move_id"]] = []
@@ -71,6 +81,14 @@ def verify(lines: Iterable[str]) -> tuple[list[Decided], list[Verdict]]:
         if audit.statement_hash({"keys": shown_facts}).hex() != decided[move].all_facts:
             raise BadProof(f"move {move}: operators were not shown exactly these keys")
     return list(decided.values()), list(verdicts.values())
+
+
+def _check_format(name: str) -> None:
+    found = re.fullmatch(r"vertex-moves/([1-9][0-9]{0,8})", name)
+    if not found:
+        raise BadProof("its format is not that of a proof of moves")
+    if int(found[1]) > FORMAT:
+        raise NewerProof(f"it has format {found[1]}, and this release reads format {FORMAT}: upgrade Vertex")
 
 
 def _decided(move: str, decision: Mapping[str, Any]) -> Decided:

@@ -53,7 +53,7 @@ def test_events_move_into_a_file_that_is_verified_with_the_table(events: list[Ev
     before = [event.entry.to_line() for event in events]
     [file] = sealed(tmp_path)
     assert file.name == NAME.format(1, 5)
-    assert file.read_text().splitlines()[:5] == before
+    assert file.read_text().splitlines()[1:6] == before
     assert first_event() == 6
     assert verify(file).startswith("ok: 7 events")
     data = Event.objects.latest("seq").data

@@ -59,6 +59,7 @@ def test_keys_move_with_one_decision_at_each_vertex(cluster: Cluster, quorum: Qu
     assert re.search(r"^(\d+) of \1 keys have moved, and all their old shares are erased", checked.stdout, re.M)
     assert "taken by admin" in checked.stdout
     lines = written.read_text().splitlines()
+    assert json.loads(lines[0])["format"] == "vertex-moves/1"
     forgeries = {
         "operators were not shown exactly these keys": lines[:-1],
         "it contains no move": [],

@@ -13,6 +13,7 @@ from django.db import connection
 from django.utils import timezone
 
 from audit import chain
+from audit.exported import UnreadableInput
 from audit.heads import PublicKey
 from audit.services import seal
 from keys import vertex_identity
@@ -44,6 +45,8 @@ class Command(BaseCommand):
             )
         except chain.Broken as error:
             raise CommandError(f"nothing was deleted, because the audit log failed the check: {error}") from error
+        except UnreadableInput as error:
+            raise CommandError(f"nothing was deleted: {error}") from error
         except OSError as error:
             raise CommandError(f"nothing was deleted, because the segment can't be written: {error}") from error
         if segment is None:

@@ -1,6 +1,7 @@
 """`manage.py verify_moves FILE`: check a file that `vertex-client proof` has written. This needs no database.
 
-The exit status is 0 if every approved key has moved and every old share is erased, and 1 otherwise.
+The exit status is 0 if every approved key has moved and every old share is erased, and 1 otherwise. It is 2 if the
+file was not checked, because it has a newer format.
 """
 
 from argparse import ArgumentParser
@@ -9,7 +10,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
-from reshare.services.verify_moves import verify
+from reshare.services.verify_moves import NewerProof, verify
 
 
 class Command(BaseCommand):
@@ -23,6 +24,8 @@ class Command(BaseCommand):
         try:
             with file.open() as lines:
                 decisions, keys = verify(lines)
+        except NewerProof as error:
+            raise CommandError(f"the file was not checked: {error}", returncode=2) from error
         except (ValueError, OSError) as error:  # ValueError includes text that is not UTF-8
             raise CommandError(f"the file is not correct: {error}") from error
         left = [key for key in keys if not key.moved or key.missing]

@@ -19,6 +19,7 @@ S = TypeVar("S")
 T = TypeVar("T")
 AT_ONCE = 10  # maximum number of keys whose shares are made at the same time; a vertex votes for no more at a time
 IN_ONE_REQUEST = 1_000  # maximum number of keys in one request to a vertex
+PROOF_FORMAT = "vertex-moves/1"
 UNDER_WAY = frozenset({"moving", "stored", "committed"})
 
 
@@ -166,7 +167,7 @@ class Moving(Changing):
         vertex = self.vertex(at)
         async for move in self._moves(at):
             decision = await vertex.decision(move.decision_id or "")
-            yield {"move_id": move.move_id, "vertex": at, "decision": decision}
+            yield {"format": PROOF_FORMAT, "move_id": move.move_id, "vertex": at, "decision": decision}
             for key in move.keys:
                 receipts = await vertex.reshare_receipts(key.rid) if key.rid else None
                 yield {"move_id": move.move_id, "key": key, "receipts": receipts}
