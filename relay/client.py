@@ -167,7 +167,7 @@ class Relay:
 
         The room expires if not all parties have joined by `until` (Unix seconds). Only parties that name the same
         `group` (hex) can join the room, or refuse to join it. `signers` are the parties of the key that signs. If one
-        of them tries to join with protocol 1, which has no groups, the relay refuses the room with `RELEASES_DIFFER`."""
+        of them joins with protocol 1, which has no groups, the relay refuses the room with `RELEASES_DIFFER`."""
         body = {
             "party": party,
             "inbox": inbox,
