@@ -141,7 +141,7 @@ class Version(Probe):
 
     @extend_schema(responses=VersionAnswer, auth=[])
     def get(self, request: Request) -> Response:
-        """Return the version of this software, of its protocol, and of the relay's API that it needs."""
+        """Return the version of this software. The other fields say which parties and relays fit."""
         return Response(
             {"version": VERSION, "protocol_version": PROTOCOL_VERSION, "relay_api_version": RELAY_API_VERSION}
         )
