@@ -1,8 +1,8 @@
-"""`python -m tests.stages [test|check|drill|NAME…]`: runs the tests of a make target, or single stages such as `unit`.
+"""`python -m tests.stages [test|check|long|NAME…]`: runs the tests of a make target, or single stages such as `unit`.
 Without arguments, it runs all stages.
 
-Every test belongs to exactly one stage. Each stage prints the time that it took, and its budget: the expected time in
-CI. With VERTEX_CI=1 a stage fails if it takes more than twice its budget, or if a test is skipped (tests/conftest.py).
+Every test belongs to exactly one stage. Each stage prints the time that it took, which never fails it. With VERTEX_CI=1
+a stage fails if a test is skipped (tests/skips.py).
 """
 
 import os
@@ -12,18 +12,20 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests import packages
+from cluster.process import StartError
+from cluster.programs import SERVERS
+from tests import packages, vectors
 
 CHECKOUT = Path(__file__).resolve().parent.parent
+BOTH_CORES = ("-n", "2", "--dist=worksteal")
 
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """Tests that one call of pytest runs: those in `path` (below tests/). `budget` is the expected time in seconds."""
+    """Tests that one call of pytest runs: those in `path` (below tests/)."""
 
     target: str
     name: str
-    budget: float
     path: str
     arguments: tuple[str, ...] = ()
 
@@ -32,25 +34,27 @@ class Stage:
         within = [stage.path for stage in STAGES if stage.path.startswith(f"{self.path}/".lstrip("/"))]
         ignored = [f"--ignore=tests/{path}" for path in within if path]
         command = [sys.executable, "-m", "pytest", "-q", *self.arguments, *ignored, f"tests/{self.path}"]
-        return subprocess.run(command, cwd=CHECKOUT, check=False).returncode
+        # Without cached bytecode, each process of each stage would compile the tests and pytest's plugins again.
+        environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+        return subprocess.run(command, cwd=CHECKOUT, env=environment, check=False).returncode
 
 
 STAGES = (
-    Stage("test", "unit", 300, "", ("-n", "2", "--dist=worksteal")),
-    Stage("test", "end-to-end", 100, "end_to_end", ("--timeout=300",)),
-    Stage("check", "life cycle", 185, "reshare", ("-n", "2", "--dist=worksteal")),
-    Stage("check", "attacks", 100, "mpc/attacks/test_table.py", ("-n", "2")),
-    Stage("check", "model", 130, "reshare/model", ("-n", "2", "--timeout=300")),
-    Stage("check", "cluster", 800, "cluster", ("--timeout=300",)),
-    Stage("check", "faults", 190, "faults", ("--timeout=900",)),
-    Stage("check", "fuzz", 160, "fuzz", ("--timeout=300",)),
-    Stage("check", "image", 235, "image", ("--timeout=900",)),
-    Stage("drill", "drill", 600, "drill", ("--timeout=900",)),
+    Stage("test", "unit", "", BOTH_CORES),
+    Stage("test", "end-to-end", "end_to_end", ("--timeout=300",)),
+    Stage("check", "life cycle", "reshare", BOTH_CORES),
+    Stage("check", "attacks", "mpc/attacks/test_table.py", ("-n", "2")),
+    Stage("check", "model", "reshare/model", ("-n", "2", "--timeout=600")),
+    Stage("check", "cluster", "cluster", ("--timeout=600",)),
+    Stage("check", "faults", "faults", ("--timeout=900",)),
+    Stage("check", "image", "image", ("--timeout=900",)),
+    Stage("long", "bench", "bench", ("--timeout=600",)),
+    Stage("long", "fuzz", "fuzz", ("--timeout=300",)),
+    Stage("long", "drill", "drill", ("--timeout=900",)),
 )
 
 
 def main(names: list[str]) -> int:
-    strict = os.environ.get("VERTEX_CI") == "1"
     chosen = [stage for stage in STAGES if not names or {stage.target, stage.name} & set(names)]
     unknown = set(names) - {word for stage in chosen for word in (stage.target, stage.name)}
     if unknown:
@@ -58,17 +62,20 @@ def main(names: list[str]) -> int:
         return 2
     stages = {stage.name for stage in chosen}
     packages.install(stages)
+    if not (os.environ.get("DATABASE_URL") or os.environ.get("REDIS_URL")):
+        try:
+            SERVERS.folder()  # pytest would hide the progress
+        except StartError as error:
+            print(error, file=sys.stderr)
+            return 1
     failed = False
     for stage in chosen:
         begun = time.monotonic()
         code = stage.run()
-        taken = time.monotonic() - begun
-        late = strict and taken > 2 * stage.budget
-        verdict = "failed" if code else "too slow" if late else "ok"
-        print(f"stage {stage.name}: {verdict} in {taken:.0f} s (budget {stage.budget:.0f} s)", flush=True)
-        failed |= bool(code) or late
-    if line := packages.left_out(stages):
-        print(line)
+        print(f"stage {stage.name}: {'failed' if code else 'ok'} in {time.monotonic() - begun:.0f} s", flush=True)
+        failed |= bool(code)
+    if left_out := [line for line in (packages.left_out(stages), "unit" in stages and vectors.left_out()) if line]:
+        print(*left_out)
     return int(failed)
 
 

@@ -45,7 +45,7 @@ def test_closing_ends_calls_that_wait() -> None:
     quorum = quorum_with(answer)
     with ThreadPoolExecutor(2) as pool:
         calls = [pool.submit(quorum.create, "ecdsa") for _ in range(2)]
-        assert all(started.acquire(timeout=10) for _ in calls)
+        assert all(started.acquire(timeout=60) for _ in calls)
         quorum.close()
         for call in calls:
             with pytest.raises(RuntimeError, match="closed while the call was waiting"):

@@ -16,7 +16,7 @@ T = TypeVar("T")
 # Time limit of a call in seconds. It is longer than VERTEX_SYNC_TIMEOUT, so that the vertex answers before the client
 # gives up.
 TIMEOUT = 90.0
-PATIENCE = 20.0  # time limit in seconds for exchanges of receipts between vertices
+PATIENCE = 90.0  # seconds after which a wait for a condition counts as hung
 
 
 @dataclass(frozen=True)

@@ -18,8 +18,6 @@ from tests.cluster.outside import (
 )
 from tests.cluster.test_outcomes import key_state, states, vote
 
-LEASE_AND_SWEEP = 40.0  # seconds in which a new worker must take over; the old worker's lease expires after 15 s
-
 
 def operation(party: Party, path: str) -> str:
     state: str = party.user.ok(f"GET {path}")["state"]
@@ -40,7 +38,7 @@ def test_reshare_completes_although_workers_are_killed(cluster: Cluster, parties
     until(lambda: reshare_of(parties[0])["rid"] is not None, True)
     victim.kill("worker")
     victim.restart("worker")
-    until(lambda: [operation(*each) for each in zip(parties, paths, strict=True)], ["done"] * 3, LEASE_AND_SWEEP)
+    until(lambda: [operation(*each) for each in zip(parties, paths, strict=True)], ["done"] * 3)
     keys = [party.user.ok(f"GET {path}")["result"]["key_id"] for party, path in zip(parties, paths, strict=True)]
     new = renewed(parties, keys)
     assert [key_state(party, party.key_id) for party in new] == ["quarantined"] * 3
@@ -50,7 +48,7 @@ def test_reshare_completes_although_workers_are_killed(cluster: Cluster, parties
     victim.kill("worker")
     time.sleep(0.2)
     victim.restart("worker")
-    until(lambda: states(parties), ["clean"] * 3, LEASE_AND_SWEEP)
+    until(lambda: states(parties), ["clean"] * 3)
     assert [key_state(party, party.key_id) for party in parties] == ["erased"] * 3
     sign(new)
     assert {party.key["public_key"] for party in new} == {public}

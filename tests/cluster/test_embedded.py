@@ -39,7 +39,7 @@ def servers() -> Iterator[EmbeddedServers]:
         yield started
 
 
-def eventually(holds: Callable[[], bool], timeout: float = 20) -> bool:
+def eventually(holds: Callable[[], bool], timeout: float = 60) -> bool:
     deadline = time.monotonic() + timeout
     while not holds() and time.monotonic() < deadline:
         time.sleep(0.02)

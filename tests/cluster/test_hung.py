@@ -13,7 +13,6 @@ import pytest
 from cluster.cluster import Cluster
 from tests.cluster.malice import false_receipts
 from tests.cluster.outside import Party, keygen, reshare_body, reshared, room, sign, until
-from tests.cluster.test_crash import LEASE_AND_SWEEP
 from tests.cluster.test_outcomes import key_state, refused, vote
 
 ERASED = ["share_erased"] * 2
@@ -129,7 +128,7 @@ def test_key_survives_a_party_that_confirms_and_aborts(cluster: Cluster, parties
     finally:
         cluster.vertices[1].restart("worker")
     for party in (a, b):
-        until(lambda party=party: "two_faces" in about(party, rid)["alarms"], True, LEASE_AND_SWEEP)
+        until(lambda party=party: "two_faces" in about(party, rid)["alarms"], True)
         assert {named for named, *_ in about(party, rid)["conflicts"]} == {c.keygen_id}
     assert key_state(b, b.key_id) == "active", "the attempt is aborted for B and committed for A"
     assert {key_state(party, party.key_id) for party in new[:2]} <= {"quarantined", "parked"}, (

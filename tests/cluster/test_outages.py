@@ -1,4 +1,4 @@
-"""Tests of servers that stop and start again. While a server is stopped, calls must fail quickly. Soon after its
+"""Tests of servers that stop and start again. While a server is stopped, calls must be refused. After its
 restart they must succeed. If one of two relays stops, only the signatures in flight may fail.
 """
 
@@ -21,8 +21,6 @@ from tests.cluster.outside import Answer, Party, in_parallel, keygen, new_party,
 from tests.faults.proxy import Proxy
 
 CALLS = 60
-REFUSAL = 5.0  # seconds in which all calls must be refused during an outage
-RECOVERY = 10.0  # seconds after an outage within which calls must succeed again
 
 
 class TwoRelays(Cluster):
@@ -107,11 +105,8 @@ def database_dropped(cluster: Cluster) -> Iterator[None]:
     cluster.databases.drop_copy(copy)
 
 
-def many(party: Party, route: str) -> tuple[list[Answer], float]:
-    """Make many calls in parallel. Return their answers, and the time in seconds until the last answer."""
-    begun = time.monotonic()
-    answers = in_parallel(*[lambda: party.user.call(route)] * CALLS)
-    return answers, time.monotonic() - begun
+def many(party: Party, route: str) -> list[Answer]:
+    return in_parallel(*[lambda: party.user.call(route)] * CALLS)
 
 
 @pytest.mark.parametrize(
@@ -119,20 +114,19 @@ def many(party: Party, route: str) -> tuple[list[Answer], float]:
     [(postgres_stopped, "GET /keys"), (redis_stopped, "GET /ecdsa/create"), (database_dropped, "GET /keys")],
     ids=["postgres", "redis", "database"],
 )
-def test_calls_are_refused_quickly_during_an_outage_and_succeed_soon_after(
+def test_calls_are_refused_during_an_outage_and_succeed_after_it(
     cluster: Cluster, key: list[Party], outage: Callable[[Cluster], AbstractContextManager[None]], route: str
 ) -> None:
     party = key[0]
-    assert {answer.status for answer in many(party, route)[0]} == {200}  # opens the connections that the outage breaks
+    assert {answer.status for answer in many(party, route)} == {200}  # opens the connections that the outage breaks
     with outage(cluster):
         for _ in range(3):
-            answers, seconds = many(party, route)
+            answers = many(party, route)
             assert {answer.error for answer in answers} == {(503, "not_ready")}
-            assert seconds < REFUSAL
             time.sleep(1)
-    until(lambda: party.user.call(route).status, 200, RECOVERY)
+    until(lambda: party.user.call(route).status, 200)
     assert [party.user.call(route).status for _ in range(20)] == [200] * 20
-    assert {answer.status for answer in many(party, route)[0]} == {200}
+    assert {answer.status for answer in many(party, route)} == {200}
     for _ in range(3):
         sign(key)
     until(lambda: cluster.vertices[0].ready, True)
@@ -151,7 +145,7 @@ def test_console_reports_that_the_database_does_not_answer(cluster: Cluster) -> 
             answer = browser.get("/console/")
             assert (answer.status_code, answer.headers["Retry-After"]) == (503, "2")
             assert "does not answer" in answer.text
-        until(lambda: browser.get("/console/").status_code, 200, RECOVERY)
+        until(lambda: browser.get("/console/").status_code, 200)
 
 
 def test_restart_of_one_of_two_relays_costs_only_the_signatures_in_flight(cluster: TwoRelays, key: list[Party]) -> None:

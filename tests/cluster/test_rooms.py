@@ -37,10 +37,10 @@ def test_a_signer_may_come_late(key_of: Callable[[str], list[Party]]) -> None:
 
 
 def test_signers_that_state_different_sizes_learn_it_at_once(key_of: Callable[[str], list[Party]]) -> None:
-    parties, room, begun = key_of("ecdsa"), str(uuid4()), time.monotonic()
+    parties, room = key_of("ecdsa"), str(uuid4())
     answers = in_parallel(lambda: sign(parties[0], room, 2), lambda: sign(parties[1], room, 3))
     assert [answer.error for answer in answers] == [(400, "executor_result")] * 2
-    assert time.monotonic() - begun < 20, "none may wait until its time limit"
+    assert [answer.body for answer in answers if "timed out" in answer.body["err_msg"]] == []
 
 
 @pytest.mark.parametrize("size", [1, 4, 64])

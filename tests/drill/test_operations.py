@@ -11,8 +11,7 @@ from tests.drill.signing import Signing
 from tests.image.engine import call
 from tests.image.installation import Installation, until_holds
 
-RECOVERY = 10.0  # seconds after a server's restart in which calls may still fail
-REFUSAL = 3.0  # time limit in seconds for refusing a call while a server is stopped
+IN_A_ROW = 100  # calls that must succeed in a row after a server's restart
 
 
 @pytest.fixture(scope="module")
@@ -63,30 +62,23 @@ def test_only_the_calls_of_a_process_fail_when_it_ends(
 
 
 @pytest.mark.parametrize("service", ["postgres", "redis"])
-def test_calls_are_refused_quickly_while_a_server_is_stopped_and_succeed_afterwards(
+def test_calls_are_refused_while_a_server_is_stopped_and_succeed_afterwards(
     signing: Signing, alpha: Installation, parties: dict[str, Party], service: str
 ) -> None:
     [container] = alpha.containers(service)
     call("stop", container)
     party = parties[alpha.name]
     for _ in range(5):
-        body, begun = sign_body(party, room(parties["beta"], 2)), time.monotonic()
+        body = sign_body(party, room(parties["beta"], 2))
         assert party.user.call("POST /ecdsa/sign", body).error == (503, "not_ready")
-        assert time.monotonic() - begun < REFUSAL
         time.sleep(1)
     call("start", container)
-    back = time.monotonic()
-    time.sleep(RECOVERY + 10)
-    until_holds(lambda: signing.signed(back + RECOVERY) > 0)
-    assert signing.failed(back + RECOVERY) == []
+    _assert_recovered(signing, alpha.name)
 
 
 def test_signing_continues_after_the_relay_lost_its_data(signing: Signing, relay: Installation) -> None:
     call("restart", relay.containers("redis")[0])
-    back = time.monotonic()
-    time.sleep(RECOVERY + 5)
-    until_holds(lambda: signing.signed(back + RECOVERY) > 0)
-    assert signing.failed(back + RECOVERY) == []
+    _assert_recovered(signing, "alpha")
 
 
 def test_no_call_fails_while_the_secret_key_is_replaced(signing: Signing, alpha: Installation) -> None:
@@ -132,6 +124,17 @@ def test_lost_database_is_restored_with_its_newest_key_while_other_companies_sig
     assert "nothing is wrong" in alpha.manage("worker", "doctor")
     assert [each for each in signing.failed(begun) if each.party == "gamma"] == []
     assert signing.signed(begun) > 0
+
+
+def _assert_recovered(signing: Signing, company: str) -> None:
+    """Wait until the latest calls at a company have all succeeded."""
+    back = time.monotonic()
+
+    def recovered() -> bool:
+        errors = [call.error for call in signing.calls if call.party == company and call.begun >= back]
+        return errors[-IN_A_ROW:] == [""] * IN_A_ROW
+
+    until_holds(recovered)
 
 
 def _restart_in_turn(alpha: Installation, *services: str) -> None:

@@ -36,6 +36,12 @@ __all__ = [
 ]
 
 
+@pytest.fixture(autouse=True)
+def no_repeats_to_the_relay(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let calls to the default relay, which doesn't run in these tests, fail without waiting for its restart."""
+    monkeypatch.setattr("relay.client.REPEAT_FOR", 0.0)
+
+
 @pytest.fixture
 def receiver(settings: Any) -> Iterator[Receiver]:
     made = Receiver()

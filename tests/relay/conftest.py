@@ -10,10 +10,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 import redis
 
+from cluster.process import python
 from cluster.relay import Relay as Server
 from relay.client import Joined, Relay, RelayRefused
 
@@ -43,7 +45,8 @@ class LimitedServer(Server):
 
 def _serve(redis_url: str, log_dir: Path, limits: dict[str, str]) -> Iterator[LimitedServer]:
     server = LimitedServer(redis_url, log_dir, limits)
-    server.start()
+    with patch("cluster.relay.python", lambda _, __, *options: python("-m", "tests.relay.patient", *options)):
+        server.start()
     yield server
     server.stop()
 

@@ -278,7 +278,7 @@ def test_closed_connection_frees_its_place_to_wait(tight_server: Server, tight: 
             headers={"Authorization": tight_server.api_key},
             timeout=0.3,
         )
-    deadline = time.monotonic() + 5
+    deadline = time.monotonic() + 60
     while True:
         try:
             tight.inbox(INBOX)

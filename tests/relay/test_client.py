@@ -259,13 +259,12 @@ def test_request_is_repeated_while_a_relay_behind_a_proxy_restarts(
     assert fake_relay.requests == 3
 
 
-def test_client_gives_up_after_some_seconds(fake_relay: FakeRelay) -> None:
+def test_client_gives_up_if_the_connection_breaks_again_and_again(fake_relay: FakeRelay) -> None:
     relay = fake_relay.answers_with(200, exchanged(GOOD))
     fake_relay.hang_ups = 1000
-    begun = time.monotonic()
     with pytest.raises(RelayUnavailable, match="Empty reply"):
         exchange(relay)
-    assert 1 < time.monotonic() - begun < 4
+    assert 2 <= fake_relay.requests <= 3 + client.REPEAT_FOR / client.REPEAT_EVERY
 
 
 def test_error_of_a_proxy_is_reported_with_its_status(fake_relay: FakeRelay) -> None:
@@ -290,7 +289,8 @@ def test_reason_of_an_outage_is_in_each_error_but_logged_once(
 
 
 @pytest.mark.parametrize("url", ["http://127.0.0.1:1", "http://", "no url", "http://[:::1", "ftp://x"])
-def test_unreachable_or_invalid_address_makes_the_relay_unavailable(url: str) -> None:
+def test_unreachable_or_invalid_address_makes_the_relay_unavailable(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(client, "REPEAT_FOR", 0.0)
     relay = Relay(url, "key")
     for call in (create, exchange, inbox):
         with pytest.raises(RelayUnavailable):

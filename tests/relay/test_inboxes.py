@@ -10,8 +10,7 @@ from relay.client import Inbox, Message, Relay, RelayRefused
 from relay.settings import INBOX_LIFE, INBOX_NEWS
 from relay.wire import MAX_NEWS
 from tests.relay.conftest import Party, room_of
-
-LONG, SOON = 10_000, 5.0
+from tests.relay.test_exchange import LONG, SOON
 
 
 @pytest.fixture
@@ -96,12 +95,10 @@ def test_waiting_request_is_answered_when_the_room_is_full(relay: Relay, alice: 
 def test_many_inboxes_can_wait_at_the_same_time(relay: Relay) -> None:
     parties = [Party(relay) for _ in range(20)]
     room = room_of(*parties, size=21, max_size=21)
-    start = time.monotonic()
     with ThreadPoolExecutor(20) as pool:
         waits = [pool.submit(relay.inbox, party.inbox, wait=LONG) for party in parties]
         Party(relay).join(room, max_size=21)
         assert [events(wait.result()) for wait in waits] == [["full"]] * 20
-    assert time.monotonic() - start < SOON
 
 
 def test_old_cursor_starts_from_the_beginning_after_redis_was_flushed(

@@ -155,5 +155,5 @@ def test_locked_deletion_does_not_hold_up_the_others(vertex: Vertex, monkeypatch
         Deletion.objects.select_for_update().get(key_id=locked.share_id)
         confirming = pool.submit(moves.confirm_deletions, free.id)
         pool.submit(connections.close_all)
-        assert confirming.result(timeout=10) == {free.id}
+        assert confirming.result(timeout=60) == {free.id}
     assert moves.confirm_deletions(locked.id) == {locked.id}

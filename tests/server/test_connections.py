@@ -3,7 +3,6 @@
 import re
 import socket
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from typing import Any
@@ -14,7 +13,8 @@ import uvicorn
 from server import connections
 from server.connections import LARGE, Connection, Waits
 
-LIMIT = 0.5  # seconds for a request, an answer or an idle connection
+SHORT = 0.2  # seconds for a request, an answer or an idle connection, in the tests of these limits
+HUNG = 60
 GET = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 POST = b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n"
 CHUNKED = b"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -38,13 +38,18 @@ async def application(scope: Any, receive: Any, send: Any) -> None:
 
 
 @pytest.fixture
-def address(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[str, int]]:
+def limit() -> float:
+    return 3600
+
+
+@pytest.fixture
+def address(monkeypatch: pytest.MonkeyPatch, limit: float) -> Iterator[tuple[str, int]]:
     """The address of a server that waits for at most ten clients, and for at most three with long bodies."""
     for name in ("REQUEST_TIMEOUT", "ANSWER_TIMEOUT"):
-        monkeypatch.setattr(connections, name, LIMIT)
+        monkeypatch.setattr(connections, name, limit)
     monkeypatch.setattr(Connection, "waits", Waits(10))
     monkeypatch.setattr(Connection, "large", Waits(3))
-    config = uvicorn.Config(application, http=Connection, lifespan="off", timeout_keep_alive=LIMIT, log_config=None)
+    config = uvicorn.Config(application, http=Connection, lifespan="off", timeout_keep_alive=limit, log_config=None)
     server = uvicorn.Server(config)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         thread = threading.Thread(target=server.run, kwargs={"sockets": [listener]})
@@ -54,9 +59,9 @@ def address(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[str, int]]:
         thread.join()
 
 
-def is_open(connection: socket.socket) -> bool:
-    """Return whether the connection stays open for `LIMIT / 5` seconds. Ignore the data that the server has sent."""
-    connection.settimeout(LIMIT / 5)
+def is_open(connection: socket.socket, seconds: float = 0.1) -> bool:
+    """Return whether the connection stays open and silent for these seconds. Ignore the data that the server sends."""
+    connection.settimeout(seconds)
     try:
         while connection.recv(1 << 20):
             pass
@@ -67,31 +72,34 @@ def is_open(connection: socket.socket) -> bool:
     return False
 
 
+@pytest.mark.parametrize("limit", [SHORT])
 @pytest.mark.parametrize("sent", [b"", GET[:9], POST, POST + PIECE, LONG, GET], ids=lambda sent: str(sent[:5]))
-def test_connection_of_a_slow_client_is_closed(address: tuple[str, int], sent: bytes) -> None:
+def test_connection_of_a_slow_client_is_closed(
+    address: tuple[str, int], sent: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    closed, lost = threading.Event(), Connection.connection_lost
+    monkeypatch.setattr(Connection, "connection_lost", lambda self, error: (lost(self, error), closed.set()))
     with socket.create_connection(address) as connection:
-        connection.sendall(sent)
-        time.sleep(3 * LIMIT)
-        assert not is_open(connection)
+        with suppress(ConnectionError):
+            connection.sendall(sent)
+        assert closed.wait(HUNG)
 
 
+@pytest.mark.parametrize("limit", [SHORT])
 def test_client_that_goes_on_slowly_gets_no_more_time(address: tuple[str, int]) -> None:
-    begun = time.monotonic()
-    with socket.create_connection(address) as connection:
+    sent = 0
+    with socket.create_connection(address) as connection, suppress(ConnectionError):
         connection.sendall(GET[:-2] + b"X: ")
-        while is_open(connection):
-            assert time.monotonic() - begun < 10 * LIMIT
-            connection.sendall(b"x")
+        while sent < 1000 and is_open(connection, SHORT / 4):
+            sent += connection.send(b"x")
+    assert sent < 1000
 
 
 def read_to_end(connection: socket.socket) -> bytes:
     return b"".join(iter(lambda: connection.recv(1000), b""))
 
 
-def test_client_can_send_its_whole_body_after_an_early_answer(
-    address: tuple[str, int], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(Connection, "_check_deadline", lambda self: None)  # a busy machine may need longer than LIMIT
+def test_client_can_send_its_whole_body_after_an_early_answer(address: tuple[str, int]) -> None:
     with socket.create_connection(address, timeout=30) as connection:
         connection.sendall(EARLY % (10 * len(PIECE)))
         assert read_to_end(connection).startswith(b"HTTP/1.1 200")
@@ -99,13 +107,15 @@ def test_client_can_send_its_whole_body_after_an_early_answer(
             connection.sendall(PIECE)
 
 
+@pytest.mark.parametrize("limit", [SHORT])
 def test_endless_body_after_an_early_answer_is_cut_off(address: tuple[str, int]) -> None:
-    begun = time.monotonic()
-    with socket.create_connection(address, timeout=30) as connection, suppress(ConnectionError):
+    def send_for_ever(connection: socket.socket) -> None:
         connection.sendall(EARLY % 10**15)
         while True:
-            assert time.monotonic() - begun < 10 * LIMIT
             connection.sendall(PIECE)
+
+    with socket.create_connection(address, timeout=HUNG) as connection, pytest.raises(ConnectionError):
+        send_for_ever(connection)
 
 
 def test_newest_clients_are_served_if_too_many_are_slow(address: tuple[str, int]) -> None:
@@ -118,7 +128,7 @@ def test_newest_clients_are_served_if_too_many_are_slow(address: tuple[str, int]
             with socket.create_connection(address) as quick:
                 quick.sendall(GET)
                 assert quick.recv(100).startswith(b"HTTP/1.1 200")
-        assert [is_open(slow[0]), is_open(slow[-1])] == [False, True]
+        assert [is_open(slow[0], HUNG), is_open(slow[-1])] == [False, True]
 
 
 def test_few_clients_may_have_sent_long_bodies_that_are_not_complete(address: tuple[str, int]) -> None:
@@ -127,20 +137,17 @@ def test_few_clients_may_have_sent_long_bodies_that_are_not_complete(address: tu
         for connection in slow:
             connection.sendall(POST + PIECE)
             assert is_open(connection)
-        assert not is_open(slow[0])
+        assert not is_open(slow[0], HUNG)
 
 
 def test_endless_header_is_refused(address: tuple[str, int]) -> None:
     with socket.create_connection(address) as connection:
         connection.sendall(GET[:-2] + b"X: " + b"x" * 2 * LARGE)
-        assert not is_open(connection)
+        assert not is_open(connection, HUNG)
 
 
 @pytest.mark.parametrize("start", [b"0\r\nX: ", b"1;"], ids=["trailer", "chunk extension"])
-def test_endless_line_between_chunks_is_refused(
-    address: tuple[str, int], monkeypatch: pytest.MonkeyPatch, start: bytes
-) -> None:
-    monkeypatch.setattr(connections, "REQUEST_TIMEOUT", 60)
+def test_endless_line_between_chunks_is_refused(address: tuple[str, int], start: bytes) -> None:
     with socket.create_connection(address) as connection, pytest.raises(ConnectionError):
         connection.sendall(CHUNKED + start + PIECE * PIECES)
 
@@ -151,6 +158,7 @@ def test_trailer_does_not_count_as_a_header(address: tuple[str, int]) -> None:
         assert re.findall(rb"x-forwarded-for: (\w+)", connection.recv(1000)) == [b"proxy"]
 
 
+@pytest.mark.parametrize("limit", [3])  # the test reads until the idle connection is closed
 @pytest.mark.parametrize(("body", "status"), [(b"", b"200"), (GET, b"400")], ids=["without body", "with body"])
 def test_upgrade_is_ignored_and_its_body_is_not_run_as_a_request(
     address: tuple[str, int], body: bytes, status: bytes

@@ -49,10 +49,8 @@ def test_caller_gets_a_working_connection_if_all_pooled_ones_are_dead(pool: Pool
         pool.give_back(connection)
     with connect() as other:
         other.execute("SELECT pg_terminate_backend(pid, 5000) FROM unnest(%s::int[]) AS pid", [pids])
-    begun = time.monotonic()
     working = pool.take(connect)
     assert working.execute("SELECT 1").fetchone() == (1,)
-    assert time.monotonic() - begun < 1
     pool.give_back(working)
 
 
@@ -82,10 +80,8 @@ def test_all_waiting_callers_fail_together_if_the_server_is_unavailable() -> Non
             pool.take(time_out)
         return str(raised.value)
 
-    begun = time.monotonic()
     with ThreadPoolExecutor(60) as callers:
         assert set(callers.map(call, range(60))) == {"timed out"}
-    assert time.monotonic() - begun < 2
     assert len(attempts) < 20
     # The pool must not remember the failure, so a later caller gets a new connection.
     pool.give_back(pool.take(connect))

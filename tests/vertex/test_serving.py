@@ -115,7 +115,7 @@ def test_slow_clients_hold_no_thread(address: tuple[str, int], request_: bytes) 
         for _ in range(100):
             stack.enter_context(socket.create_connection(address)).sendall(request_)
         for _ in range(5):
-            with socket.create_connection(address, timeout=5) as connection:
+            with socket.create_connection(address, timeout=15) as connection:
                 assert answer_to(connection, PROBE)[0] == 200
 
 
@@ -140,7 +140,7 @@ def test_ending_process_does_not_wait_for_a_client_that_it_has_refused(tmp_path:
         idle.sendall(b"x" * (LIMIT + 1))
         time.sleep(0.2)
         child.terminate()
-        idle.settimeout(10)  # the process would wait for 30 s
+        idle.settimeout(25)  # the process would wait for 30 s
         assert idle.recv(1) == b""
 
 
@@ -154,7 +154,7 @@ def test_ending_process_refuses_new_calls_and_finishes_current_ones(tmp_path: Pa
         assert answer_to(begun, PROBE)[0] == 200
         begun.sendall(PROBE[:20])
         child.terminate()
-        for _ in range(50):
+        for _ in range(150):
             try:
                 socket.create_connection(address).close()
             except ConnectionRefusedError:

@@ -1,10 +1,10 @@
 """Tests of the limits on calls with one token, and on wrong tokens from one address. Redis counts both."""
 
 import socket
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from django.test import RequestFactory
@@ -134,21 +134,20 @@ def test_parallel_processes_share_one_limit(settings: Any) -> None:
     assert 0 < liveness.connection().pttl(f"{settings.VERTEX_NAME}:rate:20/3600:shared") <= 3_600_001
 
 
-def test_limit_is_refilled_evenly() -> None:
-    limit = Rate(2, 1)
+def test_limit_is_refilled_evenly(settings: Any) -> None:
+    limit, half_an_hour = Rate(2, 3600), 1800
     assert [take_calls("filling", limit) for _ in range(2)] == [0, 0]
-    wait = take_calls("filling", limit)
-    assert 0 < wait <= 0.5
+    assert 0 < take_calls("filling", limit) <= half_an_hour
     assert take_calls("filling", limit, calls=0) > 0
-    begun = time.monotonic()
-    while take_calls("filling", limit) > 0:
-        assert time.monotonic() - begun < 10
-    assert time.monotonic() - begun > 0.9 * wait
+    # Let half an hour pass. The bucket contains the time at which it is full, in microseconds.
+    liveness.connection().decrby(f"{settings.VERTEX_NAME}:rate:2/3600:filling", half_an_hour * 10**6)
+    assert [take_calls("filling", limit) > 0 for _ in range(2)] == [False, True]
 
 
-def test_silent_redis_delays_a_call_only_briefly(settings: Any) -> None:
+def test_silent_redis_lets_a_call_pass_after_a_short_time_limit(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    send = Mock(wraps=throttles.redis_commands.send)
+    monkeypatch.setattr(throttles.redis_commands, "send", send)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         settings.REDIS_URL = f"redis://127.0.0.1:{silent.getsockname()[1]}"
-        begun = time.monotonic()
         assert take_calls("silent", Rate(1, 1)) == 0
-        assert time.monotonic() - begun < 6 * throttles.TIMEOUT
+    assert [call.kwargs for call in send.call_args_list] == [{"timeout": throttles.TIMEOUT}]

@@ -78,7 +78,7 @@ def test_api_key_works_until_it_expires(admin: Api, alice: Api) -> None:
     assert caller.call("GET /keys").status_code == 200
     key = ApiKey.objects.get(public_id=made["api_key"].partition("_")[0])
     assert key.expires_at == parse_datetime(made["expires_at"])
-    assert timedelta(seconds=60) <= key.expires_at - before < timedelta(seconds=70)
+    assert before <= key.expires_at - timedelta(seconds=60) <= timezone.now()
     assert Event.objects.get(action="api_key.created").data["expires_at"] == key.expires_at.isoformat()
     ApiKey.objects.filter(pk=key.pk).update(expires_at=timezone.now())
     assert error_of(caller.call("GET /keys")) == (401, "access_denied")

@@ -3,7 +3,6 @@ operation.
 """
 
 import socket
-import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -70,8 +69,9 @@ def test_operation_is_pending_until_a_worker_finishes_it(alice: Api, queued: lis
 
 
 def test_call_is_answered_although_the_worker_died_before_it_woke_the_view(
-    alice: Api, queued: list[str], monkeypatch: pytest.MonkeyPatch
+    alice: Api, queued: list[str], monkeypatch: pytest.MonkeyPatch, settings: Any
 ) -> None:
+    settings.VERTEX_SYNC_TIMEOUT = 3600.0  # so the test hangs if the view waits for the end of this time
     monkeypatch.setattr(operations, "_READ_AGAIN", 0.2)
     monkeypatch.setattr(operations, "wake", Mock())
     answers: list[Any] = []
@@ -80,10 +80,8 @@ def test_call_is_answered_although_the_worker_died_before_it_woke_the_view(
         wait_until_blocked(queued)
         operations.finish(operation_id=uuid.UUID(queued[0]), result=MADE)
 
-    begun = time.monotonic()
-    in_parallel([lambda: answers.append(alice.call(CREATE, prefer="wait=20")), finish])
+    in_parallel([lambda: answers.append(alice.call(CREATE)), finish])
     assert [(answer.status_code, answer.json()) for answer in answers] == [(200, MADE)]
-    assert time.monotonic() - begun < 15
 
 
 @pytest.mark.parametrize(
@@ -247,7 +245,7 @@ def test_wait_ends_if_redis_stops_answering(settings: Any, monkeypatch: pytest.M
         try:
             waiting = pool.submit(operations.wait_for, uuid.uuid4(), seconds=0.1)
             with pytest.raises(redis.TimeoutError):
-                waiting.result(timeout=10)
+                waiting.result(timeout=60)
         finally:
             silent.close()  # otherwise the thread in `pool` could wait for ever
 

@@ -125,7 +125,7 @@ def test_slow_name_server_does_not_delay_other_deliveries(
     alice: Api, receiver: Receiver, name_server: NameServer, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings.VERTEX_WEBHOOK_HOSTS = [receiver.host, "hooks.test"]
-    monkeypatch.setattr(sending, "TIMEOUT", 1.0)
+    monkeypatch.setattr(sending, "TIMEOUT", 3.0)
     new_endpoint(alice, "https://hooks.test/")
     new_endpoint(alice, receiver.url)
     announce_event(alice)
@@ -134,7 +134,7 @@ def test_slow_name_server_does_not_delay_other_deliveries(
     assert (name_server.requested_names, len(receiver.requests)) == (["hooks.test"], 1)
     states = {row.endpoint.url: (row.state, row.error) for row in WebhookDelivery.objects.all()}
     assert states == {
-        "https://hooks.test/": (State.PENDING, "no answer within 1 s"),
+        "https://hooks.test/": (State.PENDING, "no answer within 3 s"),
         receiver.url: (State.DELIVERED, ""),
     }
 
@@ -188,23 +188,25 @@ def test_delivery_is_tried_again_if_the_connection_is_refused(alice: Api, receiv
     assert (delivery.state, delivery.status, delivery.error) == (State.PENDING, None, "ConnectError")
 
 
-def test_endpoint_that_does_not_answer_does_not_delay_others(
-    alice: Api, receiver: Receiver, monkeypatch: pytest.MonkeyPatch, settings: Any
+def test_messages_of_a_batch_are_sent_at_the_same_time(alice: Api, receiver: Receiver) -> None:
+    receiver.before_answer = threading.Barrier(3, timeout=60).wait  # answer only once all requests have arrived
+    for _ in range(3):
+        new_endpoint(alice, receiver.url)
+    announce_event(alice)
+    assert sending.send_due() == 3
+    assert list(WebhookDelivery.objects.values_list("state", flat=True)) == [State.DELIVERED] * 3
+
+
+def test_message_stays_pending_if_its_endpoint_does_not_answer(
+    alice: Api, receiver: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sending, "TIMEOUT", 0.3)
     receiver.answers = [0]
-    other = Receiver()
-    settings.VERTEX_WEBHOOK_HOSTS = [receiver.host, other.host]
-    for url in (receiver.url, receiver.url, receiver.url, other.url):
-        new_endpoint(alice, url)
+    new_endpoint(alice, receiver.url)
     announce_event(alice)
-    begun = time.monotonic()
-    assert sending.send_due() == 4
-    assert time.monotonic() - begun < 3 * 0.3  # the deliveries run in parallel
-    other.close()
-    states = WebhookDelivery.objects.order_by("endpoint__created_at").values_list("state", "error")
-    assert [error[:9] for _, error in states] == ["no answer"] * 3 + [""]
-    assert [state for state, _ in states] == [State.PENDING] * 3 + [State.DELIVERED]
+    assert sending.send_due() == 1
+    delivery = WebhookDelivery.objects.get()
+    assert (delivery.state, delivery.error[:9]) == (State.PENDING, "no answer")
 
 
 def test_status_410_disables_the_endpoint(alice: Api, receiver: Receiver) -> None:

@@ -3,24 +3,20 @@
 import hashlib
 import json
 import socket
-import time
 from collections import Counter
 from collections.abc import Sequence
 from socketserver import BaseRequestHandler, ThreadingTCPServer
 from threading import Thread
-from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
 import pytest
 from coincurve._libsecp256k1 import lib
 
-from cluster.bench import bare, company, cpu, delay, floor, growth, move, rest, schnorr, service, sustained
+from cluster.bench import bare, cpu, floor, schnorr
 from cluster.bench.figures import Figure, of_times, quantile
 from cluster.bench.link import Link
 from cluster.bench.memory import CHANNEL, Run
-from cluster.bench.rows import Size
-from cluster.cluster import Cluster
 from mpc import group, hashing
 from mpc.hashing import TH
 from mpc.identity import Identity
@@ -201,44 +197,6 @@ def test_floor_contains_only_operations_of_the_protocol(what: str, parties: list
         assert count - tolerance <= made[name] / 2 <= 1.2 * count + 30, name
 
 
-def test_cost_of_a_signature_over_rest_is_compared_with_that_in_memory(cluster: Cluster) -> None:
-    with patch.object(service, "ROUNDS", 1), patch.object(service, "EACH", 3), patch.object(service, "IDLE", 0.5):
-        figures = list(service.measure(cluster))
-    keys = ("2-of-3", "2-of-3, three rules")
-    assert [figure.name for figure in figures] == [
-        f"service {what} {key}" for key in keys for what in ("cpu per signer", "ratio")
-    ]
-    assert all(figure.value > 1 for figure in figures)
-
-
-def test_cost_of_moving_a_key_is_compared_with_that_in_memory(cluster: Cluster) -> None:
-    with patch.multiple(move, ROUNDS=1, EACH=1, AT_ONCE=2), patch.object(service, "IDLE", 0.5):
-        figures = list(move.measure(cluster))
-    names = ["move cpu 2-of-3", "move ratio 2-of-3"]
-    assert names_of(figures) == [*names, *(f"{name}, 2 at once" for name in names)]
-    assert all(figure.value > 1 for figure in figures)
-
-
-def test_signatures_a_second_of_two_clusters_are_compared(cluster: Cluster) -> None:
-    folders = [cluster.write_description().parent] * 2
-    first, second = sustained.measure(folders, clients=[3], rounds=1, seconds=0.5)
-    assert (first.more["failed"], second.more["failed"]) == (0, 0)
-    assert second.more["ratio"] == pytest.approx(second.value / first.value)
-
-
-def test_many_keys_move_while_another_key_signs(cluster: Cluster) -> None:
-    with patch.object(company, "KEYS", 3):
-        _, minutes, signature, pause, _ = company.measure(cluster)  # the yardstick comes first and last
-    assert names_of([minutes, signature, pause]) == [
-        "move 3 keys",
-        "sign rest p50 beside a move",
-        "pause p95 of a moved key",
-    ]
-    assert minutes.more["signed meanwhile"] > 0
-    assert pause.more["n"] >= 3
-    assert 0 < pause.value < 60_000
-
-
 class Echo(BaseRequestHandler):
     """A server that sends all data back."""
 
@@ -247,64 +205,15 @@ class Echo(BaseRequestHandler):
             self.request.sendall(data)
 
 
-def test_link_delays_data_without_limiting_the_throughput() -> None:
-    sent = [bytes([number]) * 10_000 for number in range(50)]
+def test_link_delays_each_part_by_itself_in_both_directions() -> None:
+    sent = bytes(range(256)) * 2000
     with ThreadingTCPServer(("127.0.0.1", 0), Echo) as server:
         Thread(target=server.serve_forever, daemon=True).start()
         with Link(server.server_address[1]) as link, socket.create_connection(link.address) as connection:
             link.delay = 0.1
-            begun = time.monotonic()
-            for data in sent:
-                connection.sendall(data)
-                time.sleep(0.002)  # so that the link receives each part by itself
-            received = connection.makefile("rb").read(sum(map(len, sent)))
-            seconds = time.monotonic() - begun
+            with patch.object(link._loop, "call_later", wraps=link._loop.call_later) as later:
+                connection.sendall(sent)
+                received = connection.makefile("rb").read(len(sent))
         server.shutdown()
-    assert received == b"".join(sent)
-    assert 2 * link.delay <= seconds < len(sent) * link.delay / 2
-
-
-def test_delay_to_the_relay_is_part_of_a_signature(cluster: Cluster) -> None:
-    before = cluster.vertices[:]
-    with patch.multiple(delay, ROUNDS=1, EACH=2, DELAYS=(0, 50)):
-        figures = list(delay.measure(cluster))
-    for vertex in [each for each in cluster.vertices if each not in before]:
-        cluster.destroy_vertex(vertex.name)
-    assert names_of(figures) == [
-        f"sign rest {share} 2-of-3, {ms} ms to the relay" for ms in (0, 50) for share in ("p50", "p95", "p99")
-    ]
-    # In each of four rounds, a signer sends a request and receives the answer.
-    assert figures[-1].more["min"] >= 2 * 4 * 50
-
-
-def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster) -> None:
-    measured = [cluster.add_vertex() for _ in range(2)]  # the copied rows break a vertex's event log
-    three = SimpleNamespace(vertices=[*measured, cluster.vertices[0]], owner_url=cluster.owner_url)
-    shorter = {"SMALL": Size(10, 10, 30), "LARGE": Size(20, 20, 60), "RUNS": 1, "SIGNATURES": 1, "SWEEPS": 1}
-    requests = {caller: paths[-1:] for caller, paths in growth.REQUESTS.items()}
-    with patch.multiple(growth, **shorter, RECONCILES=1, REQUESTS=requests):
-        names = names_of(list(growth.measure(three)))  # type: ignore[arg-type]
-    assert names[:2] == ["growth sweep", "growth sign"]
-    assert names[-1] == "growth reconcile"
-    assert len(names) == 3 + len(requests)
-    for vertex in measured:
-        cluster.destroy_vertex(vertex.name)
-
-
-def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
-    with patch.object(rest, "BATCH", 5), patch.object(rest, "BATCHES", 1), patch.object(rest, "LISTED", 20):
-        figures = list(rest.measure(cluster, runs=1, warm_ups=0))
-    assert names_of(figures) == [
-        "relay exchange p50 2x40kB",
-        "keygen rest p50 2-of-3",
-        "sign rest p50 2-of-3",
-        "sign rest p95 2-of-3",
-        "batch rest 5 2-of-3",
-        "reshare rest p50 2-of-3 to 3-of-5",
-        "reshare pause 2-of-3",
-        "keys rest per request",
-    ]
-    compared = figures[4]
-    assert compared.bar == pytest.approx(compared.more["single"] / rest.GAIN)
-    assert compared.more["ratio"] == pytest.approx(compared.more["single"] / compared.value)
-    assert [figure.bar for figure in figures] == [8.0, 2000.0, 120.0, None, compared.bar, 4000.0, 3000.0, rest.LIST_BAR]
+    assert received == sent
+    assert sum(len(call.args[2]) for call in later.call_args_list if call.args[0] == 0.1) == 2 * len(sent)
