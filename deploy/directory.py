@@ -1,16 +1,33 @@
 """The directory with the files of one installation."""
 
+import os
 import re
 import shutil
 import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from deploy.credentials import new_secret, redis_user, self_signed
+from deploy.credentials import redis_user, self_signed
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
 
 PACKAGES = Path(__file__).resolve().parent.parent  # a checkout, or site-packages
+# The version of the directory's layout, which the file `format` contains. A directory without that file has format 1.
+FORMAT = 1
+FORMAT_FILE = "format"
+
+
+def check_format(directory: Path) -> None:
+    """Raise InvalidAnswer if this release can't read the layout of an existing directory."""
+    path = directory / FORMAT_FILE
+    text = path.read_bytes().strip() if path.exists() else b"1"
+    if not re.fullmatch(rb"[1-9][0-9]{0,8}", text):
+        raise InvalidAnswer(f"{path} must contain the number of the directory's format: restore it from your copy")
+    if int(text) > FORMAT:
+        raise InvalidAnswer(
+            f"{directory} has format {int(text)}, but vertex {VERSION} reads only formats up to {FORMAT}: "
+            "use the newer release that wrote it"
+        )
 
 
 def check_new(directory: Path) -> None:
@@ -34,18 +51,41 @@ def write(directory: Path, files: Mapping[str, str], copies: Sequence[str]) -> N
     directory.parent.mkdir(parents=True, exist_ok=True)
     unfinished = Path(tempfile.mkdtemp(prefix=f".{directory.name}-", dir=directory.parent))  # mkdtemp sets mode 700
     try:
-        for each in copies:
-            shutil.copyfile(PACKAGES / each, unfinished / Path(each).name)
-        for name, content in files.items():
-            path = unfinished / name
-            path.parent.mkdir(exist_ok=True)
-            path.write_text(content if content.endswith("\n") or not content else f"{content}\n")
-        for path in unfinished.rglob("*"):
-            path.chmod(0o755 if path.is_dir() else 0o644)
+        put(unfinished, {**release_files(copies), **files, FORMAT_FILE: str(FORMAT)})
         unfinished.replace(directory)
     except BaseException:
         shutil.rmtree(unfinished, ignore_errors=True)
         raise
+
+
+def release_files(copies: Sequence[str]) -> dict[str, str]:
+    """Return the names in an installation and the contents of these files of PACKAGES."""
+    return {Path(each).name: (PACKAGES / each).read_text("utf-8") for each in copies}
+
+
+def put(directory: Path, files: Mapping[str, str]) -> None:
+    """Write or replace files in their order. Each is complete and on the disk before the next one is written."""
+    for name, content in files.items():
+        path = directory / name
+        if not path.parent.exists():
+            path.parent.mkdir()
+            path.parent.chmod(0o755)
+            flush(directory)
+        unfinished = path.with_name(f".{path.name}.unfinished")
+        unfinished.write_text(content if content.endswith("\n") or not content else f"{content}\n", "utf-8")
+        unfinished.chmod(0o644)
+        flush(unfinished)
+        unfinished.replace(path)
+        flush(path.parent)
+
+
+def flush(path: Path) -> None:
+    """Wait until a file, or the names in a directory, are on the disk."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def env_file(settings: Mapping[str, str], comment: str = "") -> str:
@@ -54,13 +94,15 @@ def env_file(settings: Mapping[str, str], comment: str = "") -> str:
     return "\n".join([*([f"# {comment}"] if comment else []), *lines, ""])
 
 
-def common_files(*, name: str, url: str, days: int, service: str, max_body: int, redis: str) -> dict[str, str]:
+def common_files(
+    *, name: str, url: str, days: int, service: str, max_body: int, redis: str, redis_password: str
+) -> dict[str, str]:
     """Return the files for compose, Redis and the proxy, which a vertex and a relay both need.
 
     The certificate is valid for `days`. The proxy forwards requests of up to `max_body` bytes to `service` (name:port).
     `redis` contains further lines for redis.conf.
     """
-    host, redis_password = host_of(url), new_secret()
+    host = host_of(url)
     certificate, key = self_signed(host, days)
     port = url.removeprefix(f"https://{host}").removeprefix(":") or "443"
     # The name of the compose project contains the port, so that several relays can run on one host.

@@ -1,7 +1,7 @@
 """The command that writes the files with which containers run a vertex or a relay.
 
-It asks for values that are not given as options. It never changes the secrets of an existing directory. If it fails, it
-writes nothing.
+It asks for values that are not given as options. It never changes the secrets of an existing directory. If it is
+interrupted, repeat it.
 """
 
 import argparse
@@ -24,7 +24,7 @@ def main(arguments: list[str], prog: str = "vertex init") -> int:
         print(f"init: {error}", file=sys.stderr)
         return 1
     except (EOFError, KeyboardInterrupt):
-        print("\ninit: stopped, nothing was written", file=sys.stderr)
+        print("\ninit: stopped before its end: repeat the command", file=sys.stderr)
         return 1
     print("\n".join([*lines, *about_image()]))
     return 0

@@ -7,7 +7,7 @@ import msgspec
 
 from deploy import questions
 from deploy.credentials import new_secret
-from deploy.directory import about_certificate, check_new, common_files, env_file, url_of, write
+from deploy.directory import about_certificate, check_format, check_new, common_files, env_file, url_of, write
 from deploy.questions import RelayAccess, ask
 
 COPIES = ("relay/compose.yaml", "deploy/proxy.cfg")
@@ -17,7 +17,9 @@ def make_relay(options: argparse.Namespace) -> list[str]:
     """Write the directory of a relay, or add vertices to an existing one. Return instructions for the operator."""
     directory: Path = options.directory
     exists = (directory / "secrets/api_keys").exists()
-    if not exists:
+    if exists:
+        check_format(directory)
+    else:
         check_new(directory)
         url = ask("url", options.url, "Address of this relay, such as https://relay.example.org", questions.url)
     given = " ".join(options.vertex) if options.vertex else None
@@ -34,6 +36,7 @@ def make_relay(options: argparse.Namespace) -> list[str]:
             service="relay:8900",
             max_body=17_000_000,  # above RELAY_MAX_BODY, so that the relay's own limit applies
             redis='save ""',
+            redis_password=new_secret(),
         )
         files["relay.env"] = env_file({}, "Set limits of the relay here: docs/relay.md")
         files["secrets/api_keys"] = ",".join(keys.values())

@@ -67,14 +67,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "secrets/relay_certificate": access.certificate,
         "secrets/secret_key": new_secret(),
     }
-    files |= common_files(
-        name=f"vertex-{name}",
-        url=url,
-        days=CERTIFICATE_DAYS,
-        service="web:8000",
-        max_body=3_000_000,  # above VERTEX_MAX_BODY, so that the vertex's own limit applies
-        redis="appendonly yes",
-    )
+    files |= server_files(name=name, url=url, redis_password=new_secret())
     write(directory, files, COPIES)
     known_as = access.api_key.rpartition("-")[0]
     return [
@@ -85,3 +78,16 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         f"Create API users with the token in {directory}/secrets/admin_token.",
         *about_certificate(directory),
     ]
+
+
+def server_files(*, name: str, url: str, redis_password: str) -> dict[str, str]:
+    """Return a vertex's files for compose, Redis and the proxy."""
+    return common_files(
+        name=f"vertex-{name}",
+        url=url,
+        days=CERTIFICATE_DAYS,
+        service="web:8000",
+        max_body=3_000_000,  # above VERTEX_MAX_BODY, so that the vertex's own limit applies
+        redis="appendonly yes",
+        redis_password=redis_password,
+    )

@@ -135,6 +135,31 @@ def test_update_installs_the_new_release_and_keeps_settings_and_secrets(tmp_path
     assert read(tmp_path / "alpha") == before
 
 
+@pytest.mark.parametrize("name", ["alpha", "relay"])
+def test_update_reads_a_directory_without_a_format_number(tmp_path: Path, access: Path, name: str) -> None:
+    make_vertex(tmp_path / "alpha", access)
+    before = read(tmp_path / name)
+    assert before["format"] == "1\n"
+    (tmp_path / name / "format").unlink()
+    assert main(["update", name]) == 0
+    assert read(tmp_path / name) == before
+
+
+@pytest.mark.parametrize("command", ["update relay", "relay relay --vertex beta"])
+@pytest.mark.parametrize(
+    ("number", "message"),
+    [("2", "has format 2, but vertex"), ("", "must contain the number"), ("one", "must contain the number")],
+)
+def test_directory_with_an_unknown_format_is_refused_and_not_changed(
+    tmp_path: Path, access: Path, capsys: pytest.CaptureFixture[str], command: str, number: str, message: str
+) -> None:
+    (tmp_path / "relay/format").write_text(number)
+    before = read(tmp_path / "relay")
+    assert main(command.split()) == 1
+    assert message in capsys.readouterr().err
+    assert read(tmp_path / "relay") == before
+
+
 def test_update_renews_a_self_signed_certificate_that_expires_soon(tmp_path: Path, access: Path) -> None:
     make_vertex(tmp_path / "alpha", access)
     path = tmp_path / "alpha/secrets/certificate"

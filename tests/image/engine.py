@@ -17,6 +17,7 @@ PODMAN = """#!/bin/sh
 if [ "$1" != compose ]; then exec podman "$@"; fi
 shift
 if [ "$1" = run ]; then set -- --profile restore "$@"; fi
+if [ -e vertex.env ] && [ -e compose.override.yaml ]; then set -- -f compose.override.yaml "$@"; fi
 if [ -e vertex.env ]; then set -- -f compose.yaml -f {override} "$@"; fi
 exec podman-compose "$@"
 """

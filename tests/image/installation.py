@@ -49,7 +49,7 @@ class Installation:
 
     def containers(self, service: str = "", *, stopped_too: bool = False) -> list[str]:
         """Return the ids of the containers of this service. Without a service, return those of all services."""
-        [project] = re.findall("COMPOSE_PROJECT_NAME='(.*)'", (self.directory / ".env").read_text())
+        [project] = re.findall("COMPOSE_PROJECT_NAME='(.*)'", (self.directory / ".env").read_text()) or [self.name]
         labels = {"project": project} | ({"service": service} if service else {})
         filters = [f"--filter=label=com.docker.compose.{name}={value}" for name, value in labels.items()]
         return call("ps", "--quiet", "--no-trunc", *filters, *(["--all"] if stopped_too else [])).split()

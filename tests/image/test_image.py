@@ -31,6 +31,14 @@ def test_image_has_licence_version_and_list_of_its_packages() -> None:
     assert {each["name"].lower() for each in installed} - {"pip"} <= listed
 
 
+@pytest.mark.usefixtures("image")
+def test_image_runs_the_installed_package_under_both_names_of_the_command() -> None:
+    script = "vertex --version; manage.py --version; python manage.py --version; python -c 'import keys; print(keys)'"
+    *versions, module = call("run", "--rm", IMAGE, "sh", "-ec", script).splitlines()
+    assert versions == [VERSION] * 3
+    assert "site-packages" in module
+
+
 def test_each_process_is_ready_and_has_only_the_secrets_that_it_needs(companies: list[Installation]) -> None:
     company = companies[0]
     secrets = {path.name: path.read_text().strip() for path in (company.directory / "secrets").iterdir()}

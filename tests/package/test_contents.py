@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 import tarfile
+import tomllib
 from importlib.metadata import Distribution, packages_distributions
 from pathlib import Path
 from zipfile import ZipFile
@@ -60,6 +61,10 @@ def test_own_wheel_of_the_client_has_the_same_code(wheel: ZipFile, tmp_path: Pat
         return {name: data for name, data in contents(archive).items() if name.startswith("vertex_client/")}
 
     assert code(ZipFile(build(CHECKOUT / "client", "wheel", tmp_path))) == code(wheel) != {}
+
+
+def test_client_has_the_version_of_the_release() -> None:
+    assert tomllib.loads((CHECKOUT / "client/pyproject.toml").read_text())["project"]["version"] == VERSION
 
 
 def test_declared_dependencies_are_the_imported_packages(wheel: ZipFile, declared: dict[str, Requirement]) -> None:

@@ -1,0 +1,147 @@
+"""An installation of the first release: one compose.yaml for a vertex and its relay, and a `.env` with all secrets."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from deploy.compose_files import read_env, read_yaml, substitute
+from deploy.directory import PACKAGES
+from deploy.questions import InvalidAnswer
+
+OVERRIDE = "compose.override.yaml"
+FILES = (".env", "compose.yaml", OVERRIDE)
+PROCESSES = ("web", "worker", "listen")
+# Files that compose reads by itself, and whose contents the conversion would miss.
+_OTHER_OVERRIDES = ("compose.override.yml", "docker-compose.override.yaml", "docker-compose.override.yml")
+# Variables of `.env` that are no settings of a vertex.
+_NO_SETTINGS = re.compile("COMPOSE_.*|POSTGRES_PASSWORD|VERTEX_APP_PASSWORD|REDIS_PASSWORD|RELAY_API_KEYS")
+
+
+@dataclass(frozen=True, slots=True)
+class FirstRelease:
+    """What an installation runs with. All variables are replaced by their values.
+
+    * `variables`: those of `.env`. `unused`: the names of those that reach no container.
+    * `environments`: the environment of each service.
+    * `changes`: for each service, its ports, and the other keys that the operator has changed or added.
+    * `sections`: the changed parts of the compose file besides the services, such as `name` and `volumes`.
+    """
+
+    variables: dict[str, str]
+    unused: list[str]
+    environments: dict[str, dict[str, str]]
+    changes: dict[str, dict[str, Any]]
+    sections: dict[str, Any]
+
+
+def is_first_release(directory: Path) -> bool:
+    """Return whether a directory has the `.env` of the first release, and no files that `init` writes."""
+    if not (directory / ".env").is_file() or (directory / "secrets/redis_url").exists():
+        return False
+    return any(b"VERTEX_" in path.read_bytes() for name in FILES if (path := directory / name).is_file())
+
+
+def read(originals: Path, directory: Path) -> FirstRelease:
+    """Read the FILES in `originals`, and the files in `directory` that they name. Raise InvalidAnswer if that fails."""
+    variables = read_env(_text(originals / ".env"), ".env")
+    compose = _compose(originals)
+    others = [name for name in _OTHER_OVERRIDES if (directory / name).exists()]
+    if (
+        others
+        or "COMPOSE_FILE" in variables
+        or "include" in compose
+        or any("extends" in each for each in compose["services"].values())
+    ):
+        raise InvalidAnswer(f"the installation has further compose files: merge them into {OVERRIDE}, and remove them")
+    released = read_yaml((PACKAGES / "deploy/first_compose.yaml").read_text())
+    environments, changes = {}, {}
+    for name, service in compose["services"].items():
+        environments[name] = _environment(substitute(service, variables), variables, directory)
+        before = released["services"].get(name, {})
+        changed = {key: value for key, value in service.items() if key == "ports" or value != before.get(key)}
+        changed = {key: value for key, value in changed.items() if key not in ("environment", "env_file")}
+        changes[name] = substitute(changed, variables)
+    sections = {
+        key: substitute(value, variables)
+        for key, value in compose.items()
+        if key not in ("services", "version") and not key.startswith("x-") and value != released.get(key)
+    }
+    used = {*re.findall(r"\$\{?(\w+)", str(compose)), *(name for each in environments.values() for name in each)}
+    unused = [name for name in variables if name not in used and not _NO_SETTINGS.fullmatch(name)]
+    return FirstRelease(variables, unused, environments, changes, sections)
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_text("utf-8-sig")
+    except UnicodeDecodeError as error:
+        raise InvalidAnswer(f"{path} is not text in UTF-8: convert it") from error
+
+
+def _load(path: Path) -> dict[str, Any]:
+    """Return a compose file, in which each service has `environment` as a mapping."""
+    try:
+        document: dict[str, Any] = read_yaml(_text(path)) or {}
+        for service in document.setdefault("services", {}).values():
+            environment = service.get("environment") or {}
+            if isinstance(environment, list):
+                pairs = [each.partition("=") for each in environment]
+                environment = {name: value if sign else None for name, sign, value in pairs}
+            service["environment"] = dict(environment)
+    except (yaml.YAMLError, AttributeError, TypeError, ValueError) as error:
+        place = f" at line {mark.line + 1}" if (mark := getattr(error, "problem_mark", None)) else ""
+        raise InvalidAnswer(f"{path.name} can't be read{place}: correct it, and use no tags such as !reset") from error
+    return document
+
+
+def _compose(originals: Path) -> dict[str, Any]:
+    """Return compose.yaml, merged with the operator's override."""
+    path = originals / "compose.yaml"
+    compose = _load(path) if path.exists() else {}
+    if not compose or "database_url" in compose.get("secrets", {}):  # a `git pull` has deleted or replaced the file
+        raise InvalidAnswer(
+            "the compose.yaml with which this installation runs is missing, and only it shows all settings. Put it "
+            "back. In a checkout, if you never changed it: git show 24741f1:compose.yaml > compose.yaml"
+        )
+    if (originals / OVERRIDE).exists():
+        compose = _merge(compose, _load(originals / OVERRIDE))
+    if not {*PROCESSES, "migrate"} <= compose["services"].keys():
+        raise InvalidAnswer(
+            f"compose.yaml lacks one of the services {', '.join(PROCESSES)} and migrate. If it runs only a relay, "
+            "make a new directory with `vertex init relay`, and copy RELAY_API_KEYS into its secrets/api_keys"
+        )
+    return compose
+
+
+def _merge(base: Any, override: Any, key: str = "") -> Any:
+    """Merge two parts of compose files, as compose does. A later volume replaces one with the same target."""
+    if isinstance(base, dict) and isinstance(override, dict):
+        return base | {name: _merge(base.get(name), value, name) for name, value in override.items()}
+    if not (isinstance(base, list) and isinstance(override, list)) or key in ("command", "entrypoint", "test"):
+        return override
+    if key == "volumes":
+        return list({_target(volume): volume for volume in base + override}.values())
+    return base + [each for each in override if each not in base]
+
+
+def _target(volume: str | dict[str, str]) -> str:
+    return volume["target"] if isinstance(volume, dict) else volume.rpartition(":/")[2].partition(":")[0].lstrip("/")
+
+
+def _environment(service: Mapping[str, Any], variables: Mapping[str, str], directory: Path) -> dict[str, str]:
+    environment: dict[str, str] = {}
+    files = service.get("env_file", [])
+    for entry in [files] if isinstance(files, str) else files:
+        name = entry["path"] if isinstance(entry, dict) else entry
+        if Path(name) == Path(".env"):
+            environment |= {key: value for key, value in variables.items() if not _NO_SETTINGS.fullmatch(key)}
+        else:
+            environment |= read_env(_text(directory / name), name)
+    for name, value in service["environment"].items():
+        given = substitute(f"${{{name}}}", variables) if value is None else value
+        environment[name] = str(given).lower() if isinstance(given, bool) else str(given)
+    return environment
