@@ -9,13 +9,12 @@ from keys.models import KeyShare
 from keys.policies.builtin import KINDS, Count
 from keys.policies.ethereum import MAX_ITEMS, MAX_SIZE, NotATransaction, parse_transaction
 from keys.policies.request import GuardedCall
+from tests import vectors
 from tests.keys.policed import Fields, validated_parameters
 
 TO = bytes.fromhex("35" * 20)
 ETHER = 10**18
 NOON = datetime(2026, 11, 25, 12, tzinfo=UTC)
-# The example of EIP-155: the encoded transaction, whose Keccak-256 hash is signed.
-EIP_155 = bytes.fromhex("ec098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a764000080018080")
 Rlp = bytes | int | list["Rlp"]
 
 
@@ -46,10 +45,27 @@ def legacy(*replay: Rlp, **changed: Rlp) -> bytes:
     return rlp([*(fields | changed).values(), *replay])
 
 
-def test_example_of_eip_155_is_parsed() -> None:
+EIP_155 = legacy(1, b"", b"", price=20 * 10**9, value=ETHER)
+
+
+def test_eip_155_transaction_is_parsed() -> None:
     seen = parse_transaction(EIP_155)
     assert (seen.chain_id, seen.to, seen.value, seen.max_fee, seen.data) == (1, TO, ETHER, 20 * 10**9 * 21_000, b"")
-    assert rlp([9, 20 * 10**9, 21_000, TO, ETHER, b"", 1, b"", b""]) == EIP_155
+
+
+@pytest.mark.parametrize(
+    ("form", "price"),
+    [("unsignedLegacy", "gasPrice"), ("unsignedEip155", "gasPrice"), ("unsignedLondon", "maxFeePerGas")],
+)
+def test_published_transactions_are_parsed(form: str, price: str) -> None:
+    published = [vector for vector in vectors.load("ethereum-transactions") if vector.get(form)]
+    assert published
+    for vector in published:
+        fields, seen = vector["transaction"], parse_transaction(bytes.fromhex(vector[form][2:]))
+        chain, value, gas, fee = (int(fields.get(name, "0"), 16) for name in ("chainId", "value", "gasLimit", price))
+        to, data = (bytes.fromhex(fields.get(name, "")[2:]) for name in ("to", "data"))
+        assert seen.chain_id == (None if form == "unsignedLegacy" else chain), vector["name"]
+        assert (seen.to, seen.value, seen.max_fee, seen.data) == (to or None, value, gas * fee, data), vector["name"]
 
 
 def test_eip_1559_transaction_is_parsed() -> None:
