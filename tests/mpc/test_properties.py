@@ -58,16 +58,6 @@ def messages(kind: type[Message]) -> st.SearchStrategy[Message]:
     return st.builds(kind, **{field.name: values(field.type) for field in fields})
 
 
-@pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.__name__)
-@given(data=st.data())
-@settings(max_examples=25, deadline=None)
-def test_message_is_encoded_and_decoded_without_a_change(kind: type[Message], data: st.DataObject) -> None:
-    message = data.draw(messages(kind))
-    encoded = encode(message)
-    assert msgspec.to_builtins(decode(kind, encoded)) == msgspec.to_builtins(message)
-    assert encode(decode(kind, encoded)) == encoded
-
-
 @st.composite
 def mutated(draw: st.DrawFn, encoded: bytes) -> bytes:
     """Return the encoded message with one change: bytes are replaced, inserted, deleted, cut off or repeated."""
@@ -92,10 +82,12 @@ def mutated(draw: st.DrawFn, encoded: bytes) -> bytes:
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.__name__)
 @given(data=st.data())
 @settings(max_examples=40, deadline=None)
-def test_changed_bytes_give_another_message_or_an_error(kind: type[Message], data: st.DataObject) -> None:
+def test_message_is_decoded_unchanged_and_only_from_its_own_bytes(kind: type[Message], data: st.DataObject) -> None:
     """Each message has only one valid encoding. So a signature of the bytes is also a signature of the message."""
     message = data.draw(messages(kind))
     encoded = encode(message)
+    assert msgspec.to_builtins(decode(kind, encoded)) == msgspec.to_builtins(message)
+    assert encode(decode(kind, encoded)) == encoded
     changed = data.draw(mutated(encoded))
     try:
         read = decode(kind, changed)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import cache
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -49,15 +50,18 @@ PUBLIC_SCALARS = {
 }
 
 
-def functions() -> Iterator[tuple[str, ast.FunctionDef]]:
-    """Yield (module, function) for all functions and methods of the packages that handle keys."""
+@cache
+def functions() -> list[tuple[str, ast.FunctionDef]]:
+    """Return (module, function) for all functions and methods of the modules that name a way to multiply or hash."""
+    found = []
     for package in (mpc, keys, reshare):
         root = Path(package.__path__[0])
         for path in root.rglob("*.py"):
             name = ".".join((package.__name__, *path.relative_to(root).with_suffix("").parts))
-            for node in ast.walk(ast.parse(path.read_text())):
-                if isinstance(node, ast.FunctionDef):
-                    yield name, node
+            source = path.read_text()
+            if any(word in source for word in ("mul_public", "pubkey_tweak_mul", "hash_to_point", "_lift")):
+                found += [(name, node) for node in ast.walk(ast.parse(source)) if isinstance(node, ast.FunctionDef)]
+    return found
 
 
 def calls(function: ast.FunctionDef, name: str) -> list[ast.Call]:

@@ -1,14 +1,19 @@
 """Tests that the code still sends the same bytes as in the recorded sessions, which must use every hash tag."""
 
 import ast
+from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
+from typing import Any
 from unittest.mock import patch
 
 import pytest
 
 import mpc
 from mpc import hashing
-from tests.mpc.transcripts import HERE, SCENARIOS, failures, recorded, transcript
+from mpc.schemes import SCHEMES
+from tests.mpc import transcripts
+from tests.mpc.transcripts import HERE, SCENARIOS, failures, keys_of, recorded, transcript
 
 # The only hash tag that no session uses. It is for the checksum of a keygen_id.
 OUTSIDE_SESSIONS = {"keygen-id"}
@@ -32,8 +37,16 @@ def tags() -> set[str]:
     return found
 
 
-def used_by(name: str) -> set[str]:
-    """Return the hash tags that a scenario uses."""
+@pytest.fixture(scope="module", autouse=True)
+def shared_keys() -> Iterator[None]:
+    """Generate each scheme's key once, with unchanged tags, for all scenarios that need a key."""
+    with patch.object(transcripts, "keys_of", {scheme: keys_of(scheme) for scheme in SCHEMES}.__getitem__):
+        yield
+
+
+@cache
+def observed(name: str) -> tuple[dict[str, Any], set[str]]:
+    """Run a scenario. Return its transcript and the hash tags that it uses."""
     used, tagged = set(), hashing._tagged.__wrapped__
 
     def note(tag: str) -> bytes:
@@ -41,16 +54,18 @@ def used_by(name: str) -> set[str]:
         return tagged(tag)
 
     with patch.object(hashing, "_tagged", note):
-        transcript(name)
-    return {tag for tag in used if not tag.startswith("test/")}
+        made = transcript(name)
+    return made, {tag for tag in used if not tag.startswith("test/")}
 
 
-USED = {name: used_by(name) for name in SCENARIOS}
+TAGS = tags() - OUTSIDE_SESSIONS
+# ECDSA's scenarios are last, because their oblivious transfers are slow.
+FASTEST_FIRST = sorted(SCENARIOS, key=lambda name: name.startswith("ecdsa"))
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_transcript_matches_the_recording(name: str) -> None:
-    assert transcript(name) == recorded(name)
+    assert observed(name)[0] == recorded(name)
 
 
 def test_every_scenario_has_a_recording() -> None:
@@ -58,16 +73,18 @@ def test_every_scenario_has_a_recording() -> None:
 
 
 def test_recordings_use_every_hash_tag() -> None:
-    assert tags() - OUTSIDE_SESSIONS == set().union(*USED.values())
+    assert {tag for name in SCENARIOS for tag in observed(name)[1]} == TAGS
 
 
-@pytest.mark.parametrize("tag", sorted(set().union(*USED.values())))
+@pytest.mark.parametrize("tag", sorted(TAGS))
 def test_changed_hash_tag_changes_a_transcript(tag: str) -> None:
     """If a tag changes, all parties use the new one and the session still succeeds. Only the comparison with a recorded
     session shows the change."""
-    name = next(name for name in SCENARIOS if tag in USED[name])
     tagged = hashing._tagged.__wrapped__
-    with patch.object(hashing, "_tagged", lambda each: tagged(each + "!" if each == tag else each)):
-        changed = transcript(name)
-    assert changed != recorded(name)
-    assert not failures(changed)
+    for name in (name for name in FASTEST_FIRST if tag in observed(name)[1]):
+        with patch.object(hashing, "_tagged", lambda each: tagged(each + "!" if each == tag else each)):
+            changed = transcript(name)
+        assert not failures(changed)
+        if changed != recorded(name):
+            return
+    pytest.fail("no transcript changes with this tag")
