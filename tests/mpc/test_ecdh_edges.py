@@ -171,7 +171,7 @@ def test_sender_of_an_ephemeral_key_of_low_order_is_blamed(public: bytes) -> Non
 
 @pytest.mark.parametrize("name", US)
 def test_every_encoding_of_an_ephemeral_key_gives_the_same_secret(name: str) -> None:
-    """About half of these points are on the twist, and most have mixed order. X25519 accepts them all."""
+    """X25519 also accepts points on the twist and points of mixed order, which are among these."""
     private = Random(name).randbytes(32)
     shared = edwards.x25519(private, little(US[name]))
     for public in encodings(name, US[name]).values():
