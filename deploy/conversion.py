@@ -202,7 +202,7 @@ def _override(old: FirstRelease, settings: dict[str, dict[str, str]]) -> dict[st
         if service or name == "relay":
             services[f"own-{name}" if name in NEW_SERVICES else name] = service
     postgres = services.get("postgres", {})
-    if place_of_data := {key: postgres[key] for key in ("volumes", "environment") if key in postgres}:
+    if place_of_data := {key: value for key, value in postgres.items() if key in ("volumes", "environment")}:
         services["restore"] = place_of_data
     override: dict[str, Any] = escape(old.sections | {"services": services})
     return override

@@ -19,11 +19,11 @@ from tests.package.wheel import CHECKOUT, build, files_below
 SOURCES = ("wheel", "git", "sdist", "folder")
 
 
-def requirement(source: str, folder: Path) -> str:
-    """Return what a user passes to `pip install`."""
+def requirements(source: str, folder: Path) -> list[str]:
+    """Return what a user passes to `pip install`, one after the other."""
     if source == "git":
-        return f"vertex-mpc[demo] @ git+{CHECKOUT.as_uri()}@{run('git', 'rev-parse', 'HEAD').strip()}"
-    return f"{CHECKOUT if source == 'folder' else build(CHECKOUT, source, folder / 'dist')}[demo]"
+        return [f"git+{CHECKOUT.as_uri()}@{run('git', 'rev-parse', 'HEAD').strip()}", "vertex-mpc[demo]"]
+    return [f"{CHECKOUT if source == 'folder' else build(CHECKOUT, source, folder / 'dist')}[demo]"]
 
 
 def try_out(source: str, folder: Path, *, demo: bool, containers: bool) -> None:
@@ -41,7 +41,8 @@ def try_out(source: str, folder: Path, *, demo: bool, containers: bool) -> None:
         print(f"{line}: ok in {time.monotonic() - begun:.0f} s", flush=True)
 
     run(sys.executable, "-m", "venv", venv)
-    step("pip", "install", requirement(source, folder))
+    for requirement in requirements(source, folder):
+        step("pip", "install", requirement)
     step("pip", "check")
     installed = files_below(venv)
     step("vertex", "--help")

@@ -63,7 +63,7 @@ def test_command_describes_itself_without_settings(installed: Installed, line: s
         ("vertex doctor", "the settings can't be used: Set the VERTEX_SECRET_KEY environment variable"),
         ("vertex createsuperuser", "createsuperuser is disabled: use vertex ensure_operators instead"),
         ("vertex demo", "`vertex demo` needs the extra `demo`"),
-        ("vertex cluster", "pip install 'PATH[demo]'"),
+        ("vertex cluster", "pip install 'vertex-mpc[demo]'"),
     ],
 )
 def test_command_that_can_not_run_gives_the_reason(installed: Installed, line: str, message: str) -> None:
