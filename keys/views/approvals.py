@@ -65,6 +65,7 @@ class _Decide(AdminView):
         if decision.state != Decision.State.PROPOSED:
             raise ApiError("already_voted", f"this call is {approval['state']} already")
         answer = OperatorAnswer(principal_in(request).actor, fields["reason"], bytes(decision.statement_hash))
+        ended: Decision | None
         with transaction.atomic():
             if approve:
                 ended = audit.decide(
