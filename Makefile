@@ -14,8 +14,8 @@ export PYTHONPATH := $(CURDIR)/client/src
 WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=redis://localhost \
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0
 
-.PHONY: install demo test check image image-test drill model cluster bench coverage mutants faults soak fuzz load lint schema \
-	format lock clean
+.PHONY: install demo test check check-long image image-test drill model cluster bench coverage mutants faults soak fuzz load \
+	upgrade-test package-test surface wheel lint schema format lock lock-servers clean
 
 install: $(INSTALLED)
 
@@ -30,9 +30,30 @@ demo: $(INSTALLED)
 test: $(INSTALLED)
 	@$(PY) -m tests.stages test
 
-# The slow tests. `make test` runs all others.
+# The slow tests that CI runs after `make test`.
 check: $(INSTALLED)
 	@$(PY) -m tests.stages check
+
+# The tests that are too slow for CI. Run them before a release.
+check-long: $(INSTALLED)
+	@$(PY) -m tests.stages long
+
+# Fills real vertices of a release, upgrades them and uses everything. Without FROM=<commit>, it tests all releases.
+upgrade-test: $(INSTALLED)
+	@exec $(PY) -m tests.upgrade $(FROM)
+
+# Installs the wheel and the git URL into new environments, and runs `vertex demo` and `vertex init` there.
+package-test: $(INSTALLED)
+	@exec $(PY) -m tests.package
+
+# Adds new routes, names, flags and settings to the list of the public surface.
+surface: $(INSTALLED)
+	$(PY) -m tests.surface
+
+# Builds the wheels of Vertex and of the client in dist/.
+wheel: $(INSTALLED)
+	$(PY) -m hatchling build --target wheel
+	cd client && ../$(PY) -m hatchling build --target wheel --directory ../dist
 
 # The model search of the commit rule, with sizes too slow for `make check`. WORDS="2-of-3 liar" selects some.
 model: $(INSTALLED)
@@ -42,7 +63,8 @@ cluster: $(INSTALLED)
 	@exec $(PY) -m cluster --parties $(PARTIES)
 
 bench: $(INSTALLED)
-	@exec $(PY) -m cluster.bench
+	@$(PY) -m cluster.bench
+	@exec $(PY) -m tests.bench.attacked
 
 # Coverage of mpc/ by its own tests. Fails below the limit in pyproject.toml.
 coverage: $(INSTALLED)
@@ -108,6 +130,10 @@ lock:
 			--generate-hashes --no-header --no-annotate || exit 1; \
 	done
 
+# Updates the lock of PostgreSQL and Valkey for this platform.
+lock-servers: $(INSTALLED)
+	$(PY) -m cluster.conda lock
+
 clean:
-	rm -rf $(VENV) .cluster staticfiles .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis .coverage
+	rm -rf $(VENV) dist .cluster staticfiles .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis .coverage
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
