@@ -21,8 +21,8 @@ from vertex.requests import bound_request_id
 
 
 @shared_task(name="keys.key_create")
-def key_create_task(operation_id: str) -> None:
-    """Create the key for a pending call, in a worker."""
+def key_create_task(operation_id: str, scheme: str = "") -> None:
+    """Create the key for a pending call, in a worker. `scheme` is ignored: only release 24741f1 sends it."""
     key_create(operation_id=UUID(operation_id))
 
 
@@ -55,7 +55,8 @@ def key_create(*, operation_id: UUID) -> KeyShare | None:
 
 
 def _create(operation: Operation, user: ApiUser, identity: PartyIdentity) -> KeyShare:
-    scheme, name = operation.arguments["scheme"], operation.arguments.get("name", "")
+    arguments = operation.arguments or {"scheme": operation.action.partition(".")[0]}  # release 24741f1 stored none
+    scheme, name = arguments["scheme"], arguments.get("name", "")
     policy = user.default_policy_id
     key = KeyShare(user=user, identity=identity, scheme=scheme, name=name, policy_id=policy)
     insert(key)

@@ -10,7 +10,7 @@ from django.utils import timezone
 from audit.models import Event
 from keys.calls import worker_calls
 from keys.models import KeyShare, Operation, PartyIdentity
-from keys.services.create import key_create
+from keys.services.create import key_create, key_create_task
 from keys.shares.identities import identity_open
 from keystore import keystore
 from mpc.identity import decode_keygen_id
@@ -80,3 +80,12 @@ def test_lost_task_is_queued_again(alice: Api, settings: Any, monkeypatch: pytes
     assert queued == [lost.id, lost.id]
     assert key_create(operation_id=lost.id) is not None
     assert worker_calls.requeue_lost_calls() == 0
+
+
+def test_task_that_the_first_release_has_queued_creates_its_key(alice: Api) -> None:
+    call = Operation.objects.create(
+        user=alice.user, caller="admin", action="bip340.create", deadline="2100-01-01T00:00Z"
+    )
+    key_create_task(str(call.id), "bip340")
+    call.refresh_from_db()
+    assert KeyShare.objects.get(id=call.result["key_id"]).scheme == "bip340"
