@@ -1,0 +1,60 @@
+"""The releases, and how each starts its processes.
+
+A new release needs a line in `RELEASES`. If its client has other names, it also needs a class in `program/dialects.py`.
+"""
+
+from dataclasses import dataclass, replace
+
+from tests.upgrade.checkout import Unavailable, git, resolve
+
+
+@dataclass(frozen=True)
+class Release:
+    """A released commit. `relay` and `web` are arguments of Python, in which `{port}` and `{fd}` are replaced.
+
+    * `dialect`: the class of `program/dialects.py` that calls its client.
+    * `protocol`: the version of the messages between its vertices.
+    * `queues`: the `-Q` of its worker.
+    * `seals`: whether it has the command `audit_seal`.
+    * `unlocked`: packages that it needs although its requirements.lock lacks them, as lines of that file.
+    """
+
+    commit: str
+    dialect: str
+    protocol: int
+    relay: str = "-m server relay --port {port} --patience 1"
+    web: str = "-m server web --fd {fd} --patience 5"
+    queues: str = "sign,protocol,life,webhooks"
+    seals: bool = True
+    unlocked: str = ""
+
+
+RELEASES = (
+    Release(
+        "24741f1",
+        dialect="Approvals",
+        protocol=1,
+        relay="-m uvicorn relay.asgi:application --host 127.0.0.1 --port {port} --no-access-log"
+        " --timeout-keep-alive 75 --timeout-graceful-shutdown 1",
+        web="-m gunicorn vertex.wsgi --bind fd://{fd} --config python:vertex.serving --worker-class gthread"
+        " --workers 1 --threads 64 --keep-alive 75 --timeout 120 --graceful-timeout 5 --no-control-socket",
+        queues="sign,protocol,life",
+        seals=False,
+        # kombu imports this package. The pin is that of the release's requirements-dev.lock.
+        unlocked="packaging==26.3 --hash=sha256:94edc256424af38762eb31306eed28beb9f0efc50a8837492c9d6fd6004aed79"
+        " --hash=sha256:d7193f7c8e4e93f444fde0262bf90af30e16fa0ad0ad44cb553c87339b23cd1c\n",
+    ),
+    Release("15820cbd", dialect="Decisions", protocol=2),
+)
+
+
+def release_of(commit):
+    """Return the release with this commit. A commit after the newest release is started like that release."""
+    full = resolve(commit)
+    for release in RELEASES:
+        if full.startswith(release.commit):
+            return release
+    if git("merge-base", "--is-ancestor", resolve(RELEASES[-1].commit), full).returncode == 0:
+        return replace(RELEASES[-1], commit=full[:8])
+    known = ", ".join(release.commit for release in RELEASES)
+    raise Unavailable(f"{commit} is not a release: name one of {known}, or a commit after the last one")
