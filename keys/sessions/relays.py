@@ -10,7 +10,9 @@ from urllib.parse import urlsplit
 from django.conf import settings
 
 from keys.models import Inbox, ProtocolSession
+from keys.models.node import new_address
 from keys.sessions.batches import step_aside, together
+from mpc.hashing import TH
 from relay.client import MAX_WAIT, Exchanged, ExchangeQuery, Message, Relay, RoomExchange
 from vertex.errors import ApiError
 from vertex.outbound import relay_authorities
@@ -56,7 +58,18 @@ def relay(url: str) -> Relay:
 @lru_cache(maxsize=1)
 def inbox() -> str:
     """Return the secret address (hex) at which relays leave notifications for this vertex."""
-    return Inbox.objects.get_or_create()[0].address
+    return Inbox.objects.get_or_create(defaults={"address": _first_address})[0].address
+
+
+def _first_address() -> str:
+    """Return the address for a vertex that has not stored one.
+
+    The first release computed its address. If it has left open sessions, the vertex keeps that address, because the
+    relay gives a party's place in a room only to the inbox that took it.
+    """
+    if ProtocolSession.objects.filter(finished_at=None).exists():
+        return TH("inbox", settings.VERTEX_NAME.encode(), settings.SECRET_KEY.encode()).hex()
+    return new_address()
 
 
 @dataclass
