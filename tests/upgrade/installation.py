@@ -88,7 +88,6 @@ class Installation(Cluster):
         self.relay.stop()
         self.relay.upgraded = True
         self.relay.start()
-        self.wait_ready()
 
     def upgrade(self, name):
         """Stop a vertex, run nothing but `migrate`, and start today's code on the same database, Redis and keystore."""

@@ -7,8 +7,10 @@ from cluster.process import base_env
 from mpc.params import VERSION as PROTOCOL
 from tests.cluster.listener import Listener
 from tests.upgrade.checkout import CHECKOUT
+from tests.upgrade.checks import until
 from tests.upgrade.installation import Installation
 from tests.upgrade.operators import Operators
+from tests.upgrade.releases import RELEASES
 
 STAGE_TIMEOUT = 1800
 
@@ -49,24 +51,32 @@ def upgrade_from(release, old, folder, check):
         operators.receive_webhook(listener)
         operators.use_files()
 
-        _heading(f"the program for {release.commit} runs with today's client")
+        # This comes before any new reshare, because a release can't start with reshares of a later protocol.
+        _heading(f"vertex a goes back to {release.commit}")
+        with check("the migrations are reversed, and the release starts"):
+            installation.go_back("a")
+        operators.sign_in("a")
+        program.run("mixed.gone_back")
+
+        _heading(f"vertex a is upgraded again, and the program for {release.commit} runs with today's client")
+        installation.upgrade("a")
         topics = ("keys", "policies", "approvals", "reshares")
         steps = [f"{topic}.{step}" for topic in topics for step in ("fill", "use")]
         Program(installation, release, CHECKOUT, folder / "new-client").run("users.fill", *steps)
 
-        _heading(f"vertex a goes back to {release.commit}")
-        installation.go_back("a")
-        operators.sign_in("a")
-        program.run("mixed.gone_back")
-
 
 def _upgrade(installation, release, program):
-    _heading("the relay is upgraded, and keeps its Redis")
+    _heading("vertex a stops, and the relay is upgraded on the same Redis")
+    # So b and c return to their rooms with the old code, and a with today's.
+    installation.vertex("a").stop()
     installation.upgrade_relay()
+    until(lambda: [installation.vertex(name).ready for name in "bc"], [True, True])
     program.run("mixed.old_vertices")
     _heading("vertex a is upgraded")
     installation.upgrade("a")
-    program.run("mixed.versions", "mixed.same_protocol" if release.protocol == PROTOCOL else "mixed.other_protocol")
+    if release in RELEASES:  # a later commit can have today's version
+        program.run("mixed.versions")
+    program.run("mixed.same_protocol" if release.protocol == PROTOCOL else "mixed.other_protocol")
     _heading("vertex b is upgraded")
     installation.upgrade("b")
     program.run("mixed.new_vertices")

@@ -7,12 +7,12 @@ from vertex_client import ToSign, Vertex, VertexError
 from tests.upgrade.checks import same
 from tests.upgrade.program.keys import SCHEMES
 
-CAUSE = re.compile(r"protocol version.*upgrade", re.IGNORECASE | re.DOTALL)
+CAUSE = re.compile("upgrade[ _]all[ _]parties")  # old vertices show only the type of the relay's refusal
 
 
 def old_vertices(world):
     with world.check("old vertices sign through the new relay"):
-        _sign_with_all_keys(world, "ab")
+        _sign_with_all_keys(world, "bc")
 
 
 def versions(world):
