@@ -9,11 +9,13 @@ import os
 import subprocess
 import sys
 import time
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.process import StartError
 from cluster.programs import SERVERS
+from cluster.rundir import RunDir
 from tests import packages, vectors
 
 CHECKOUT = Path(__file__).resolve().parent.parent
@@ -22,12 +24,16 @@ BOTH_CORES = ("-n", "2", "--dist=worksteal")
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """Tests that one call of pytest runs: those in `path` (below tests/)."""
+    """Tests that one call of pytest runs: those in `path` (below tests/).
+
+    With `in_memory`, their temporary files are on a tmpfs, because keystores flush each file to the disk.
+    """
 
     target: str
     name: str
     path: str
     arguments: tuple[str, ...] = ()
+    in_memory: bool = False
 
     def run(self) -> int:
         """Run the tests below `path`, except those that have a stage of their own. Return pytest's exit code."""
@@ -36,13 +42,19 @@ class Stage:
         command = [sys.executable, "-m", "pytest", "-q", *self.arguments, *ignored, f"tests/{self.path}"]
         # Without cached bytecode, each process of each stage would compile the tests and pytest's plugins again.
         environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
-        return subprocess.run(command, cwd=CHECKOUT, env=environment, check=False).returncode
+        with ExitStack() as stack:
+            if self.in_memory:
+                run_dir = RunDir(tmpfs=True)
+                stack.callback(run_dir.remove)
+                command.append(f"--basetemp={run_dir.path / 'tests'}")
+            return subprocess.run(command, cwd=CHECKOUT, env=environment, check=False).returncode
 
 
 STAGES = (
-    Stage("test", "unit", "", BOTH_CORES),
+    Stage("test", "unit", "", BOTH_CORES, in_memory=True),
     Stage("test", "end-to-end", "end_to_end", ("--timeout=300",)),
-    Stage("check", "life cycle", "reshare", BOTH_CORES),
+    Stage("check", "life cycle", "reshare", BOTH_CORES, in_memory=True),
+    Stage("check", "package", "package", ("-n", "2")),
     Stage("check", "attacks", "mpc/attacks/test_table.py", ("-n", "2")),
     Stage("check", "model", "reshare/model", ("-n", "2", "--timeout=600")),
     Stage("check", "cluster", "cluster", ("--timeout=600",)),

@@ -24,7 +24,7 @@ def claims_of(signed: str) -> dict[str, Any]:
 def signed(vertex: Vertex, settings: Settings) -> str:
     """Return the signed list of two parties."""
     settings.VERTEX_NAME = "north"
-    ids = [party.key_id for party in vertex.keygen("ab", 2)]
+    ids = [party.key_id for party in vertex.keygen("ab", 2, "ed25519")]
     return sign_list("alice", KeyShare.objects.filter(id__in=ids).select_related("identity"))
 
 
