@@ -79,7 +79,7 @@ async def install(lock: Path, prefix: Path, channel: str) -> None:
         prefix,
         cache_dir=downloads,
         execute_link_scripts=False,
-        reporter=Progress(packages),
+        reporter=Progress(packages),  # type: ignore[abstract]  # the other methods do nothing
     )
     shutil.rmtree(downloads)
 

@@ -23,7 +23,7 @@ _NO_SETTINGS = re.compile("COMPOSE_.*|POSTGRES_PASSWORD|VERTEX_APP_PASSWORD|REDI
 
 @dataclass(frozen=True, slots=True)
 class FirstRelease:
-    """What an installation runs with. All variables are replaced by their values.
+    """The configuration of an installation. All variables are replaced by their values.
 
     * `variables`: those of `.env`. `unused`: the names of those that reach no container.
     * `environments`: the environment of each service.

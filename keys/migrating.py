@@ -1,4 +1,4 @@
-"""What `migrate` does before and after the migrations: it refuses an unsafe way back, and updates the groups."""
+"""The steps of `migrate` around the migrations: it refuses an unsafe way back, and updates the groups."""
 
 from collections.abc import Sequence
 from typing import Any

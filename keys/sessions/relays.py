@@ -58,7 +58,7 @@ def relay(url: str) -> Relay:
 @lru_cache(maxsize=1)
 def inbox() -> str:
     """Return the secret address (hex) at which relays leave notifications for this vertex."""
-    return Inbox.objects.get_or_create(defaults={"address": _first_address})[0].address
+    return Inbox.objects.get_or_create(defaults={"address": _first_address()})[0].address
 
 
 def _first_address() -> str:
