@@ -38,6 +38,10 @@ def old(image: None, tmp_path: Path, port: int) -> Iterator[Installation]:
     call("build", "--network", "host", "--tag", IMAGE, tmp_path / "source", timeout=1800)
     edits = {
         "  build: .\n  image: vertex\n": f"  image: {IMAGE}\n",
+        "[-c, max_connections": "[postgres, -c, max_connections",  # only the official image adds this word itself
+        "    depends_on: *after-migration\n": "",
+        "    depends_on:\n      postgres: { condition: service_healthy }\n": "",
+        "    depends_on:\n      redis: { condition: service_healthy }\n": "",
         "127.0.0.1:8000:": f"127.0.0.1:{port}:",
         "127.0.0.1:8900:": f"127.0.0.1:{port + 1}:",
     }
@@ -54,9 +58,9 @@ def test_key_of_the_first_release_signs_after_the_update(old: Installation, port
     psql = ("exec", old.containers("postgres")[0], "sh", "-c")
     call(*psql, "until pg_isready -h 127.0.0.1; do sleep 1; done")
     call(*psql, f'psql -U vertex_owner vertex -c "\\du" | grep vertex_app || psql -U vertex_owner vertex -c "{ROLES}"')
-    old.compose("up", "-d", "--no-deps", "migrate")
+    old.compose("up", "-d", "migrate")
     assert call("wait", *old.containers("migrate", stopped_too=True)).strip() == "0"
-    old.compose("up", "-d", "--no-deps", "relay", "web", "worker", "listen")
+    old.compose("up", "-d", "relay", "web", "worker", "listen")
     until_holds(lambda: is_ready(url), 600)
     parties = [new_party(url, VARIABLES["VERTEX_ADMIN_TOKEN"]) for _ in range(2)]
     public_key = keygen(parties, 2)
