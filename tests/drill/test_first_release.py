@@ -35,6 +35,8 @@ def old(image: None, tmp_path: Path, port: int) -> Iterator[Installation]:
     (tmp_path / "source").mkdir()
     run("git", "archive", "--output", tmp_path / "source.tar", COMMIT)
     run("tar", "-xf", tmp_path / "source.tar", "-C", tmp_path / "source")
+    dockerfile = tmp_path / "source/Dockerfile"  # the lock of that commit lacks a package that its worker needs
+    dockerfile.write_text(dockerfile.read_text().replace("USER vertex", "RUN pip install packaging\nUSER vertex"))
     call("build", "--network", "host", "--tag", IMAGE, tmp_path / "source", timeout=1800)
     edits = {
         "  build: .\n  image: vertex\n": f"  image: {IMAGE}\n",
