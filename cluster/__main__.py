@@ -26,6 +26,7 @@ TUNABLE = (
     "VERTEX_VOTE_BY",
     "VERTEX_WEBHOOK_HOSTS",
 )
+EPILOG = "It starts its own PostgreSQL and Valkey, unless DATABASE_URL and REDIS_URL name yours."
 
 
 def _say(line: str) -> None:
@@ -50,8 +51,15 @@ def _watch(cluster: Cluster) -> None:
 
 
 def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, prog: str = "python -m cluster") -> int:
-    parser = argparse.ArgumentParser(prog=prog, description=__doc__)
-    parser.add_argument("--parties", type=int, default=5, choices=range(1, MAX_PARTIES + 1), metavar=f"1…{MAX_PARTIES}")
+    parser = argparse.ArgumentParser(prog=prog, description=__doc__, epilog=EPILOG)
+    parser.add_argument(
+        "--parties",
+        type=int,
+        default=5,
+        choices=range(1, MAX_PARTIES + 1),
+        metavar=f"1…{MAX_PARTIES}",
+        help="number of vertices (default: 5)",
+    )
     options = parser.parse_args(arguments)
     try:
         run_dir.mkdir(mode=0o700, exist_ok=True)

@@ -13,7 +13,7 @@ from typing import Self
 import redis
 
 from cluster.database import Databases
-from cluster.embedded import EmbeddedServers, Servers, open_servers
+from cluster.embedded import EmbeddedServers, ExistingServers, Servers, open_servers
 from cluster.process import Child, StartError, base_env, manage, run
 from cluster.relay import Relay
 from cluster.vertex import Vertex
@@ -73,6 +73,8 @@ class Cluster:
         shutil.rmtree(self.run_dir / "vertices", ignore_errors=True)
         self.run_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.servers = self._existing_servers or open_servers(os.environ, embedded=self.servers_type)
+        if isinstance(self.servers, ExistingServers):
+            self.servers.check()
         self.databases = Databases(self.servers)
         if self._existing_servers is None:
             self._stack.callback(self.servers.close)

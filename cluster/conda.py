@@ -97,7 +97,8 @@ def main() -> int:
     except KeyboardInterrupt:
         return 130
     except Exception as error:  # the library's errors have no common base class
-        print(" ".join(str(error).split()))
+        causes = " ".join(str(error).split()).split(" Caused by: ")
+        print(": ".join(dict.fromkeys((causes[0], causes[-1]))))
         return 1
     return 0
 

@@ -272,6 +272,24 @@ class ExistingServers:
     def redis_url(self, number: int) -> str:
         return urlunsplit(self._redis._replace(path=f"/{number}"))
 
+    def check(self) -> None:
+        """Raise StartError if a server doesn't answer. The message names the setting, but not its password."""
+        if self._database.scheme not in ("postgres", "postgresql"):
+            raise StartError("DATABASE_URL must have the form postgresql://user:password@host/database")
+        if self._redis.scheme not in ("redis", "rediss"):
+            raise StartError("REDIS_URL must have the form redis://:password@host:port")
+        try:
+            psycopg.connect(self.database_url("postgres"), connect_timeout=10).close()
+        except psycopg.Error as error:
+            reason = str(error).partition("\n")[0] if isinstance(error, psycopg.OperationalError) else "it is invalid"
+            raise StartError(f"DATABASE_URL can't be used: {reason}") from None
+        try:
+            with redis.Redis.from_url(self.redis_url(0), socket_timeout=10) as client:
+                client.ping()
+        except (redis.RedisError, ValueError) as error:
+            reason = str(error) if isinstance(error, redis.RedisError) else "it is invalid"
+            raise StartError(f"REDIS_URL can't be used: {reason}") from None
+
     def close(self) -> None:
         """Do nothing, because the cluster has not started these servers."""
 

@@ -4,9 +4,11 @@ import os
 import re
 import shutil
 import tempfile
+from codecs import BOM_UTF8
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from deploy.compose_files import read_env
 from deploy.credentials import redis_user, self_signed
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
@@ -15,12 +17,14 @@ PACKAGES = Path(__file__).resolve().parent.parent  # a checkout, or site-package
 # The version of the directory's layout, which the file `format` contains. A directory without that file has format 1.
 FORMAT = 1
 FORMAT_FILE = "format"
+# Git's patterns for all files that can contain secrets. An installation is often in a checkout, or below one.
+PRIVATE = ("/secrets/", "/vertices/", "/*first-release*/", "/*.env", "/redis.conf", "/compose.override.yaml")
 
 
 def check_format(directory: Path) -> None:
     """Raise InvalidAnswer if this release can't read the layout of an existing directory."""
     path = directory / FORMAT_FILE
-    text = path.read_bytes().strip() if path.exists() else b"1"
+    text = path.read_bytes().removeprefix(BOM_UTF8).strip() if path.exists() else b"1"
     if not re.fullmatch(rb"[1-9][0-9]{0,8}", text):
         raise InvalidAnswer(f"{path} must contain the number of the directory's format: restore it from your copy")
     if int(text) > FORMAT:
@@ -51,7 +55,7 @@ def write(directory: Path, files: Mapping[str, str], copies: Sequence[str]) -> N
     directory.parent.mkdir(parents=True, exist_ok=True)
     unfinished = Path(tempfile.mkdtemp(prefix=f".{directory.name}-", dir=directory.parent))  # mkdtemp sets mode 700
     try:
-        put(unfinished, {**release_files(copies), **files, FORMAT_FILE: str(FORMAT)})
+        put(unfinished, {**ignore_file(unfinished), **release_files(copies), **files, FORMAT_FILE: str(FORMAT)})
         unfinished.replace(directory)
     except BaseException:
         shutil.rmtree(unfinished, ignore_errors=True)
@@ -61,6 +65,21 @@ def write(directory: Path, files: Mapping[str, str], copies: Sequence[str]) -> N
 def release_files(copies: Sequence[str]) -> dict[str, str]:
     """Return the names in an installation and the contents of these files of PACKAGES."""
     return {Path(each).name: (PACKAGES / each).read_text("utf-8") for each in copies}
+
+
+def ignore_file(directory: Path) -> dict[str, str]:
+    """Return the name and the text of the directory's .gitignore, to which the PRIVATE patterns are added."""
+    path = directory / ".gitignore"
+    lines = read_text(path).splitlines() if path.exists() else []
+    return {path.name: "\n".join([*lines, *(pattern for pattern in PRIVATE if pattern not in lines)])}
+
+
+def read_text(path: Path) -> str:
+    """Return the text of a file, without a byte-order mark. Raise InvalidAnswer if it is not in UTF-8."""
+    try:
+        return path.read_text("utf-8-sig")
+    except UnicodeDecodeError as error:
+        raise InvalidAnswer(f"{path} is not text in UTF-8: convert it") from error
 
 
 def put(directory: Path, files: Mapping[str, str]) -> None:
@@ -121,7 +140,10 @@ def common_files(
 
 def url_of(directory: Path) -> str:
     """Return the public URL of an existing installation."""
-    host, port = re.findall("^(?:HOST|HTTPS_PORT)='(.*)'$", (directory / ".env").read_text(), re.MULTILINE)
+    variables = read_env(read_text(directory / ".env"), ".env")
+    host, port = variables.get("HOST"), variables.get("HTTPS_PORT")
+    if not (host and port):
+        raise InvalidAnswer(f"{directory / '.env'} lacks HOST or HTTPS_PORT: add them")
     return f"https://{host}" if port == "443" else f"https://{host}:{port}"
 
 

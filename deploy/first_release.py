@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 from deploy.compose_files import read_env, read_yaml, substitute
-from deploy.directory import PACKAGES
+from deploy.directory import PACKAGES, read_text
 from deploy.questions import InvalidAnswer
 
 OVERRIDE = "compose.override.yaml"
@@ -47,7 +47,7 @@ def is_first_release(directory: Path) -> bool:
 
 def read(originals: Path, directory: Path) -> FirstRelease:
     """Read the FILES in `originals`, and the files in `directory` that they name. Raise InvalidAnswer if that fails."""
-    variables = read_env(_text(originals / ".env"), ".env")
+    variables = read_env(read_text(originals / ".env"), ".env")
     compose = _compose(originals)
     others = [name for name in _OTHER_OVERRIDES if (directory / name).exists()]
     if (
@@ -56,7 +56,8 @@ def read(originals: Path, directory: Path) -> FirstRelease:
         or "include" in compose
         or any("extends" in each for each in compose["services"].values())
     ):
-        raise InvalidAnswer(f"the installation has further compose files: merge them into {OVERRIDE}, and remove them")
+        named = ", ".join(others) or "see COMPOSE_FILE, `include` and `extends`"
+        raise InvalidAnswer(f"the installation has further compose files ({named}): merge them into {OVERRIDE}")
     released = read_yaml((PACKAGES / "deploy/first_compose.yaml").read_text())
     environments, changes = {}, {}
     for name, service in compose["services"].items():
@@ -75,17 +76,10 @@ def read(originals: Path, directory: Path) -> FirstRelease:
     return FirstRelease(variables, unused, environments, changes, sections)
 
 
-def _text(path: Path) -> str:
-    try:
-        return path.read_text("utf-8-sig")
-    except UnicodeDecodeError as error:
-        raise InvalidAnswer(f"{path} is not text in UTF-8: convert it") from error
-
-
 def _load(path: Path) -> dict[str, Any]:
     """Return a compose file, in which each service has `environment` as a mapping."""
     try:
-        document: dict[str, Any] = read_yaml(_text(path)) or {}
+        document: dict[str, Any] = read_yaml(read_text(path)) or {}
         for service in document.setdefault("services", {}).values():
             environment = service.get("environment") or {}
             if isinstance(environment, list):
@@ -140,7 +134,7 @@ def _environment(service: Mapping[str, Any], variables: Mapping[str, str], direc
         if Path(name) == Path(".env"):
             environment |= {key: value for key, value in variables.items() if not _NO_SETTINGS.fullmatch(key)}
         else:
-            environment |= read_env(_text(directory / name), name)
+            environment |= read_env(read_text(directory / name), name)
     for name, value in service["environment"].items():
         given = substitute(f"${{{name}}}", variables) if value is None else value
         environment[name] = str(given).lower() if isinstance(given, bool) else str(given)

@@ -19,6 +19,8 @@ def make_relay(options: argparse.Namespace) -> list[str]:
     exists = (directory / "secrets/api_keys").exists()
     if exists:
         check_format(directory)
+        if options.url is not None and options.url.rstrip("/").removesuffix(":443") != url_of(directory):
+            raise questions.InvalidAnswer(f"this relay has the address {url_of(directory)}: leave out --url")
     else:
         check_new(directory)
         url = ask("url", options.url, "Address of this relay, such as https://relay.example.org", questions.url)

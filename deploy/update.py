@@ -17,9 +17,20 @@ from pathlib import Path
 from cryptography import x509
 
 from deploy import first_release, relay, vertex
+from deploy.compose_files import read_env, read_yaml
 from deploy.conversion import convert
 from deploy.credentials import self_signed
-from deploy.directory import FORMAT, FORMAT_FILE, check_format, flush, put, release_files, url_of
+from deploy.directory import (
+    FORMAT,
+    FORMAT_FILE,
+    check_format,
+    flush,
+    ignore_file,
+    put,
+    read_text,
+    release_files,
+    url_of,
+)
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
 
@@ -46,13 +57,13 @@ def update(options: argparse.Namespace) -> list[str]:
 
 
 def _not_an_installation(directory: Path) -> InvalidAnswer:
-    return InvalidAnswer(f"{directory} was not made by `vertex init`; name the directory of an installation")
+    return InvalidAnswer(f"{directory} was not made by `vertex init`, and has no .env of the first release")
 
 
 @contextmanager
 def _locked(directory: Path) -> Iterator[None]:
     if not directory.is_dir():
-        raise _not_an_installation(directory)
+        raise InvalidAnswer(f"{directory} is no directory: name the directory of an installation")
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         try:
@@ -69,10 +80,30 @@ def _replace_release(directory: Path) -> list[str]:
     is_vertex = (directory / "vertex.env").exists()
     if not is_vertex and not (directory / "relay.env").exists():
         raise _not_an_installation(directory)
-    settings = re.sub("(?m)^VERTEX_IMAGE=.*$", f"VERTEX_IMAGE='vertex:{VERSION}'", (directory / ".env").read_text())
     files = release_files(vertex.COPIES if is_vertex else relay.COPIES)
-    put(directory, files | {".env": settings, FORMAT_FILE: str(FORMAT)})
-    return ["It has a new self-signed certificate."] if is_vertex and _renew_certificate(directory) else []
+    secrets = [each["file"] for each in read_yaml(files["compose.yaml"])["secrets"].values()]
+    if missing := [name for name in secrets if not (directory / name).exists()]:
+        raise InvalidAnswer(f"{directory} lacks {', '.join(missing)}: restore it. Nothing was changed")
+    settings, image = _with_new_image(read_text(directory / ".env"))
+    renewed = _renewed_certificate(directory) if is_vertex else {}
+    present = {name: read_text(directory / name) for name in files if (directory / name).exists()}
+    previous = {f"{name}.previous": text for name, text in present.items() if text != files[name]}
+    put(directory, ignore_file(directory) | previous | files | renewed | {".env": settings, FORMAT_FILE: str(FORMAT)})
+    notes = [f"It runs the image {image}, which VERTEX_IMAGE in .env names."]
+    if previous:
+        notes.append(
+            f"Replaced files are kept as {', '.join(previous)}. Your changes belong in {first_release.OVERRIDE}."
+        )
+    return [*notes, "It has a new self-signed certificate."] if renewed else notes
+
+
+def _with_new_image(settings: str) -> tuple[str, str]:
+    """Return the text of `.env` with this release's image, and that image. It keeps its registry and its name."""
+    old = read_env(settings, ".env").get("VERTEX_IMAGE") or "vertex"
+    image = f"{re.sub(r'(:[^:/@]+)?(@.*)?$', '', old, count=1)}:{VERSION}"
+    line = f"VERTEX_IMAGE='{image}'"
+    changed, count = re.subn(r"(?m)^[ \t]*(export[ \t]+)?VERTEX_IMAGE[ \t]*=.*$", lambda _: line, settings)
+    return changed if count else "\n".join([*settings.splitlines(), line]), image
 
 
 def _convert(directory: Path) -> list[str]:
@@ -90,6 +121,7 @@ def _convert(directory: Path) -> list[str]:
         if taken:
             raise InvalidAnswer(f"the update would replace your {', '.join(taken)}: use another name for each")
         directory.chmod(0o700)  # the files in it are readable for all
+        put(directory, ignore_file(directory))
         _copy_originals(directory)
     # Compose must not find the new compose.yaml before the files that name the installation's volumes and secrets.
     last = {name: files.pop(name) for name in (first_release.OVERRIDE, ".env", "compose.yaml")}
@@ -113,20 +145,22 @@ def _after_conversion(directory: Path) -> list[str]:
     return [
         f"Then let the new service `backup` read the database, once: {ADD_BACKUP_ROLE}",
         f"The volumes, ports and relay are the same as in the first release: see {first_release.OVERRIDE}.",
-        f"{directory / ORIGINALS} has the old files, with the master key. Delete it when the vertex works.",
+        f"{directory / ORIGINALS} has the old files, with the master key. Delete it when you won't go back.",
     ]
 
 
-def _renew_certificate(directory: Path) -> bool:
-    """Renew the certificate if it is self-signed and expires soon. Return whether it was renewed.
+def _renewed_certificate(directory: Path) -> dict[str, str]:
+    """Return the files of a new certificate if the present one is self-signed and expires soon.
 
     A relay's certificate is renewed by hand, because each vertex has a copy of it.
     """
     path = directory / "secrets/certificate"
-    known = x509.load_pem_x509_certificate(path.read_bytes())
+    try:
+        known = x509.load_pem_x509_certificate(path.read_bytes())
+    except ValueError:
+        raise InvalidAnswer(f"{path} is no certificate in PEM: replace it. Nothing was changed") from None
     if known.issuer != known.subject or known.not_valid_after_utc - datetime.now(UTC) > RENEW_BEFORE:
-        return False
+        return {}
     certificate, key = self_signed(host_of(url_of(directory)), vertex.CERTIFICATE_DAYS)
     # The certificate comes last, so that an interrupted renewal is repeated.
-    put(directory, {"secrets/certificate_key": key, "secrets/certificate": certificate})
-    return True
+    return {"secrets/certificate_key": key, "secrets/certificate": certificate}

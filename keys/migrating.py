@@ -13,6 +13,9 @@ from django.db.migrations.executor import MigrationExecutor
 from django.db.models import Q
 
 from keys.accounts.operators import groups_ensure
+from mpc.errors import Malformed
+from mpc.statements import ReshareRecord
+from mpc.wire import decode
 
 # The migrations that can't be reversed while certain rows exist: the rows' model and condition, and the reason.
 _NEEDED = {
@@ -43,6 +46,20 @@ def check_way_back(*, plan: Sequence[tuple[Migration, bool]], apps: Apps, **_: A
     for migration, (model, rows, error) in _NEEDED.items():
         if migration in reversed_ and apps.get_model(model).objects.filter(rows).exists():
             raise CommandError(f"nothing was changed, because {error}")
+    if ("keys", "0012_inbox") in reversed_:
+        preimages = apps.get_model("keys.Statement").objects.values_list("preimage", flat=True)
+        if any(_is_newer_reshare(bytes(preimage)) for preimage in preimages.iterator()):
+            raise CommandError(
+                "nothing was changed, because this vertex has taken part in a reshare or refresh that the first "
+                "release can't read: stay with this release, or go back to 15820cbd"
+            )
+
+
+def _is_newer_reshare(preimage: bytes) -> bool:
+    try:
+        return decode(ReshareRecord, preimage).version > 1
+    except Malformed:  # it describes a key generation, which all releases can read
+        return False
 
 
 def update_groups(**_: Any) -> None:

@@ -64,7 +64,7 @@ def test_missing_configuration_is_refused(tmp_path: Path, monkeypatch: pytest.Mo
     monkeypatch.setenv("VERTEX_CLIENT_CONFIG", str(tmp_path / "none.toml"))
     with pytest.raises(ConfigError, match=r"Name a file with --config, or .* --cluster"):
         load()
-    with pytest.raises(ConfigError, match="make cluster"):
+    with pytest.raises(ConfigError, match="vertex cluster"):
         load(cluster=tmp_path)
     (tmp_path / "cluster.json").write_text("[]")
     with pytest.raises(ConfigError, match="does not describe a cluster"):

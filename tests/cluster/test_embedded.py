@@ -19,7 +19,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from cluster import embedded
+from cluster import Cluster, embedded
 from cluster.embedded import EmbeddedServers, ExistingServers, StartError, open_servers
 from cluster.rundir import PREFIX, RunDir, clean_stale, server_user
 
@@ -215,3 +215,20 @@ def test_servers_in_the_settings_are_used() -> None:
     assert servers.database_url("x") == "postgresql://me:pw@db:5433/x?sslmode=require"
     assert servers.database_url("x", user="u", password="p") == "postgresql://u:p@db:5433/x?sslmode=require"
     assert servers.redis_url(7) == "rediss://r/7"
+
+
+@pytest.mark.parametrize(
+    ("name", "wrong"),
+    [
+        ("DATABASE_URL", "127.0.0.1:1"),
+        ("DATABASE_URL", "postgresql://me:hidden@127.0.0.1:1/x"),
+        ("DATABASE_URL", "postgresql://me:hidden%zz@127.0.0.1:1/x"),
+        ("REDIS_URL", "127.0.0.1:1"),
+        ("REDIS_URL", "redis://:hidden@127.0.0.1:1"),
+    ],
+)
+def test_server_that_can_not_be_used_is_named_without_its_password(servers, tmp_path, name, wrong):
+    settings = {"DATABASE_URL": servers.database_url("postgres"), "REDIS_URL": servers.redis_url(0), name: wrong}
+    with pytest.raises(StartError, match=f"^{name} ") as raised, Cluster(1, tmp_path, servers=open_servers(settings)):
+        pass
+    assert "hidden" not in str(raised.value)

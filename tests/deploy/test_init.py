@@ -3,7 +3,9 @@ be created at all, and no secret may be lost.
 """
 
 import json
+import re
 import stat
+import subprocess
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -12,8 +14,10 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
+from deploy.compose_files import read_env
 from deploy.credentials import self_signed
 from deploy.init import main
+from tests.deploy import first_release
 from vertex.version import VERSION
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -132,7 +136,7 @@ def test_update_installs_the_new_release_and_keeps_settings_and_secrets(tmp_path
     (tmp_path / "alpha/compose.yaml").write_text("of an older release")
     (tmp_path / "alpha/.env").write_text(before[".env"].replace(VERSION, "0.0.1"))
     assert main(["update", str(tmp_path / "alpha")]) == 0
-    assert read(tmp_path / "alpha") == before
+    assert read(tmp_path / "alpha") == before | {"compose.yaml.previous": "of an older release\n"}
 
 
 @pytest.mark.parametrize("name", ["alpha", "relay"])
@@ -232,3 +236,50 @@ def test_questions_are_repeated_until_the_answer_is_valid(
     assert next(answers, None) is None
     assert "VERTEX_NAME='alpha'" in (tmp_path / "alpha/vertex.env").read_text()
     assert "VERTEX_KEYSTORE_UNCOPIED='1'" in (tmp_path / "alpha/worker.env").read_text()
+
+
+@pytest.mark.parametrize(
+    ("line", "name"),
+    [
+        ("export VERTEX_IMAGE='vertex:0.1.0'", "vertex"),
+        (" VERTEX_IMAGE = vertex:0.1.0\r", "vertex"),
+        ("VERTEX_IMAGE='images.example:5000/ops/vertex:0.1.0'", "images.example:5000/ops/vertex"),
+        ("VERTEX_IMAGE='images.example:5000/vertex@sha256:00'", "images.example:5000/vertex"),
+        ("", "vertex"),
+    ],
+)
+def test_update_changes_only_the_version_of_the_image(tmp_path, access, line, name):
+    assert make_vertex(tmp_path / "alpha", access) == 0
+    path = tmp_path / "alpha/.env"
+    before = read_env(path.read_text(), ".env")
+    path.write_text(re.sub("VERTEX_IMAGE=.*", line, path.read_text()))
+    assert main(["update", "alpha"]) == 0
+    assert read_env(path.read_text(), ".env") == before | {"VERTEX_IMAGE": f"{name}:{VERSION}"}
+
+
+@pytest.mark.parametrize(("name", "content"), [("certificate", "junk"), ("master_key", None)])
+def test_update_of_a_damaged_directory_names_the_file_and_changes_nothing(tmp_path, access, capsys, name, content):
+    assert make_vertex(tmp_path / "alpha", access) == 0
+    (tmp_path / "alpha/format").unlink()
+    path = tmp_path / "alpha/secrets" / name
+    path.write_text(content) if content else path.unlink()
+    before = read(tmp_path / "alpha")
+    assert main(["update", "alpha"]) == 1
+    assert f"secrets/{name}" in capsys.readouterr().err
+    assert read(tmp_path / "alpha") == before
+
+
+def test_existing_relay_refuses_another_address(tmp_path, access, capsys):
+    before = read(tmp_path)
+    assert main(["relay", str(access.parent.parent), "--vertex", "delta", "--url", "https://other.example"]) == 1
+    assert "leave out --url" in capsys.readouterr().err
+    assert read(tmp_path) == before
+
+
+def test_git_adds_no_secret_of_a_new_or_a_converted_directory(tmp_path, access):
+    assert make_vertex(tmp_path / "alpha", access) == 0
+    assert main(["update", str(first_release.write(tmp_path / "old"))]) == 0
+    subprocess.run(["git", "init", "--quiet"], check=True)
+    added = subprocess.check_output(["git", "ls-files", "--others", "--exclude-standard"], text=True).split()
+    harmless = {".gitignore", "backup.sh", "compose.yaml", "format", "proxy.cfg", "roles.sh"}
+    assert {Path(name).name for name in added} == harmless

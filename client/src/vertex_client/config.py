@@ -1,4 +1,4 @@
-"""The client's configuration: a TOML file, or the `cluster.json` that `make cluster` writes.
+"""The client's configuration: a TOML file, or the `cluster.json` that `vertex cluster` writes.
 
 The TOML file has a table for each vertex. It says where the tokens are, but doesn't contain them:
 
@@ -31,7 +31,7 @@ class ConfigError(Exception):
 def load(file: Path | None = None, cluster: Path | None = None) -> dict[str, Vertex]:
     """Return clients of the configured vertices, by name. Raises ConfigError.
 
-    `cluster` is the folder of `make cluster`, or the file `cluster.json` in it. If `cluster` is None, a TOML file is
+    `cluster` is the folder of `vertex cluster`, or the file `cluster.json` in it. If `cluster` is None, a TOML file is
     read: `file`, $VERTEX_CLIENT_CONFIG or ~/.config/vertex-client.toml.
     """
     if cluster is not None:
@@ -44,7 +44,7 @@ def _of_file(path: Path) -> dict[str, Vertex]:
         data = tomllib.loads(path.read_text())
     except OSError as error:
         raise ConfigError(
-            f"{path}: {error.strerror}. Name a file with --config, or `make cluster`'s folder with --cluster .cluster"
+            f"{path}: {error.strerror}. Name a file with --config, or a test cluster with --cluster .cluster"
         ) from error
     except tomllib.TOMLDecodeError as error:
         raise ConfigError(f"{path}: {error}") from error
@@ -102,9 +102,9 @@ def _of_cluster(path: Path) -> dict[str, Vertex]:
         described = json.loads(path.read_text())["vertices"]
         found = {each["name"]: (each["url"], each["admin_token"]) for each in described}
     except OSError as error:
-        raise ConfigError(f"{path}: {error.strerror}. Start a cluster with `make cluster`") from error
+        raise ConfigError(f"{path}: {error.strerror}. Start a cluster with `vertex cluster`") from error
     except (ValueError, KeyError, TypeError) as error:
-        raise ConfigError(f"{path} does not describe a cluster: name the folder of `make cluster`") from error
+        raise ConfigError(f"{path} does not describe a cluster: name the folder of `vertex cluster`") from error
     return {name: Vertex(url, _cluster_user(path.parent, url, admin), admin) for name, (url, admin) in found.items()}
 
 

@@ -1,5 +1,9 @@
 """Tests of `migrate` from the first release, back to it, and forward again."""
 
+import json
+import os
+from base64 import b85decode
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,11 +17,12 @@ from audit.models import Decision, Deletion, Segment
 from audit.services import OperatorAnswer
 from keys import stopping
 from keys.accounts.operators import GROUPS, groups_ensure
-from keys.models import ApiKey, KeyShare, Operator, Policy
+from keys.models import ApiKey, KeyShare, Operator, Policy, Statement
 from keys.policies.as_approval import approval_of, approvals
 from keys.policies.check import Denied, policy_check
 from keys.services import users
 from tests.decided import decide, with_approval
+from tests.keys import corpus
 from tests.keys.migrating.conftest import Upgrade, schema, stored_approvals
 from tests.keys.migrating.first_release import APPROVALS, DELETIONS, IDS, KEY, ROOM, RULE, SHOWN, ago, first_models
 from tests.keys.policed import passes
@@ -25,6 +30,11 @@ from vertex.errors import ApiError
 
 # These spellings of a call gave way to another approval of the same call.
 REPLACED = ("pending in another spelling", "denied, but approved in another spelling")
+
+
+def store_statement(version: int, kind: str) -> None:
+    stored = json.loads((Path(corpus.__file__).parent / f"version-{version}-ed25519.json").read_text())
+    Statement.objects.create(subject=bytes(32), digest=os.urandom(32), preimage=b85decode(stored[kind]["preimage"]))
 
 
 def repeat(name: str) -> bool:
@@ -170,8 +180,9 @@ def test_way_back_restores_the_first_release_and_leads_forward_again(upgrade: Up
         (lambda: stopping.stop(actor="admin", reason="a leak"), "is stopped"),
         (lambda: KeyShare.objects.update(received_policies=[{"name": "p", "rules": []}]), "waits for its policy"),
         (lambda: Segment.objects.create(first=1, last=9, hash=bytes(32), sha256=bytes(32), file="f"), "sealed files"),
+        (lambda: store_statement(2, "reshare"), "a reshare or refresh"),
     ],
-    ids=["stopped", "share without its policy", "sealed events"],
+    ids=["stopped", "share without its policy", "sealed events", "reshare with protocol 2"],
 )
 def test_unsafe_way_back_is_refused_before_any_change(prepare: Any, reason: str) -> None:
     prepare()
@@ -179,3 +190,11 @@ def test_unsafe_way_back_is_refused_before_any_change(prepare: Any, reason: str)
     with pytest.raises(CommandError, match=reason):
         go_back()
     assert schema() == before
+
+
+def test_statements_that_the_first_release_can_read_allow_the_way_back() -> None:
+    store_statement(1, "reshare")
+    store_statement(2, "keygen")
+    before = schema()
+    go_back()
+    assert schema() != before

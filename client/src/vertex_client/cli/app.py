@@ -44,7 +44,7 @@ def options(
     context: typer.Context,
     config: Annotated[Path | None, typer.Option(help="Configuration (TOML); by default $VERTEX_CLIENT_CONFIG")] = None,
     cluster: Annotated[
-        Path | None, typer.Option(help="Use the test cluster of `make cluster` in this folder, .cluster")
+        Path | None, typer.Option(help="Use the test cluster of `vertex cluster` in this folder, .cluster")
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print answers and failures as JSON")] = False,
 ) -> None:
