@@ -46,7 +46,7 @@ def check_way_back(*, plan: Sequence[tuple[Migration, bool]], apps: Apps, **_: A
     for migration, (model, rows, error) in _NEEDED.items():
         if migration in reversed_ and apps.get_model(model).objects.filter(rows).exists():
             raise CommandError(f"nothing was changed, because {error}")
-    if ("keys", "0012_inbox") in reversed_:
+    if ("keys", "0013_authority") in reversed_:
         preimages = apps.get_model("keys.Statement").objects.values_list("preimage", flat=True)
         if any(_is_newer_reshare(bytes(preimage)) for preimage in preimages.iterator()):
             raise CommandError(
