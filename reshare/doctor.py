@@ -67,7 +67,7 @@ def _settings() -> Iterator[Fault]:
 def _database() -> Iterator[Fault]:
     executor = MigrationExecutor(connection)
     if executor.migration_plan(executor.loader.graph.leaf_nodes()):
-        yield Fault("the tables belong to another release", "run `manage.py migrate` as the tables' owner")
+        yield Fault("the tables belong to another release", "run `vertex migrate` as the tables' owner")
     try:
         check_durability()
     except NotDurable as error:
@@ -145,7 +145,7 @@ def _people() -> Iterator[Fault]:
     if settings.VERTEX_TWO_PERSON and approvers < 2:
         yield Fault(
             f"only {approvers} approvers can sign in, but every decision needs two",
-            "add approvers: `manage.py ensure_operators`",
+            "add approvers: `vertex ensure_operators`",
         )
 
 

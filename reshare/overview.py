@@ -36,7 +36,7 @@ PARTS = {
     "relay": ("Relay", "does not answer: no protocol can run"),
     "reconciled": ("Keystore", "is not yet compared with the database: wait, or look at the log of a worker"),
     "worker": ("Workers", "none is running: nothing is signed"),
-    "listen": ("Listener", "is not running: start manage.py listen"),
+    "listen": ("Listener", "is not running: start vertex listen"),
 }
 ALARMS = {
     "hung": "has had no result for too long",

@@ -9,6 +9,7 @@ import os
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,7 +27,8 @@ BOTH_CORES = ("-n", "2", "--dist=worksteal")
 class Stage:
     """Tests that one call of pytest runs: those in `path` (below tests/).
 
-    With `in_memory`, their temporary files are on a tmpfs, because keystores flush each file to the disk.
+    With `in_memory`, their temporary files are on a tmpfs, because keystores flush each file to the disk. A stage with
+    `only_computes` waits for nothing, so it can run beside other stages, in the time that they leave idle.
     """
 
     target: str
@@ -34,20 +36,32 @@ class Stage:
     path: str
     arguments: tuple[str, ...] = ()
     in_memory: bool = False
+    only_computes: bool = False
 
-    def run(self) -> int:
-        """Run the tests below `path`, except those that have a stage of their own. Return pytest's exit code."""
+    def run(self, *, in_background: bool = False) -> bool:
+        """Run the tests below `path`, except those that have a stage of their own. Return whether they passed.
+
+        In the background, the output is printed at the end.
+        """
         within = [stage.path for stage in STAGES if stage.path.startswith(f"{self.path}/".lstrip("/"))]
         ignored = [f"--ignore=tests/{path}" for path in within if path]
         command = [sys.executable, "-m", "pytest", "-q", *self.arguments, *ignored, f"tests/{self.path}"]
         # Without cached bytecode, each process of each stage would compile the tests and pytest's plugins again.
         environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+        output = {}
+        if in_background:
+            command = ["nice", "-n", "19", *command, "--timeout=3000"]
+            output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+        begun = time.monotonic()
         with ExitStack() as stack:
             if self.in_memory:
                 run_dir = RunDir(tmpfs=True)
                 stack.callback(run_dir.remove)
                 command.append(f"--basetemp={run_dir.path / 'tests'}")
-            return subprocess.run(command, cwd=CHECKOUT, env=environment, check=False).returncode
+            done = subprocess.run(command, cwd=CHECKOUT, env=environment, check=False, **output)
+        verdict = f"stage {self.name}: {'failed' if done.returncode else 'ok'} in {time.monotonic() - begun:.0f} s"
+        print(f"\n{done.stdout}{verdict}, beside other stages" if in_background else verdict, flush=True)
+        return not done.returncode
 
 
 STAGES = (
@@ -55,8 +69,8 @@ STAGES = (
     Stage("test", "end-to-end", "end_to_end", ("--timeout=300",)),
     Stage("check", "life cycle", "reshare", BOTH_CORES, in_memory=True),
     Stage("check", "package", "package", ("-n", "2")),
-    Stage("check", "attacks", "mpc/attacks/test_table.py", ("-n", "2")),
-    Stage("check", "model", "reshare/model", ("-n", "2", "--timeout=600")),
+    Stage("check", "attacks", "mpc/attacks/test_table.py", ("-n", "2"), only_computes=True),
+    Stage("check", "model", "reshare/model", ("-n", "2", "--timeout=600"), only_computes=True),
     Stage("check", "cluster", "cluster", ("--timeout=600",)),
     Stage("check", "faults", "faults", ("--timeout=900",)),
     Stage("check", "image", "image", ("--timeout=900",)),
@@ -80,15 +94,13 @@ def main(names: list[str]) -> int:
         except StartError as error:
             print(error, file=sys.stderr)
             return 1
-    failed = False
-    for stage in chosen:
-        begun = time.monotonic()
-        code = stage.run()
-        print(f"stage {stage.name}: {'failed' if code else 'ok'} in {time.monotonic() - begun:.0f} s", flush=True)
-        failed |= bool(code)
+    front = [stage for stage in chosen if not stage.only_computes] or chosen
+    with ThreadPoolExecutor(1) as background:
+        beside = [background.submit(stage.run, in_background=True) for stage in chosen if stage not in front]
+        passed = [stage.run() for stage in front] + [each.result() for each in beside]
     if left_out := [line for line in (packages.left_out(stages), "unit" in stages and vectors.left_out()) if line]:
         print(*left_out)
-    return int(failed)
+    return int(not all(passed))
 
 
 if __name__ == "__main__":

@@ -58,7 +58,7 @@ def restore_request(*, operation: Operation, scheme: str, key_share: str, export
     if export_type not in (None, kind):
         raise ApiError("bad_request_params", f"export_type: this backup is {kind}")
     if container.kind == "encrypted":
-        text = f"manage.py backup_open --vertex {box_public().hex()} --key <file>"
+        text = f"vertex backup_open --vertex {box_public().hex()} --key <file>"
         raise ApiError(
             "bad_request_params",
             f"key_share is encrypted to the backup key: pass it to {text} where that key is, and send the output",

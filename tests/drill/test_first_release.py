@@ -30,8 +30,10 @@ def port() -> int:
 
 
 @pytest.fixture
-def old(image: None, tmp_path: Path, port: int) -> Iterator[Installation]:
+def old(image: None, tmp_path: Path, port: int, monkeypatch: pytest.MonkeyPatch) -> Iterator[Installation]:
     """An installation of the first release that is not started yet. Its volumes are named after its directory."""
+    for name in VARIABLES:  # compose prefers the environment of the tests to `.env`
+        monkeypatch.delenv(name, raising=False)
     (tmp_path / "source").mkdir()
     run("git", "archive", "--output", tmp_path / "source.tar", COMMIT)
     run("tar", "-xf", tmp_path / "source.tar", "-C", tmp_path / "source")
