@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from oidc_provider_mock import User, run_server_in_thread
-from playwright.sync_api import Browser, sync_playwright
+from playwright.sync_api import Browser, expect, sync_playwright
 
 from cluster.cluster import Cluster
 from cluster.embedded import Servers
@@ -16,6 +16,7 @@ from tests.cluster.outside import Party, new_party
 
 __all__ = ["cluster_servers"]
 
+expect.set_options(timeout=60_000)  # only a hang should fail an expectation
 HOST = "vertex.test"  # the browser resolves this name to 127.0.0.1
 # These options prevent requests by the browser itself, so that only the tested pages send requests.
 QUIET = (

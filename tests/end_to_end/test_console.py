@@ -8,7 +8,7 @@ from playwright.sync_api import Browser, Page, expect
 
 from cluster.cluster import Cluster
 from cluster.vertex import Vertex
-from tests.cluster.outside import Party, keygen, reshare_of, sign
+from tests.cluster.outside import Party, keygen, reshare_of, sign, until
 from tests.cluster.test_outcomes import refused, reshared
 
 
@@ -42,7 +42,7 @@ def open_deletion(page: Page, vertex: Vertex, reshare: dict[str, Any]) -> None:
     expect(page.locator("h1", has_text="2 of 3 → 3 of 3")).to_be_visible()
     page.click("a.vx-button")
     confirm = page.locator("button", has_text="Confirm deletion")
-    for _ in range(20):
+    for _ in range(240):
         if confirm.count():
             return
         page.wait_for_timeout(250)
@@ -77,13 +77,13 @@ def test_deletions_are_confirmed_in_the_browser(
         page.screenshot(path=shots / f"{vertex.name}-decide.png", full_page=True)
         page.click("button:has-text('Confirm deletion')")
         expect(page.get_by_text(re.compile("Confirmed: the share is erased"))).to_be_visible()
-        assert own_vote(party) == "confirmed"
+        until(lambda party=party: own_vote(party), "confirmed")  # a worker casts the vote
         page.close()
 
     vertex, party = cluster.vertices[0], parties[0]
     page = signed_in(browser, vertex)
     page.goto(f"{vertex.url}/console/reshare/reshare/{reshare_of(party)['reshare_id']}/change/")
-    expect(page.locator(".vx-state")).to_have_text("clean", timeout=30_000)  # the page refreshes itself
+    expect(page.locator(".vx-state")).to_have_text("clean")  # the page refreshes itself
     page.screenshot(path=shots / "clean.png", full_page=True)
     page.close()
 
