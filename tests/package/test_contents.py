@@ -38,8 +38,10 @@ def declared(packages: Path) -> dict[str, Requirement]:
     return {canonicalize_name(each.name): each for each in requirements}
 
 
-def test_wheel_has_every_file_of_the_product_and_no_other(wheel: ZipFile) -> None:
-    command = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
+def test_wheel_has_every_file_of_the_product_and_no_other(wheel: ZipFile, tmp_path: Path) -> None:
+    # An empty repository lists all files that aren't ignored, also in a checkout that has no repository of its own.
+    subprocess.run(["git", "init", "--quiet", "--bare", tmp_path], check=True)
+    command = ["git", f"--git-dir={tmp_path}", "--work-tree=.", "ls-files", "--others", "--exclude-standard"]
     listed = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=True).stdout.splitlines()
     names = {name.removeprefix("client/src/") for name in listed if (CHECKOUT / name).is_file()}
     product = {name for name in names if "/" in name and name.partition("/")[0] not in NOT_PRODUCT}
