@@ -78,9 +78,19 @@ class Run:
         path()
         if self.missed is not None:
             self.missed, self.fault = None, self.scenario.fault()
+            self._restore_shape()
             path()
         if self.missed is not None:
             raise self.missed
+
+    def _restore_shape(self) -> None:
+        """Judge the key and generate another one, if the first run has changed the size of its quorum."""
+        shape = self.scenario.shape
+        if (self.life.threshold, len(self.life.members)) != (shape.t, shape.n):
+            self.judge()
+            members = [self.world.member(name) for name in self.rng.sample(self.world.names, shape.n)]
+            self.life = Life(self.world, members, shape.t)
+            self.life.keygen()
 
     # Phases of a scenario ------------------------------------------------------------------------------------------
 
