@@ -10,12 +10,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 import redis
 
-from cluster.process import python
 from cluster.relay import Relay as Server
 from relay.client import Joined, Relay, RelayRefused
 
@@ -41,12 +39,22 @@ class LimitedServer(Server):
         super().__init__(redis_url, log_dir, CHECKOUT)
         self.other_api_key = secrets.token_hex(24)
         self._env |= limits | {"RELAY_API_KEYS": f"{self.api_key},{self.other_api_key}"}
+        self._waiting = log_dir / f"waiting-{secrets.token_hex(4)}"
+        self._env["WAITING"] = str(self._waiting)
+
+    def command(self, argv: list[Any]) -> list[Any]:
+        self._waiting.write_bytes(b"")
+        return ["tests.relay.patient" if word == "server" else word for word in argv]
+
+    def until_waiting(self, count: int) -> None:
+        """Wait until exactly this number of requests are in a long wait."""
+        while self._waiting.stat().st_size != count:
+            time.sleep(0.005)
 
 
 def _serve(redis_url: str, log_dir: Path, limits: dict[str, str]) -> Iterator[LimitedServer]:
     server = LimitedServer(redis_url, log_dir, limits)
-    with patch("cluster.relay.python", lambda _, __, *options: python("-m", "tests.relay.patient", *options)):
-        server.start()
+    server.start()
     yield server
     server.stop()
 

@@ -9,7 +9,7 @@ import redis
 from relay.client import Inbox, Message, Relay, RelayRefused
 from relay.settings import INBOX_LIFE, INBOX_NEWS
 from relay.wire import MAX_NEWS
-from tests.relay.conftest import Party, room_of
+from tests.relay.conftest import LimitedServer, Party, room_of
 from tests.relay.test_exchange import LONG, SOON
 
 
@@ -54,11 +54,13 @@ def test_messages_in_a_signing_room_give_no_news(relay: Relay, alice: Party, bob
     assert relay.inbox(bob.inbox).news == ()
 
 
-def test_party_that_waits_for_messages_gets_no_news_of_them(relay: Relay, room: str, alice: Party, bob: Party) -> None:
+def test_party_that_waits_for_messages_gets_no_news_of_them(
+    server: LimitedServer, relay: Relay, room: str, alice: Party, bob: Party
+) -> None:
     before = relay.inbox(bob.inbox).cursor
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(relay.exchange, room, party=bob.id, wait=LONG, want=2)
-        time.sleep(0.5)
+        server.until_waiting(1)
         post(relay, room, alice, 1)
         assert relay.inbox(bob.inbox, after=before).news == ()
         post(relay, room, alice, 2)

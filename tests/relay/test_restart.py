@@ -9,11 +9,11 @@ import pytest
 
 from cluster.relay import Relay as Server
 from relay.client import Inbox, Relay
-from tests.relay.conftest import CHECKOUT, identity
+from tests.relay.conftest import CHECKOUT, LimitedServer, identity
 
 
 def test_waiting_requests_are_answered_when_the_relay_ends(relay_redis_url: str, tmp_path: Path) -> None:
-    server = Server(relay_redis_url, tmp_path, CHECKOUT)
+    server = LimitedServer(relay_redis_url, tmp_path, {})
     server.start()
     client, answers = Relay(server.url, server.api_key), list[Inbox]()
     client.inbox(identity())  # opens the pool of connections before the threads use it
@@ -24,7 +24,7 @@ def test_waiting_requests_are_answered_when_the_relay_ends(relay_redis_url: str,
     polls = [threading.Thread(target=poll) for _ in range(20)]
     for each in polls:
         each.start()
-    time.sleep(1)
+    server.until_waiting(len(polls))
     server.stop()
     for each in polls:
         each.join()

@@ -46,12 +46,12 @@ def elsewhere(processes: list[LimitedServer], memory: redis.Redis) -> Relay:
 
 
 def test_signature_ends_at_once_if_a_request_reaches_another_process(
-    relay: Relay, elsewhere: Relay, alice: Party, bob: Party, pool: ThreadPoolExecutor
+    processes: list[LimitedServer], relay: Relay, elsewhere: Relay, alice: Party, bob: Party, pool: ThreadPoolExecutor
 ) -> None:
     room = room_of(alice, bob)
     relay.exchange(room, party=alice.id)
     waiting = pool.submit(relay.exchange, room, party=alice.id, wait=LONG)
-    time.sleep(0.2)
+    processes[0].until_waiting(1)
     with refused("messages_lost") as error:
         elsewhere.exchange(room, party=bob.id, wait=LONG, messages=[message_from(bob, alice, b"x")])
     assert "the proxy in front of the relay" in error.value.message
@@ -84,7 +84,7 @@ def test_killed_process_costs_only_the_signatures_whose_messages_it_had(
     cursors = {party.id: elsewhere.exchange(kept, party=party.id).cursor for party in (carol, dave)}
     relay.exchange(lost, party=alice.id)
     waiting = pool.submit(relay.exchange, lost, party=alice.id, wait=LONG)
-    time.sleep(0.2)
+    processes[0].until_waiting(1)
     processes[0].child.kill()
     with refused("messages_lost"):
         elsewhere.exchange(lost, party=bob.id)
@@ -99,24 +99,30 @@ def test_killed_process_costs_only_the_signatures_whose_messages_it_had(
 
 
 def test_refusal_at_another_process_ends_a_waiting_exchange_and_is_returned_by_the_next_one(
-    relay: Relay, elsewhere: Relay, alice: Party, bob: Party, carol: Party, pool: ThreadPoolExecutor
+    processes: list[LimitedServer],
+    relay: Relay,
+    elsewhere: Relay,
+    alice: Party,
+    bob: Party,
+    carol: Party,
+    pool: ThreadPoolExecutor,
 ) -> None:
     room = room_of(alice, bob, carol)
     for party in (alice, bob):
         relay.exchange(room, party=party.id)
     waiting = pool.submit(relay.exchange, room, party=alice.id, wait=LONG)
-    time.sleep(0.2)
+    processes[0].until_waiting(1)
     elsewhere.refuse(room, party=carol.id, err_type="policy_validation_failed")
     assert waiting.result(timeout=SOON).refused == "policy_validation_failed"
     assert relay.exchange(room, party=bob.id, wait=LONG).refused == "policy_validation_failed"
 
 
 def test_party_that_waits_for_a_full_room_learns_that_another_process_has_filled_it(
-    relay: Relay, elsewhere: Relay, alice: Party, pool: ThreadPoolExecutor
+    processes: list[LimitedServer], relay: Relay, elsewhere: Relay, alice: Party, pool: ThreadPoolExecutor
 ) -> None:
     room = relay.create_room(2)
     waiting = pool.submit(alice.join, room, wait=LONG)
-    time.sleep(0.3)
+    processes[0].until_waiting(1)
     Party(elsewhere).join(room)
     assert waiting.result(timeout=SOON).full
 

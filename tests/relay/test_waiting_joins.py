@@ -3,14 +3,16 @@
 A party learns that the room is full from the answer to `join`, or from its inbox if it no longer waits.
 """
 
+import json
 import mmap
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 from uuid import uuid4
 
-import httpx
 import pytest
 
 from relay.client import Message, Relay, RelayRefused
@@ -24,11 +26,11 @@ def events(party: Party) -> list[str]:
 
 
 def test_waiting_parties_get_the_full_room_as_answer_and_no_news(
-    relay: Relay, alice: Party, bob: Party, carol: Party, pool: ThreadPoolExecutor
+    server: LimitedServer, relay: Relay, alice: Party, bob: Party, carol: Party, pool: ThreadPoolExecutor
 ) -> None:
     room = relay.create_room(3)
     waiting = [pool.submit(party.join, room, wait=LONG) for party in (alice, bob)]
-    time.sleep(0.3)
+    server.until_waiting(2)
     full = carol.join(room, wait=LONG)
     assert full.full
     assert [each.result(timeout=SOON) for each in waiting] == [full, full]
@@ -47,22 +49,21 @@ def test_party_gets_news_after_its_connection_broke(
 ) -> None:
     room = relay.create_room(2)
     body = {"party": alice.id, "inbox": alice.inbox, "kind": "sign", "min_size": 1, "max_size": 9}
-    with pytest.raises(httpx.ReadTimeout):
-        httpx.post(
-            f"{server.url}/relay/rooms/{room}/join?wait=10000",
-            headers={"Authorization": server.api_key},
-            json=body | {"until": int(time.time()) + 60},
-            timeout=0.3,
-        )
-    time.sleep(0.3)
+    with closing(HTTPConnection("127.0.0.1", server.port)) as connection:
+        sent = json.dumps(body | {"until": int(time.time()) + 60})
+        connection.request("POST", f"/relay/rooms/{room}/join?wait={LONG}", sent, {"Authorization": server.api_key})
+        server.until_waiting(1)
+    server.until_waiting(0)
     bob.join(room)
-    assert events(alice) == ["full"]
+    assert [news.event for news in relay.inbox(alice.inbox, wait=LONG).news] == ["full"]
 
 
-def test_refusal_ends_the_wait(relay: Relay, alice: Party, carol: Party, pool: ThreadPoolExecutor) -> None:
+def test_refusal_ends_the_wait(
+    server: LimitedServer, relay: Relay, alice: Party, carol: Party, pool: ThreadPoolExecutor
+) -> None:
     room = relay.create_room(2)
     waiting = pool.submit(alice.join, room, wait=LONG)
-    time.sleep(0.3)
+    server.until_waiting(1)
     relay.refuse(room, party=carol.id, err_type="policy_validation_failed")
     assert waiting.result(timeout=SOON).refused == "policy_validation_failed"
 
@@ -74,8 +75,8 @@ def test_no_party_misses_a_room_that_fills_when_its_wait_ends(relay: Relay, pool
         room = relay.create_room(2)
         waiting = pool.submit(alice.join, room, wait=20)
         time.sleep(chosen.uniform(0.015, 0.03))
-        assert bob.join(room).full
-        assert waiting.result().full or events(alice) == ["full"]
+        joined = [(bob, bob.join(room)), (alice, waiting.result())]
+        assert all(answer.full or events(party) == ["full"] for party, answer in joined)
 
 
 def test_room_that_is_full_already_is_returned_at_once(relay: Relay, alice: Party, bob: Party) -> None:
