@@ -99,7 +99,7 @@ def main(names: list[str]) -> int:
         beside = [background.submit(stage.run, in_background=True) for stage in chosen if stage not in front]
         passed = [stage.run() for stage in front] + [each.result() for each in beside]
     if left_out := [line for line in (packages.left_out(stages), "unit" in stages and vectors.left_out()) if line]:
-        print(*left_out)
+        print(*left_out, sep="\n")
     return int(not all(passed))
 
 
