@@ -109,6 +109,8 @@ VERTEX_OIDC_SECRET: str = env.str("VERTEX_OIDC_SECRET", default="")
 VERTEX_OIDC_SCOPE: str = env.str("VERTEX_OIDC_SCOPE", default="openid profile")
 # The OpenID provider's claim that contains the name for a new operator.
 VERTEX_OIDC_NAME: str = env.str("VERTEX_OIDC_NAME", default="preferred_username")
+# The OpenID provider's claim that lists an operator's groups.
+VERTEX_OIDC_GROUPS_CLAIM: str = env.str("VERTEX_OIDC_GROUPS_CLAIM", default="groups")
 # The operators' group for each group of the OpenID provider: `provider's group=operators' group`. Groups with equal
 # names need no pair.
 VERTEX_OIDC_GROUPS: list[str] = env.list("VERTEX_OIDC_GROUPS", default=[])
