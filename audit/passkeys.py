@@ -73,7 +73,9 @@ def registration(origin: str, user: str, known: Collection[bytes]) -> tuple[dict
 
     `known`: the user's other passkeys.
     """
-    entity = PublicKeyCredentialUserEntity(name=user, id=chain.digest("passkey-user", user.encode()), display_name=user)
+    # A device keeps one passkey for each host and id. With the origin in the id, vertices on one host don't collide.
+    handle = chain.digest("passkey-user", chain.canonical([origin, user]).encode())
+    entity = PublicKeyCredentialUserEntity(name=user, id=handle, display_name=user)
     options, state = _server(origin).register_begin(
         entity,
         credentials=[AttestedCredentialData(each) for each in known],
