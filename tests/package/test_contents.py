@@ -60,7 +60,8 @@ def test_sdist_builds_the_same_wheel(wheel: ZipFile, tmp_path: Path) -> None:
 
 def test_own_wheel_of_the_client_has_the_same_code(wheel: ZipFile, tmp_path: Path) -> None:
     def code(archive: ZipFile) -> dict[str, bytes]:
-        return {name: data for name, data in contents(archive).items() if name.startswith("vertex_client/")}
+        packages = ("vertex_client/", "vertex_input/")
+        return {name: data for name, data in contents(archive).items() if name.startswith(packages)}
 
     assert code(ZipFile(build(CHECKOUT / "client", "wheel", tmp_path))) == code(wheel) != {}
 
