@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from functools import lru_cache
 from itertools import count
 
+from keys.message_digest import HASH_ALGOS
+
 Item = bytes | list["Item"]
 
 MAX_SIZE = 1 << 17  # maximum length of a transaction in bytes; Ethereum nodes forward no larger ones
@@ -65,6 +67,13 @@ def describe(transaction: Transaction) -> dict[str, str | int]:
         "fee_at_most": format_ether(transaction.max_fee),
         "bytes_of_data": len(transaction.data),
     }
+
+
+def checksum_address(address: bytes) -> str:
+    """Return an address (20 bytes) as wallets show it: `0x` and hex, whose capital letters are a checksum (EIP-55)."""
+    digits = address.hex()
+    hashed = HASH_ALGOS["keccak256"](digits.encode()).hex()
+    return "0x" + "".join(digit.upper() if bit >= "8" else digit for digit, bit in zip(digits, hashed, strict=False))
 
 
 def format_ether(wei: int) -> str:

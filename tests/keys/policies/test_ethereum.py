@@ -7,7 +7,7 @@ import pytest
 
 from keys.models import KeyShare
 from keys.policies.builtin import KINDS, Count
-from keys.policies.ethereum import MAX_ITEMS, MAX_SIZE, NotATransaction, parse_transaction
+from keys.policies.ethereum import MAX_ITEMS, MAX_SIZE, NotATransaction, checksum_address, parse_transaction
 from keys.policies.request import GuardedCall
 from tests import vectors
 from tests.keys.policed import Fields, validated_parameters
@@ -116,6 +116,11 @@ REFUSED: dict[str, bytes] = {
 def test_invalid_transaction_is_refused(name: str) -> None:
     with pytest.raises(NotATransaction):
         parse_transaction(REFUSED[name])
+
+
+def test_address_has_the_checksum_of_eip_55() -> None:
+    for shown in ("0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed", "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359"):
+        assert checksum_address(bytes.fromhex(shown[2:])) == shown
 
 
 def rule_parameters(**parameters: Any) -> Fields:
