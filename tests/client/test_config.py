@@ -3,7 +3,12 @@
 from pathlib import Path
 
 import pytest
+from typer.testing import CliRunner
+from vertex_client import Vertex
+from vertex_client.cli.app import app
 from vertex_client.config import ConfigError, load, write_private
+
+from tests.client.vertices import Memory, ok
 
 GOOD = """
 [vertices.a]
@@ -34,6 +39,9 @@ def test_tokens_come_from_the_environment_and_from_files(folder: Path) -> None:
     assert (b.api_key, b.admin_token, b.timeout) == ("from-a-file", "admin-from-a-file", 5.0)
 
 
+A = "[vertices.a]\nurl = 'https://a'\n"
+SECRET = "ab12" * 16
+
 # For each case: the text of the configuration file, and the expected error.
 BAD = {
     "no TOML": ("[", "bad.toml: "),
@@ -44,8 +52,23 @@ BAD = {
         "[vertices.a]\nurl = 'https://a'\ntoken_env = 'NO_SUCH'",
         "NO_SUCH, which is not set: set it",
     ),
-    "no such file": ("[vertices.a]\nurl = 'https://a'\ntoken_file = 'none'", "none: No such file"),
-    "others can read it": ("[vertices.a]\nurl = 'https://a'\ntoken_file = 'open'", "chmod 600 .*open"),
+    "no such file": ("[vertices.a]\nurl = 'https://a'\ntoken_file = 'none'", "none can't be read: No such file"),
+    "others can read it": (A + "token_file = 'open'", r"can read .*open: name a private copy \(install -m 600 "),
+    "a link to an open file": (A + "token_file = 'private/link'", "other users can read"),
+    "an empty file": (A + "token_file = 'empty'\nadmin_token_file = 'b.admin'", "token_file: .*empty is empty"),
+    "an empty setting": (A + "token_file = ''\nadmin_token_file = 'b.admin'", "token_file must be"),
+    "two sources": (A + "token_env = 'A_TOKEN'\ntoken_file = 'b.token'", "both token_env and token_file"),
+    "a number for a file": (A + "token_file = 5", "token_file must be"),
+    "a token for a variable": (A + f"token_env = '{SECRET}'", "token_env must be the name of"),
+    "a token for a file": (A + f"token_file = '{SECRET}'", "token_file must be the name of"),
+    "a near miss": (A + "tokenFile = 'b.token'", "tokenFile: write token_file"),
+    "a near miss of the table": (A + "[vertexes.b]\nurl = 'https://b'", "vertexes: write vertices"),
+    "a setting above the tables": ("ca_file = 'ca'\n" + A, r"move ca_file into each \[vertices.NAME\]"),
+    "a table without a name": ("[vertices]\nurl = 'https://a'", r"move url into each \[vertices.NAME\]"),
+    "a vertex outside vertices": (A + "[b]\nurl = 'https://b'", r"write \[vertices.b\]"),
+    "a switch in quotes": ("[vertices.a]\nurl = 'http://a.example'\nallow_http = 'false'", "unencrypted"),
+    "no duration": (A + "timeout = 'soon'", r"\[vertices.a\]: timeout must be"),
+    "no such ca_file": (A + "ca_file = 'none'", "ca_file: .*none can't be read"),
     "in the clear": ("[vertices.a]\nurl = 'http://a.example'", r"\[vertices.a\]: .* unencrypted"),
 }
 
@@ -56,8 +79,46 @@ def test_bad_configuration_is_refused(name: str, folder: Path) -> None:
     (folder / "bad.toml").write_text(text)
     (folder / "open").write_text("token")
     (folder / "open").chmod(0o640)
-    with pytest.raises(ConfigError, match=message):
+    (folder / "private").mkdir(mode=0o700)
+    (folder / "private" / "link").symlink_to(folder / "open")
+    write_private(folder / "empty", "")
+    folder.chmod(0o755)
+    with pytest.raises(ConfigError, match=message) as raised:
         load(folder / "bad.toml")
+    assert SECRET not in str(raised.value)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_files_saved_on_windows_mean_the_same(encoding: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("A_TOKEN", "from-the-environment\r\n")
+    (folder / "good.toml").write_text(GOOD.replace("5.0", '"2min"'), encoding, newline="\r\n")
+    (folder / "b.token").write_text("\nfrom-a-file \n\n", encoding, newline="\r\n")
+    a, b = (vertex.access for vertex in load(folder / "good.toml").values())
+    assert (a.api_key, b.api_key, b.timeout) == ("from-the-environment", "from-a-file", 120)
+
+
+def test_token_in_a_private_directory_is_accepted(tmp_path: Path) -> None:
+    (tmp_path / "secrets").mkdir(mode=0o700)
+    (tmp_path / "secrets" / "admin_token").write_text("admin\n")
+    (tmp_path / "secrets" / "admin_token").chmod(0o644)
+    (tmp_path / "client.toml").write_text(A + "admin_token_file = 'secrets/admin_token'")
+    assert load(tmp_path / "client.toml")["a"].access.admin_token == "admin"
+
+
+def test_users_create_writes_the_token_files_that_the_configuration_names(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    memory = Memory([ok({"user_id": "u", "api_key": "new-key"})])
+    monkeypatch.setattr(Vertex, "asynchronous", lambda _: memory.async_client())
+    (folder / "new.toml").write_text(A + "token_file = 'tokens/a.token'\nadmin_token_file = 'b.admin'")
+    words = ["--config", str(folder / "new.toml"), "users", "create", "bob"]
+    for more in (["--tokens", str(folder / "tokens")], []):
+        (folder / "tokens" / "a.token").unlink(missing_ok=True)
+        assert CliRunner().invoke(app, words + more).exit_code == 0
+        assert load(folder / "new.toml")["a"].access.api_key == "new-key"
+    again = CliRunner().invoke(app, words)
+    assert (again.exit_code, len(memory.requests)) == (2, 2)
+    assert "a.token exists" in again.stderr
 
 
 def test_missing_configuration_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

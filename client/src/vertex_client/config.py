@@ -6,85 +6,183 @@ The TOML file has a table for each vertex. It says where the tokens are, but doe
 url = "https://a.example.org"
 token_env = "VERTEX_A_TOKEN"          # or token_file = "a.token", relative to this file
 admin_token_env = "VERTEX_A_ADMIN"    # or admin_token_file; for the commands users, confirm and abort
+ca_file = "a.pem"                     # the vertex's certificate, if no public authority has signed it
 """
 
 import hashlib
 import json
 import os
+import re
+import shlex
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from vertex_client import arguments
 from vertex_client.vertex import Vertex
+from vertex_input.errors import InputError
+from vertex_input.files import read_text, read_value
+from vertex_input.names import near_miss
+from vertex_input.values import unquoted
 
 FOLDER = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config")
 DEFAULT = FOLDER / "vertex-client.toml"
 CLUSTER_USER = "vertex-client"
-FIELDS = frozenset({"url", "token_env", "token_file", "admin_token_env", "admin_token_file", "allow_http", "timeout"})
+FIELDS = frozenset(
+    {"url", "token_env", "token_file", "admin_token_env", "admin_token_file", "allow_http", "timeout", "ca_file"}
+)
+# Errors don't repeat a name of a variable or file that could be a token, pasted in its place.
+LIKE_A_TOKEN = re.compile(r"(?i:bearer .*)|(?=.*[0-9])[\w+=-]{24,}|[A-Za-z0-9+/=]{32,}")
 
 
 class ConfigError(Exception):
     """A configuration that can't be used. The message says what to do."""
 
 
-def load(file: Path | None = None, cluster: Path | None = None) -> dict[str, Vertex]:
+def load(file: Path | None = None, cluster: Path | None = None, new_tokens: bool = False) -> dict[str, Vertex]:
     """Return clients of the configured vertices, by name. Raises ConfigError.
 
     `cluster` is the folder of `vertex cluster`, or the file `cluster.json` in it. If `cluster` is None, a TOML file is
-    read: `file`, $VERTEX_CLIENT_CONFIG or ~/.config/vertex-client.toml.
+    read: `file`, $VERTEX_CLIENT_CONFIG or ~/.config/vertex-client.toml. With `new_tokens`, the clients are for
+    creating users, so the API keys that the file names need not exist yet.
     """
     if cluster is not None:
+        cluster = _path("cluster", cluster)
         return _of_cluster(cluster / "cluster.json" if cluster.is_dir() else cluster)
-    return _of_file(file or Path(os.environ.get("VERTEX_CLIENT_CONFIG") or DEFAULT))
+    path = _config_path(file)
+    vertices = {}
+    for name, table in _tables(path).items():
+        with _located(f"{path}: [vertices.{name}]: "):
+            vertices[name] = _vertex(path.parent, table, new_tokens)
+    return vertices
 
 
-def _of_file(path: Path) -> dict[str, Vertex]:
+def token_files(file: Path | None = None) -> dict[str, Path]:
+    """Return the `token_file` of each vertex that has one in the TOML file. Raises ConfigError."""
+    path = _config_path(file)
+    named = {name: table["token_file"] for name, table in _tables(path).items() if "token_file" in table}
+    return {name: path.parent / _path("token_file", each) for name, each in named.items()}
+
+
+@contextmanager
+def _located(place: str = "") -> Iterator[None]:
+    """Turn a reader's error into a ConfigError that begins with `place`."""
     try:
-        data = tomllib.loads(path.read_text())
-    except OSError as error:
-        raise ConfigError(
-            f"{path}: {error.strerror}. Name a file with --config, or a test cluster with --cluster .cluster"
-        ) from error
+        yield
+    except (InputError, ConfigError) as error:
+        raise ConfigError(f"{place}{error}") from None
+
+
+def _path(name: str, given: object) -> Path:
+    with _located():
+        return arguments.file(name, given)
+
+
+def _config_path(file: Path | None) -> Path:
+    return _path("the configuration", file or unquoted(os.environ.get("VERTEX_CLIENT_CONFIG", "")) or DEFAULT)
+
+
+def _tables(path: Path) -> dict[str, dict[str, Any]]:
+    """Read the TOML file, check the names of its fields, and return the table of each vertex."""
+    try:
+        data = tomllib.loads(read_text(path))
+    except InputError as error:
+        advice = (
+            "" if os.path.isfile(path) else ". Name a file with --config, or a test cluster with --cluster .cluster"
+        )
+        raise ConfigError(f"{error}{advice}") from None
     except tomllib.TOMLDecodeError as error:
-        raise ConfigError(f"{path}: {error}") from error
-    tables = data.get("vertices")
+        raise ConfigError(f"{path}: this is not TOML: {error}. Put text between straight single quotes") from None
+    except (RecursionError, ValueError):
+        raise ConfigError(f"{path}: a value is nested too deeply, or a number is too long: remove it") from None
+    tables = data.pop("vertices", None)
+    for name, value in data.items():
+        _refuse_misplaced(path, name, value)
     if not isinstance(tables, dict) or not tables:
         raise ConfigError(f"{path} has no [vertices.NAME] table: add one for each vertex")
-    return {name: _vertex(path, name, table) for name, table in tables.items()}
+    for name, table in tables.items():
+        if not isinstance(table, dict):
+            _refuse_misplaced(path, name, table)
+            raise ConfigError(f"{path}: vertices.{name} is not a table: write [vertices.{name}], and its url below")
+        _check_fields(f"{path}: [vertices.{name}]", table)
+    return tables
 
 
-def _vertex(path: Path, name: str, table: Any) -> Vertex:
-    if not isinstance(table, dict) or not isinstance(table.get("url"), str):
-        raise ConfigError(f"{path}: [vertices.{name}] has no url: add the address of the vertex")
-    if unknown := sorted(table.keys() - FIELDS):
-        raise ConfigError(f"{path}: [vertices.{name}] has unknown fields, remove them: {', '.join(unknown)}")
+def _refuse_misplaced(path: Path, name: str, value: object) -> None:
+    """Refuse a field outside the vertices' tables that is meant for the client. Other fields are harmless."""
+    inner = value.keys() if isinstance(value, dict) else ()
+    if near_miss(name, ["vertices"]) or name.lower() in ("vertex", "vertexes"):
+        raise ConfigError(f"{path} has the unknown name {name}: write vertices")
+    if "url" in inner:
+        raise ConfigError(f"{path}: [{name}] is outside the vertices: write [vertices.{name}]")
+    for each in (name, *inner):
+        if field := each if each in FIELDS else near_miss(each, FIELDS):
+            raise ConfigError(f"{path}: {each} has no effect there: move {field} into each [vertices.NAME] table")
+
+
+def _check_fields(place: str, names: Collection[str]) -> None:
+    unknown = sorted(set(names) - FIELDS)
+    for name in unknown:
+        if meant := near_miss(name, FIELDS):
+            raise ConfigError(f"{place} has the unknown field {name}: write {meant}")
+    if "url" not in names:
+        raise ConfigError(f"{place} has no url: add the address of the vertex")
+    if unknown:
+        known = ", ".join(sorted(FIELDS))
+        raise ConfigError(f"{place} takes only {known}. It has unknown fields, remove them: {', '.join(unknown)}")
+    for kind in ("token", "admin_token"):
+        if f"{kind}_env" in names and f"{kind}_file" in names:
+            raise ConfigError(f"{place} has both {kind}_env and {kind}_file: remove one of them")
+
+
+def _vertex(folder: Path, table: Mapping[str, Any], new_tokens: bool) -> Vertex:
     options = {each: table[each] for each in ("allow_http", "timeout") if each in table}
+    if "ca_file" in table:
+        options["ca_file"] = folder / arguments.file("ca_file", table["ca_file"])
+    admin_token = _token(folder, table, "admin_token")
     try:
-        return Vertex(table["url"], _token(path, table, "token"), _token(path, table, "admin_token"), **options)
-    except ValueError as error:
-        raise ConfigError(f"{path}: [vertices.{name}]: {error}") from error
+        api_key = _token(folder, table, "token")
+    except (InputError, ConfigError):
+        if not new_tokens:
+            raise
+        api_key = None
+    return Vertex(table["url"], api_key, admin_token, **options)
 
 
-def _token(path: Path, table: Mapping[str, Any], kind: str) -> str | None:
+def _token(folder: Path, table: Mapping[str, Any], kind: str) -> str | None:
     """Read a token from the environment or a file. Return None if the table names neither."""
-    if variable := table.get(f"{kind}_env"):
-        if not os.environ.get(variable):
-            raise ConfigError(f"{path} takes a token from ${variable}, which is not set: set it, or use {kind}_file")
-        return os.environ[variable]
-    if file := table.get(f"{kind}_file"):
-        return read_private(path.parent / file)
+    if f"{kind}_env" in table:
+        variable = str(table[f"{kind}_env"]).strip().removeprefix("$").strip("{}")
+        if token := unquoted(os.environ.get(variable, "")):
+            return token
+        if not re.fullmatch(r"[A-Za-z_]\w*", variable) or LIKE_A_TOKEN.fullmatch(variable):
+            raise ConfigError(f"{kind}_env must be the name of a variable that is set, not the token itself")
+        raise ConfigError(f"{kind}_env names ${variable}, which is not set: set it, or use {kind}_file")
+    if f"{kind}_file" in table:
+        named = arguments.file(f"{kind}_file", table[f"{kind}_file"])
+        if LIKE_A_TOKEN.fullmatch(str(named)) and not os.path.exists(folder / named):
+            raise ConfigError(f"{kind}_file must be the name of a file that exists, not the token itself")
+        with _located(f"{kind}_file: "):
+            return read_private(folder / named)
     return None
 
 
 def read_private(path: Path) -> str:
-    """Return the text of a file. Raises ConfigError if other users can read the file."""
-    try:
-        if path.stat().st_mode & 0o077:
-            raise ConfigError(f"other users can read {path}: chmod 600 {path}")
-        return path.read_text().strip()
-    except OSError as error:
-        raise ConfigError(f"{path}: {error.strerror}") from error
+    """Return the one value in a file. Raises ConfigError if it is empty, or if other users can read it.
+
+    The file's mode doesn't count if other users can't enter its directory. A vertex's `secrets/` are like that.
+    """
+    with _located():
+        value = read_value(path)
+    # Windows has no modes. The advice is not `chmod`, because a vertex's containers may have to read this file.
+    if os.name == "posix" and path.stat().st_mode & 0o077 and path.resolve().parent.stat().st_mode & 0o011:
+        raise ConfigError(
+            f"other users can read {path}: name a private copy (install -m 600 {shlex.quote(str(path))} COPY), "
+            "or keep the file in a directory with mode 700"
+        )
+    return value
 
 
 def write_private(path: Path, text: str) -> None:
@@ -99,10 +197,10 @@ def write_private(path: Path, text: str) -> None:
 def _of_cluster(path: Path) -> dict[str, Vertex]:
     """Return clients of the vertices in a `cluster.json`, each with the admin token and a user's API key."""
     try:
-        described = json.loads(path.read_text())["vertices"]
+        described = json.loads(read_text(path))["vertices"]
         found = {each["name"]: (each["url"], each["admin_token"]) for each in described}
-    except OSError as error:
-        raise ConfigError(f"{path}: {error.strerror}. Start a cluster with `vertex cluster`") from error
+    except InputError as error:
+        raise ConfigError(f"{error}. Start a cluster with `vertex cluster`") from error
     except (ValueError, KeyError, TypeError) as error:
         raise ConfigError(f"{path} does not describe a cluster: name the folder of `vertex cluster`") from error
     return {name: Vertex(url, _cluster_user(path.parent, url, admin), admin) for name, (url, admin) in found.items()}

@@ -44,6 +44,10 @@ class Unreachable(VertexError):
         super().__init__(UNREACHABLE, err_msg)
 
 
+class Untrusted(Unreachable):
+    """A call that was not sent, because the client does not trust the vertex's certificate."""
+
+
 class BadAnswer(VertexError):
     """An answer that does not have the form of docs/api.md."""
 

@@ -6,22 +6,22 @@ The generator `exchange` yields each request, and the client sends it. A failed 
 * The connection broke or the vertex was busy (429, 503), and the call is idempotent or has an Idempotency-Key.
 """
 
-import ipaddress
-import secrets
+import re
 from collections.abc import Generator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, TypeVar
 
 import httpx
 
+from vertex_client.access import CONNECT_TIMEOUT as CONNECT_TIMEOUT  # programs import these four from here
+from vertex_client.access import RETRIES as RETRIES
+from vertex_client.access import TIMEOUT as TIMEOUT
+from vertex_client.access import Access as Access
 from vertex_client.calls import Call
-from vertex_client.errors import BadAnswer, Unreachable, VertexError
+from vertex_client.errors import BadAnswer, Unreachable, Untrusted, VertexError
 
 T = TypeVar("T")
 
-TIMEOUT = 90.0  # seconds; more than a vertex's own time limit, VERTEX_SYNC_TIMEOUT (by default 60)
-CONNECT_TIMEOUT = 5.0
-RETRIES = 3
 FIRST_PAUSE = 0.2  # seconds before a call is repeated for the first time; each further pause is twice as long
 LONGEST_PAUSE = 30.0  # seconds; a longer Retry-After is shortened to this
 NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
@@ -33,59 +33,6 @@ class Pause:
     """A step of `exchange` in which the client must wait for this many seconds."""
 
     seconds: float
-
-
-@dataclass(frozen=True)
-class Access:
-    """A vertex's URL, and the tokens for it. Raises ValueError if tokens would travel unencrypted over a network."""
-
-    url: str
-    api_key: str | None = field(default=None, repr=False)
-    admin_token: str | None = field(default=None, repr=False)
-    timeout: float = TIMEOUT
-    retries: int = RETRIES
-    allow_http: bool = False
-
-    def __post_init__(self) -> None:
-        url = httpx.URL(self.url)
-        if url.scheme not in ("http", "https") or not url.host:
-            raise ValueError(f"{self.url} is not the URL of a vertex: write https://host[:port]")
-        if url.userinfo or url.query or url.fragment:
-            raise ValueError("remove user, password, query and fragment from the vertex's URL")
-        if url.scheme == "http" and not self.allow_http and not _loopback(url.host):
-            raise ValueError(f"http:// would send tokens to {url.host} unencrypted: use https://, or allow_http=True")
-
-    @property
-    def timeouts(self) -> httpx.Timeout:
-        """The timeouts of a request, as an object of httpx."""
-        return httpx.Timeout(self.timeout, connect=min(CONNECT_TIMEOUT, self.timeout))
-
-    def request(self, call: Call[Any]) -> httpx.Request:
-        """Return the request of a call, with a token. If the call creates something, add an Idempotency-Key."""
-        if not call.path.startswith("/"):
-            raise BadAnswer("the vertex's link to the next page must begin with /, or it could lead to another host")
-        headers = {"User-Agent": "vertex-client"}
-        if token := (self.admin_token or self.api_key) if call.as_admin else (self.api_key or self.admin_token):
-            headers["Authorization"] = token
-        if call.creates:
-            headers["Idempotency-Key"] = call.idempotency_key or secrets.token_urlsafe(18)
-        if call.prefer is not None:
-            headers["Prefer"] = call.prefer
-        return httpx.Request(
-            call.method,
-            self.url.rstrip("/") + call.path,
-            params=dict(call.query) or None,
-            json=call.body,
-            headers=headers,
-            extensions={"timeout": self.timeouts.as_dict()},
-        )
-
-
-def _loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
 
 
 Exchange = Generator[httpx.Request | Pause, Any, T]
@@ -105,8 +52,29 @@ def exchange(access: Access, call: Call[T]) -> Exchange[T]:
         yield Pause(min(LONGEST_PAUSE, pause if retry_after is None else retry_after))
         pause *= 2
     if isinstance(outcome, httpx.TransportError):
-        raise Unreachable(f"{call.method} {call.path} at {access.url}: {_cause(outcome)}") from outcome
+        where = f"{call.method} {call.path} at {access.url}"
+        if fault := _certificate_fault(outcome):
+            raise Untrusted(f"{where}: {_distrust(access, fault)}") from outcome
+        raise Unreachable(f"{where}: {_cause(outcome)}") from outcome
     return _answer(access, call, outcome)
+
+
+def _certificate_fault(error: httpx.TransportError) -> str | None:
+    """Return OpenSSL's reason if it refused the server's certificate."""
+    found = re.search(r"CERTIFICATE_VERIFY_FAILED\]?(?: certificate verify failed: )?(.*?)(?: \(_ssl|$)", str(error))
+    return None if found is None else found[1].strip(" .") or "its check failed"
+
+
+def _distrust(access: Access, fault: str) -> str:
+    if "mismatch" in fault:
+        advice = "use the host that the certificate names in the URL"
+    elif "expired" in fault or "not yet valid" in fault:
+        advice = "check this machine's clock, or renew the certificate and its copy in ca_file"
+    elif access.ca_file is None:
+        advice = "set ca_file to a file with this certificate, or with that of its authority"
+    else:
+        advice = f"ca_file ({access.ca_file}) must contain this certificate, or that of its authority"
+    return f"the vertex's certificate is not trusted ({fault}): {advice}"
 
 
 def _cause(error: httpx.TransportError) -> str:
@@ -121,7 +89,7 @@ def _cause(error: httpx.TransportError) -> str:
 
 def _may_repeat(call: Call[Any], outcome: httpx.Response | httpx.TransportError) -> bool:
     if isinstance(outcome, httpx.TransportError):
-        return isinstance(outcome, NOT_SENT) or call.repeatable
+        return not _certificate_fault(outcome) and (isinstance(outcome, NOT_SENT) or call.repeatable)
     return outcome.status_code in BUSY and call.repeatable
 
 

@@ -4,15 +4,17 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
+from os import PathLike
 from typing import Any, Self, TypedDict, TypeVar, Unpack
 
 import httpx
 
+from vertex_client.access import TIMEOUT, Access
 from vertex_client.answers import Begun, Operation, Page
 from vertex_client.calls import Asynchronous, Blocking, Call
 from vertex_client.decoding import read
 from vertex_client.errors import VertexError
-from vertex_client.exchange import TIMEOUT, Access, Pause, exchange
+from vertex_client.exchange import Pause, exchange
 from vertex_client.routes import Routes
 
 T = TypeVar("T")
@@ -22,11 +24,13 @@ POLL = 0.5  # seconds between two requests for an operation's state
 
 class Options(TypedDict, total=False):
     """Options of a client. `timeout`: seconds that an answer may take. `retries`: how often a call may be repeated.
-    `allow_http`: send tokens unencrypted to other machines too."""
+    `allow_http`: send tokens unencrypted to other machines too. `ca_file`: a PEM file with the vertex's certificate or
+    that of its authority, which the client then trusts instead of the usual authorities."""
 
     timeout: float
     retries: int
     allow_http: bool
+    ca_file: str | PathLike[str] | None
 
 
 class _Client(Routes):
@@ -75,7 +79,7 @@ class Vertex(_Client, Blocking):
     ) -> None:
         """Create a client. Raises ValueError for a bad URL, and for http:// to another machine without `allow_http`."""
         super().__init__(Access(url, api_key, admin_token, **options))
-        self._http = httpx.Client(transport=transport)
+        self._http = httpx.Client(transport=transport, verify=self.access.trust(transport))
 
     def send(self, call: Call[T]) -> T:
         """Send a call, such as `Vertex.create("ecdsa")`, and return its answer."""
@@ -151,7 +155,7 @@ class AsyncVertex(_Client, Asynchronous):
     ) -> None:
         """Create a client. Raises ValueError for a bad URL, and for http:// to another machine without `allow_http`."""
         super().__init__(Access(url, api_key, admin_token, **options))
-        self._http = httpx.AsyncClient(transport=transport)
+        self._http = httpx.AsyncClient(transport=transport, verify=self.access.trust(transport))
 
     async def send(self, call: Call[T]) -> T:
         """Send a call, such as `AsyncVertex.create("ecdsa")`, and return its answer."""

@@ -12,6 +12,7 @@ import typer
 
 from vertex_client.cli import keys, reshares
 from vertex_client.cli.session import NameLists, session_of
+from vertex_client.cli.users import users_create
 
 app = typer.Typer(
     help="Generate keys between vertices, sign with them, and move them to other vertices.",
@@ -36,7 +37,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
 )
 for command in COMMANDS:
     app.command(cls=NameLists)(command)
-users.command("create")(keys.users_create)
+users.command("create")(users_create)
 
 
 @app.callback()

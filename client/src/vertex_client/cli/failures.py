@@ -8,7 +8,15 @@ import typer
 from rich.console import Console
 
 from vertex_client.config import ConfigError
-from vertex_client.errors import BAD_ANSWER, DISAGREEMENT, NOT_WAITED_FOR, UNREACHABLE, QuorumError, VertexError
+from vertex_client.errors import (
+    BAD_ANSWER,
+    DISAGREEMENT,
+    NOT_WAITED_FOR,
+    UNREACHABLE,
+    QuorumError,
+    Untrusted,
+    VertexError,
+)
 
 FAILED = 1  # a vertex refused the call, or could not be reached
 USAGE = 2
@@ -84,7 +92,8 @@ def print_failures(console: Console, failures: Mapping[str, VertexError], as_jso
         return
     for name, error in failures.items():
         console.print(f"{name}: {error}" if name else str(error))
-    err_types = dict.fromkeys(error.err_type for error in failures.values() if error.err_type in NEXT_STEPS)
+    unadvised = [error for error in failures.values() if not isinstance(error, Untrusted)]
+    err_types = dict.fromkeys(error.err_type for error in unadvised if error.err_type in NEXT_STEPS)
     if len(err_types) > 1:
         err_types.pop("executor_result", None)  # caused by another party's error, whose advice is enough
     for err_type in err_types:

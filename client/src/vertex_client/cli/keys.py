@@ -1,4 +1,4 @@
-"""The commands about keys and users."""
+"""The commands about keys."""
 
 from collections.abc import Collection
 from pathlib import Path
@@ -9,7 +9,6 @@ import typer
 from vertex_client.answers import SCHEMES, Scheme, Signature
 from vertex_client.cli.session import At, By, PublicKey, Session, split_names
 from vertex_client.cli.show import as_json, keys_table
-from vertex_client.config import ConfigError, write_private
 from vertex_client.routes.signing import HASH_ALGOS, HashAlgo
 
 
@@ -66,26 +65,6 @@ def sign(
             tweak=None if tweak is None else bytes.fromhex(tweak),
         )
         session.line(as_json(signature) if session.json else _signature_text(signature))
-
-
-def users_create(
-    context: typer.Context,
-    name: Annotated[str, typer.Argument(help="The new user's name")],
-    tokens: Annotated[Path, typer.Option(help="The folder for the API keys. Their files are named VERTEX.token")],
-    at: Annotated[list[str] | None, typer.Option(help="Only at this vertex. Repeat it for several")] = None,
-) -> None:
-    """Create a user at each vertex. The API keys are written to files, not to the terminal."""
-    session: Session = context.obj
-    with session.quorum() as quorum:
-        tokens.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for vertex in at or quorum.vertices:
-            if (tokens / f"{vertex}.token").exists():  # don't create API keys that can't be stored
-                raise ConfigError(f"{tokens / vertex}.token exists: name another folder")
-        made = quorum.create_users(name, at or None)
-        for vertex, user in made.answers.items():
-            write_private(tokens / f"{vertex}.token", user.api_key or "")
-            session.line(f"{vertex}: user {user.user_id}, API key in {tokens / vertex}.token")
-        made.all("create-user")
 
 
 def _one_of(what: str, name: str, names: Collection[str]) -> str:

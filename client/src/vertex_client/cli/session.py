@@ -45,9 +45,9 @@ class Session:
     console: Console
 
     @contextmanager
-    def quorum(self) -> Iterator[Quorum]:
+    def quorum(self, *, new_tokens: bool = False) -> Iterator[Quorum]:
         """Open a client of the configured vertices. If the `with` block fails, print the error and exit."""
-        with report_failures(self.json), Quorum(load(self.config, self.cluster)) as quorum:
+        with report_failures(self.json), Quorum(load(self.config, self.cluster, new_tokens)) as quorum:
             yield quorum
 
     def line(self, text: str) -> None:
