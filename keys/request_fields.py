@@ -1,4 +1,4 @@
-"""Serializer fields of requests, and the serializers that several requests share."""
+"""Serializer fields of requests. None of them converts a value of another JSON type."""
 
 import re
 from typing import Any, ClassVar
@@ -9,7 +9,9 @@ from drf_spectacular.drainage import set_override
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
+from keys.request_names import MAX_UNKNOWN, RequestSerializer
 from mpc.derive import parse_path
+from vertex.errors import MAX_ERRORS
 
 MAX_NAME = 200
 KEYGEN_ID = "^vtx1[0-9a-f]{72}$"
@@ -63,6 +65,74 @@ class StrictBooleanField(serializers.BooleanField):
         if type(data) is not bool:
             self.fail("invalid", input="")
         return data
+
+
+class StrictChoiceField(serializers.ChoiceField):
+    """One of some words, as a JSON string. Case and white space around it are ignored. A refusal lists the words."""
+
+    def __init__(self, choices: Any, **kwargs: Any) -> None:
+        super().__init__(choices, **kwargs)
+        self._words = {str(word).casefold(): word for word in self.choices}
+        listed = f"It must be one of {', '.join(map(str, self.choices))}."
+        self.error_messages |= {"invalid_choice": listed, "required": f"This field is required. {listed}"}
+
+    def to_internal_value(self, data: Any) -> Any:
+        word = self._words.get(data.strip().casefold()) if isinstance(data, str) else None
+        if word is None:
+            self.fail("invalid_choice")
+        return word
+
+
+class StrictListField(serializers.ListField):
+    """A JSON list of at most `max_length` items. The length is checked first, and the check ends after a few errors."""
+
+    default_error_messages: ClassVar[Any] = {
+        "not_a_list": "It must be a JSON list, in [ and ].",
+        "max_length": "The list may have at most {max_length} items.",
+    }
+
+    def __init__(self, *, max_length: int, **kwargs: Any) -> None:
+        super().__init__(max_length=max_length, **kwargs)
+        self.most = max_length
+
+    def to_internal_value(self, data: Any) -> list[Any]:
+        if not isinstance(data, list):
+            self.fail("not_a_list")
+        if len(data) > self.most:
+            self.fail("max_length", max_length=self.most)
+        return super().to_internal_value(data)
+
+    def run_child_validation(self, data: list[Any]) -> list[Any]:
+        items: list[Any] = []
+        errors: dict[Any, Any] = {}
+        for index, item in enumerate(data):
+            try:
+                items.append(self.child.run_validation(item))
+            except serializers.ValidationError as error:
+                errors[index] = error.detail
+                if len(errors) > MAX_ERRORS:
+                    break
+        if errors:
+            raise serializers.ValidationError(errors)
+        return items
+
+
+class StrictDictField(serializers.DictField):
+    """A JSON object of at most `max_length` fields. Their number is checked first."""
+
+    default_error_messages: ClassVar[Any] = {
+        "not_a_dict": "It must be a JSON object, in {{ and }}.",
+        "max_length": "The object may have at most {max_length} fields.",
+    }
+
+    def __init__(self, *, max_length: int = MAX_UNKNOWN, **kwargs: Any) -> None:
+        super().__init__(**kwargs)
+        self.most = max_length
+
+    def to_internal_value(self, data: Any) -> dict[str, Any]:
+        if isinstance(data, dict) and len(data) > self.most:
+            self.fail("max_length", max_length=self.most)
+        return super().to_internal_value(data)
 
 
 class StrictUUIDField(serializers.UUIDField):
@@ -150,40 +220,8 @@ class PathField(serializers.Field[tuple[int, ...], Any, list[int], Any]):
         return list(value)
 
 
-@extend_schema_field({"type": "integer", "minimum": 2, "maximum": settings.VERTEX_MAX_PARTIES})
-class QuorumField(StrictIntegerField):
-    """A number of parties or a threshold.
-
-    The service that uses the number checks its bounds and raises `bad_n_and_t_params`.
-    """
-
-
-_MAX_IDS = 2 * settings.VERTEX_MAX_PARTIES
-
-
-@extend_schema_field(
-    {
-        "type": "array",
-        "items": {"type": "string", "pattern": KEYGEN_ID},
-        "minItems": 1,
-        "maxItems": _MAX_IDS,
-        "uniqueItems": True,
-    }
-)
-class IdListField(serializers.ListField):
-    """A list of keygen ids, which may include the caller's own."""
-
-    def __init__(self, **kwargs: Any) -> None:
-        super().__init__(child=StrictCharField(max_length=MAX_NAME), min_length=1, max_length=_MAX_IDS, **kwargs)
-
-
-class HashAlgoField(serializers.ChoiceField):
-    """A hash algorithm's name, in upper or lower case."""
-
-    def to_internal_value(self, data: Any) -> str:
-        if not isinstance(data, str):
-            self.fail("invalid_choice", input="")
-        return str(super().to_internal_value(data.lower()))
+class HashAlgoField(StrictChoiceField):
+    """A hash algorithm's name."""
 
 
 class TweakField(HexField):
@@ -201,43 +239,6 @@ class TweakField(HexField):
         return root
 
 
-class IdListMixin(serializers.Serializer[Any]):
-    """The keygen ids of the parties, as `others_keygen_ids` or as `keygen_ids`."""
-
-    further_schema = {"oneOf": [{"required": ["others_keygen_ids"]}, {"required": ["keygen_ids"]}]}
-
-    others_keygen_ids = IdListField(required=False)
-    keygen_ids = IdListField(required=False)
-
-    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        given = [name for name in ("others_keygen_ids", "keygen_ids") if name in attrs]
-        if len(given) != 1:
-            raise serializers.ValidationError("send either others_keygen_ids or keygen_ids")
-        ids = attrs.pop(given[0])
-        if len(set(ids)) != len(ids):
-            raise serializers.ValidationError({given[0]: "An id is listed twice."})
-        return {**attrs, "keygen_ids": ids}
-
-
-class RoomSizeField(StrictIntegerField):
-    """The number of parties that meet in a room.
-
-    It may be twice the maximum of a key, because the old and the new parties of a reshare meet in one room.
-    """
-
-    def __init__(self, **kwargs: Any) -> None:
-        super().__init__(min_value=1, max_value=2 * settings.VERTEX_MAX_PARTIES, **kwargs)
-
-
-class RoomSerializer(serializers.Serializer[Any]):
-    """The fields of every call that runs a protocol."""
-
-    key_id = KeyIdField()
-    room_uuid = StrictUUIDField()
-    room_size = RoomSizeField(required=False, allow_null=True, help_text="Makes the room if there is none.")
-    relay_address = StrictCharField(required=False, allow_null=True, max_length=MAX_NAME)
-
-
-class PageSerializer(serializers.Serializer[Any]):
+class PageSerializer(RequestSerializer):
     after = serializers.UUIDField(required=False)
     limit = serializers.IntegerField(required=False, default=100, min_value=1, max_value=MAX_PAGE)

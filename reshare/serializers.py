@@ -10,17 +10,17 @@ from keys.models import Scheme
 from keys.request_fields import (
     MAX_NAME,
     HexField,
-    IdListField,
-    IdListMixin,
     KeyIdField,
-    QuorumField,
-    RoomSerializer,
     StrictBooleanField,
     StrictCharField,
+    StrictDictField,
     StrictIntegerField,
+    StrictListField,
     StrictUUIDField,
 )
+from keys.request_names import RequestSerializer
 from keys.serializers.answer_fields import Hex, KeygenId
+from keys.serializers.rooms import IdListField, IdListMixin, QuorumField, RoomSerializer
 from keys.services.party_lists import MAX_PARTIES
 from reshare.engine.alarms import Alarm
 from reshare.models import Move, Reshare
@@ -57,7 +57,7 @@ class RefreshSerializer(RoomSerializer):
     """A reshare to the same quorum."""
 
 
-class VoteSerializer(serializers.Serializer[Any]):
+class VoteSerializer(RequestSerializer):
     """This vertex's vote. `statement_hash` names the statement that the caller saw."""
 
     reason = StrictCharField(required=False, allow_blank=True, max_length=1000, default="")
@@ -155,28 +155,28 @@ class ReshareListAnswer(serializers.Serializer[Any]):
     next = serializers.CharField(allow_null=True)
 
 
-class PartyListSerializer(serializers.Serializer[Any]):
-    key_ids = serializers.ListField(child=StrictUUIDField(), min_length=1, max_length=MAX_PARTIES)
+class PartyListSerializer(RequestSerializer):
+    key_ids = StrictListField(child=StrictUUIDField(), min_length=1, max_length=MAX_PARTIES)
 
 
 class PartyListAnswer(serializers.Serializer[Any]):
     party_list = serializers.CharField(help_text="A JWT that the vertex and all listed parties have signed.")
 
 
-class ReceivedRuleSerializer(serializers.Serializer[Any]):
+class ReceivedRuleSerializer(RequestSerializer):
     name = StrictCharField(max_length=MAX_NAME)
     kind = StrictCharField(max_length=MAX_NAME)
-    parameters = serializers.DictField()
+    parameters = StrictDictField()
 
 
-class ReceivedPolicySerializer(serializers.Serializer[Any]):
+class ReceivedPolicySerializer(RequestSerializer):
     """A policy of the old quorum, as `GET /moves/{move_id}` returns it there. Its grants are ignored."""
 
     name = StrictCharField(max_length=MAX_NAME)
-    rules = serializers.ListField(child=ReceivedRuleSerializer(), max_length=100)
+    rules = StrictListField(child=ReceivedRuleSerializer(), max_length=100)
 
 
-class MovedKeySerializer(serializers.Serializer[Any]):
+class MovedKeySerializer(RequestSerializer):
     """A key to move, and its new quorum. A vertex that joins the quorum describes the old one too."""
 
     key_id = KeyIdField()
@@ -185,14 +185,14 @@ class MovedKeySerializer(serializers.Serializer[Any]):
     old_keygen_ids = IdListField(required=False)
     old_threshold = QuorumField(required=False)
     public_key = HexField(required=False, max_bytes=33)
-    policies = serializers.ListField(child=ReceivedPolicySerializer(), required=False, max_length=100)
+    policies = StrictListField(child=ReceivedPolicySerializer(), required=False, max_length=100)
 
 
-class MoveSerializer(serializers.Serializer[Any]):
+class MoveSerializer(RequestSerializer):
     """Keys to move, and the signed party lists of all other vertices that hold them before or afterwards."""
 
-    keys = serializers.ListField(child=MovedKeySerializer(), min_length=1, max_length=MAX_KEYS)
-    party_lists = serializers.ListField(
+    keys = StrictListField(child=MovedKeySerializer(), min_length=1, max_length=MAX_KEYS)
+    party_lists = StrictListField(
         child=StrictCharField(), required=False, default=list, max_length=2 * settings.VERTEX_MAX_PARTIES
     )
 

@@ -5,6 +5,7 @@ Every failure is answered with ``{"err_msg": string, "err_type": string}``, with
 
 import sys
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
 from math import ceil
 from typing import Any, TypeVar
 from uuid import UUID
@@ -68,6 +69,7 @@ ERROR_STATUS: dict[str, int] = dict.fromkeys(_BAD_REQUESTS, status.HTTP_400_BAD_
     "not_ready": status.HTTP_503_SERVICE_UNAVAILABLE,
 }
 RETRY_AFTER = 2  # seconds after which a client may repeat a call, by default
+MAX_ERRORS = 10  # faults of a request that its refusal lists
 CONSOLE = "/console/"
 # This page is not a template, because the console's templates need the database.
 _CONSOLE_BACKEND_DOWN = """<!doctype html>
@@ -163,7 +165,9 @@ def as_api_error(exc: Exception) -> ApiError:
             wait = getattr(exc, "wait", None) or RETRY_AFTER
             return ApiError("too_many_requests", "too many requests", retry_after=max(1, ceil(wait)))
         case exceptions.ValidationError():
-            return ApiError("bad_request_params", "; ".join(_sentences(exc.detail)))
+            faults = list(islice(_sentences(exc.detail), MAX_ERRORS + 1))
+            faults[MAX_ERRORS:] = ["and more"] if len(faults) > MAX_ERRORS else []
+            return ApiError("bad_request_params", "; ".join(faults))
         case exceptions.APIException() if exc.status_code < status.HTTP_500_INTERNAL_SERVER_ERROR:
             return ApiError("bad_request_params", str(exc.detail))
         case django_exceptions.SuspiciousOperation() | django_exceptions.BadRequest():

@@ -11,38 +11,32 @@ from keys.request_fields import (
     MAX_NAME,
     HashAlgoField,
     HexField,
-    IdListMixin,
     KeyIdField,
     NameField,
     PathField,
-    QuorumField,
-    RoomSerializer,
-    RoomSizeField,
     StrictCharField,
+    StrictListField,
     StrictUUIDField,
     TweakField,
 )
+from keys.request_names import RequestSerializer
+from keys.serializers.rooms import IdListMixin, QuorumField, RoomSerializer, RoomSizeField
 from vertex.errors import ApiError
 
 MAX_MESSAGE = 65_536  # maximum length of a message for Ed25519 and BIP340, in bytes; ECDSA signs a hash
 
 
-class RenameSerializer(serializers.Serializer[Any]):
+class RenameSerializer(RequestSerializer):
     name = NameField(max_length=MAX_NAME)
 
 
-class NewKeySerializer(serializers.Serializer[Any]):
+class NewKeySerializer(RequestSerializer):
     name = NameField(required=False, max_length=MAX_NAME, help_text="By default the scheme and the date.")
 
 
 class KeygenSerializer(IdListMixin, RoomSerializer):
     num_parties = QuorumField()
     threshold = QuorumField()
-
-
-_ONE_OF: dict[str, Any] = dict.fromkeys(
-    ("required", "invalid_choice"), f"It must be one of {', '.join(sorted(HASH_ALGOS))}."
-)
 
 
 class SignSerializer(RoomSerializer):
@@ -53,7 +47,7 @@ class SignSerializer(RoomSerializer):
 
 
 class EcdsaSignSerializer(SignSerializer):
-    hash_algo = HashAlgoField(choices=sorted(HASH_ALGOS), error_messages=_ONE_OF)
+    hash_algo = HashAlgoField(choices=sorted(HASH_ALGOS))
 
 
 class Ed25519SignSerializer(SignSerializer):
@@ -64,7 +58,7 @@ class Bip340SignSerializer(Ed25519SignSerializer):
     tweak = TweakField(required=False, allow_null=True)
 
 
-class BatchSerializer(serializers.Serializer[Any]):
+class BatchSerializer(RequestSerializer):
     """A batch of requests. Fields that all requests share may stand once, beside the list."""
 
     key_id = KeyIdField(required=False)
@@ -91,7 +85,7 @@ class BatchSerializer(serializers.Serializer[Any]):
         return {"requests": requests}
 
 
-class InBatch(serializers.Serializer[Any]):
+class InBatch(RequestSerializer):
     """A request in a batch. It may lack `key_id` and `room_uuid` if the batch gives them once for all requests."""
 
     key_id = KeyIdField(required=False)
@@ -122,7 +116,7 @@ class Bip340BatchSerializer(BatchSerializer):
     sign_requests = Bip340BatchItem(many=True, allow_empty=False)
 
 
-class DeriveSerializer(serializers.Serializer[Any]):
+class DeriveSerializer(RequestSerializer):
     key_id = KeyIdField()
     derivation_path = PathField()
 
@@ -131,12 +125,12 @@ class Bip340DeriveSerializer(DeriveSerializer):
     tweak = TweakField(required=False, allow_null=True)
 
 
-class CreateRoomSerializer(serializers.Serializer[Any]):
+class CreateRoomSerializer(RequestSerializer):
     room_size = RoomSizeField()
 
 
-class ReceiptsSerializer(serializers.Serializer[Any]):
+class ReceiptsSerializer(RequestSerializer):
     """Receipts from another vertex. `preimage` describes the key generation. The `STORED` receipts sign its hash."""
 
-    receipts = serializers.ListField(child=HexField(), max_length=MAX_RECEIPTS, allow_empty=True)
+    receipts = StrictListField(child=HexField(), max_length=MAX_RECEIPTS, allow_empty=True)
     preimage = HexField(required=False, allow_null=True)

@@ -6,10 +6,11 @@ from rest_framework import serializers
 
 from audit.models import Decision
 from keys.request_fields import StrictCharField
+from keys.request_names import RequestSerializer
 from keys.serializers.answer_fields import Hex
 
 
-class ReasonSerializer(serializers.Serializer[Any]):
+class ReasonSerializer(RequestSerializer):
     reason = StrictCharField(required=False, allow_blank=True, max_length=1000, default="")
 
 

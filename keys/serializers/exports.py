@@ -4,8 +4,10 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.request_fields import MAX_NAME, HexField, RoomSerializer, StrictCharField
+from keys.request_fields import MAX_NAME, HexField, StrictCharField, StrictChoiceField
+from keys.request_names import RequestSerializer
 from keys.serializers.calls import KeygenSerializer
+from keys.serializers.rooms import RoomSerializer
 
 
 class ExportSerializer(RoomSerializer):
@@ -14,7 +16,7 @@ class ExportSerializer(RoomSerializer):
 
 class ImporterSerializer(KeygenSerializer):
     private_key = HexField(max_bytes=32)
-    key_format = serializers.ChoiceField(
+    key_format = StrictChoiceField(
         choices=["seed", "scalar"], required=False, default="seed", help_text="The form of an Ed25519 `private_key`."
     )
     chain_code = HexField(max_bytes=32, required=False, allow_null=True)
@@ -42,9 +44,9 @@ class BackupAnswer(serializers.Serializer[Any]):
     export_type = serializers.ChoiceField(choices=["plaintext", "encrypted"])
 
 
-class BackupImportSerializer(serializers.Serializer[Any]):
+class BackupImportSerializer(RequestSerializer):
     key_share = StrictCharField(max_length=65_536)
-    export_type = serializers.ChoiceField(choices=["plaintext", "encrypted"], required=False, allow_null=True)
+    export_type = StrictChoiceField(choices=["plaintext", "encrypted"], required=False, allow_null=True)
 
 
 class RestoredAnswer(serializers.Serializer[Any]):

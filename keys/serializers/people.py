@@ -13,11 +13,12 @@ from keys.request_fields import (
     StrictIntegerField,
     StrictUUIDField,
 )
+from keys.request_names import RequestSerializer
 
 MAX_LIFE = 10 * 366 * 86_400  # the longest life of an API key with an expiry date, in seconds
 
 
-class CreateUserSerializer(serializers.Serializer[Any]):
+class CreateUserSerializer(RequestSerializer):
     name = NameField(required=False, max_length=MAX_NAME)
     label = StrictCharField(  # type: ignore[assignment]  # a field of that name, not the serializer's
         required=False, max_length=MAX_NAME, help_text="The same as `name`."
@@ -29,11 +30,11 @@ class CreateUserSerializer(serializers.Serializer[Any]):
         return {"name": attrs.get("name", attrs.get("label"))}
 
 
-class UserSerializer(serializers.Serializer[Any]):
+class UserSerializer(RequestSerializer):
     user_id = StrictUUIDField()
 
 
-class OwnKeySerializer(serializers.Serializer[Any]):
+class OwnKeySerializer(RequestSerializer):
     expires_in = StrictIntegerField(
         required=False,
         min_value=1,
@@ -56,19 +57,19 @@ class ApiKeysSerializer(UserSerializer):
     limit = serializers.IntegerField(required=False, default=100, min_value=1, max_value=MAX_PAGE)
 
 
-class RevokeSerializer(serializers.Serializer[Any]):
+class RevokeSerializer(RequestSerializer):
     api_key = StrictCharField(max_length=MAX_NAME, help_text="The key, or its public part (before the `_`).")
     user_id = StrictUUIDField(required=False)
 
 
-class EventsSerializer(serializers.Serializer[Any]):
+class EventsSerializer(RequestSerializer):
     after = serializers.IntegerField(required=False, default=0, min_value=0, max_value=2**62)
     limit = serializers.IntegerField(required=False, default=100, min_value=1, max_value=MAX_PAGE)
     action = serializers.CharField(required=False, default="", max_length=64)
     subject = serializers.CharField(required=False, default="", max_length=200)
 
 
-class DecisionSerializer(serializers.Serializer[Any]):
+class DecisionSerializer(RequestSerializer):
     """An operator's decision. `statement_hash` is the hash of the statement that the operator saw."""
 
     reason = StrictCharField(required=False, allow_blank=True, max_length=1000, default="")

@@ -5,23 +5,15 @@ from typing import Any
 from rest_framework import serializers
 
 from keys.models import WebhookDelivery
-from keys.request_fields import UrlField
+from keys.request_fields import StrictChoiceField, StrictListField, UrlField
+from keys.request_names import RequestSerializer
 from keys.webhooks.events import EVENTS, TEST
 
 
-class EventField(serializers.ChoiceField):
-    """A field for an event's name. It refuses values that are not strings."""
-
-    def to_internal_value(self, data: Any) -> str:
-        if not isinstance(data, str):
-            self.fail("invalid_choice", input="")
-        return str(super().to_internal_value(data))
-
-
-class WebhookSerializer(serializers.Serializer[Any]):
+class WebhookSerializer(RequestSerializer):
     url = UrlField(max_length=500)
-    events = serializers.ListField(
-        child=EventField(choices=EVENTS, error_messages={"invalid_choice": "Not a known event."}),
+    events = StrictListField(
+        child=StrictChoiceField(choices=EVENTS),
         required=False,
         max_length=len(EVENTS),
         help_text="The events to send. All if absent or empty.",

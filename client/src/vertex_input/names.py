@@ -1,8 +1,11 @@
 """The recognition of a known name in a mistyped one."""
 
+import unicodedata
 from collections.abc import Iterable
+from functools import lru_cache
 
 SHORTEST_WITH_SLIP = 4  # in shorter names one letter makes another word
+LONGEST = 200  # characters of a name that are compared
 
 
 def near_miss(name: str, known: Iterable[str]) -> str | None:
@@ -13,18 +16,22 @@ def near_miss(name: str, known: Iterable[str]) -> str | None:
     candidates = sorted(known)
     if name in candidates:
         return None
-    typed = _letters(name)
-    same = (each for each in candidates if _letters(each) == typed)
-    slipped = (each for each in candidates if _is_one_slip(typed, _letters(each)))
+    typed = letters(name)
+    same = (each for each in candidates if _known_letters(each) == typed)
+    slipped = (each for each in candidates if _is_one_slip(typed, _known_letters(each)))
     return next(same, None) or next(slipped, None)
 
 
-def _letters(name: str) -> str:
-    return "".join(filter(str.isalnum, name.casefold()))
+def letters(name: str) -> str:
+    """Return the letters and digits of a name, in lower case. `keyId`, `key-id` and `KEY_ID ` give the same."""
+    return "".join(filter(str.isalnum, unicodedata.normalize("NFKC", name[:LONGEST]).casefold()))
+
+
+_known_letters = lru_cache(maxsize=1024)(letters)
 
 
 def _is_one_slip(one: str, other: str) -> bool:
-    short, long = sorted((one, other), key=len)
+    short, long = (one, other) if len(one) <= len(other) else (other, one)
     if len(long) < SHORTEST_WITH_SLIP or len(long) - len(short) > 1:
         return False
     at = next((i for i, (a, b) in enumerate(zip(short, long, strict=False)) if a != b), len(short))

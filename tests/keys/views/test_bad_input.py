@@ -128,7 +128,7 @@ INVALID: dict[str, list[Any]] = {
         value for value in NOT_TEXT if not isinstance(value, str) or len(value) > 200 or not value.strip()
     ],
     "msg": [*NOT_HEX, None],
-    "hash_algo": [*NOT_TEXT, None, "md5", "sha256 ", "SHA-256"],
+    "hash_algo": [*NOT_TEXT, None, "md5", "SHA-256"],
     "derivation_path": NOT_PATH,
     "extra_data": NOT_HEX,
     "tweak": [*NOT_HEX, "00", "ab" * 31, "ab" * 33],
@@ -294,7 +294,7 @@ def test_keygen_and_sign_are_refused_in_the_wrong_state(alice: Api, bob: Api, ke
     assert row_counts() == before
 
 
-# These fields are sent to all routes that name a key. A route ignores the fields that it doesn't know.
+# Each route that names a key gets those of these fields that it declares.
 FIELDS: dict[str, Any] = {
     "room_uuid": UUID,
     "num_parties": 3,
@@ -309,8 +309,14 @@ FIELDS: dict[str, Any] = {
     "policy_id": UUID,
     "action": "delete",
     "receipts": [],
+    "name": "treasury",
     "sign_requests": [{"msg": "00", "hash_algo": "sha256"}],
 }
+
+
+def body_fields(operation):
+    body = operation.get("requestBody", {"content": {"application/json": {"schema": {}}}})
+    return contract.dereferenced(body["content"]["application/json"]["schema"]).get("properties", {})
 
 
 def routes_that_name_a_key() -> list[tuple[str, bool]]:
@@ -318,9 +324,7 @@ def routes_that_name_a_key() -> list[tuple[str, bool]]:
     found = []
     for path, methods in contract.strict_document()["paths"].items():
         for method, operation in methods.items():
-            body = operation.get("requestBody", {"content": {"application/json": {"schema": {}}}})
-            schema = contract.dereferenced(body["content"]["application/json"]["schema"])
-            if "{key_id}" in path or "key_id" in schema.get("properties", {}):
+            if "{key_id}" in path or "key_id" in body_fields(operation):
                 errors = operation["responses"]["400"]["content"]["application/json"]["schema"]
                 found.append((f"{method.upper()} {path}", "you_have_to_be_admin" in str(errors)))
     return found
@@ -335,7 +339,11 @@ def test_key_id_that_is_no_uuid_is_answered_like_an_unknown_key(
     BoxKey.objects.create(public=AnswerKey().public, sealed_secret=b"sealed", data_key="none")
 
     def answer(key_id: str) -> tuple[int, Any]:
-        body = None if route.startswith("GET") else FIELDS | {"key_id": key_id}
+        method, path = route.split()
+        declared = body_fields(contract.strict_document()["paths"][path][method.lower()])
+        body = {name: value for name, value in (FIELDS | {"key_id": key_id}).items() if name in declared} or None
+        if "batch" in route and "ecdsa" not in route:
+            body["sign_requests"] = [{"msg": "00"}]
         response = (admin if for_admins else alice).call(route.replace("{key_id}", key_id), body)
         return response.status_code, json.loads(response.content)
 

@@ -1,0 +1,205 @@
+"""The base of all serializers of requests, and its check of the names that a request doesn't declare.
+
+An unknown field is ignored, unless the caller probably expects an effect from it. That is so if it is a near miss or a
+synonym of a known field, if it stands at the wrong level, or if only another route knows it.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, ClassVar
+
+from rest_framework import serializers
+
+from keys.request_synonyms import FREE_FORM, SYNONYMS
+from vertex_input.names import letters, near_miss
+
+MAX_UNKNOWN = 100  # unknown fields in one object
+WRAPPER_DEPTH = 3  # levels of an unknown object in which known fields are searched
+_EMPTY: tuple[Any, ...] = (None, "", [], {})
+
+
+@dataclass(frozen=True)
+class Unsupported:
+    """A field that a request doesn't have, but from which a caller would expect an effect.
+
+    It is refused with `message`, unless its value is empty or in `harmless`. Text is compared in lower case.
+    """
+
+    message: str
+    harmless: tuple[Any, ...] = ()
+
+    def refuses(self, value: Any) -> bool:
+        """Return whether the value asks for something that would not happen."""
+        return (value.strip().lower() if isinstance(value, str) else value) not in (*_EMPTY, *self.harmless)
+
+
+NO_DRY_RUN = Unsupported(
+    "This call has no dry run. POST /policies/evaluate tries the rules without an effect.", (False, "false", "0", "no")
+)
+
+
+class Names:
+    """A set of field names, which are also found by a near miss or a synonym."""
+
+    def __init__(self, names: Iterable[str], synonyms: Mapping[str, str]) -> None:
+        self.names = frozenset(names)
+        self._plain = {letters(name): name for name in self.names}
+        self._synonyms = {letters(each): name for name in sorted(self.names) for each in synonyms.get(name, "").split()}
+
+    def spelt(self, given: str) -> str | None:
+        """Return the name that `given` is, or of which it is a near miss."""
+        return given if given in self.names else near_miss(given, self.names)
+
+    def plain(self, given: str) -> str | None:
+        """Return the name that differs from `given` at most in case and separators."""
+        return self._plain.get(letters(given))
+
+    def meant(self, given: str) -> str | None:
+        """Return the name that `given` is, or of which it is a near miss or a synonym."""
+        return self.plain(given) or self._synonyms.get(letters(given)) or self.spelt(given)
+
+
+class RequestSerializer(serializers.Serializer[Any]):
+    """The base of every serializer of a body, a query or an object inside a body.
+
+    Subclasses may set these attributes. The tables of all base classes are joined.
+
+    * `synonyms`: for a field, further names that are refused with the field's name, separated by spaces.
+    * `unsupported`: fields that other routes know, and that this one must not drop.
+    * `inside`: for a field that is a plain dictionary, the names that belong into it.
+    * `harmless`: names that are ignored although they look like a known one.
+    * `closed`: whether every unknown field is refused.
+    """
+
+    synonyms: ClassVar[Mapping[str, str]] = {}
+    unsupported: ClassVar[Mapping[str, Unsupported]] = {"dry_run": NO_DRY_RUN}
+    inside: ClassVar[Mapping[str, Collection[str]]] = {}
+    harmless: ClassVar[Collection[str]] = ()
+    closed: ClassVar[bool] = False
+
+    def to_internal_value(self, data: Any) -> Any:
+        if isinstance(data, dict) and not data.keys() <= self.known.names:
+            self.check_names(data)
+        return super().to_internal_value(data)
+
+    def check_names(self, data: Mapping[str, Any]) -> None:
+        """Raise ValidationError if an unknown field of `data` must not be ignored."""
+        unknown = [name for name in data if name not in self.known.names and name not in self.harmless]
+        if len(unknown) > MAX_UNKNOWN:
+            raise serializers.ValidationError({"non_field_errors": [f"Send at most {MAX_UNKNOWN} unknown fields."]})
+        if errors := {name: [fault] for name in unknown if (fault := self._fault(name, data))}:
+            raise serializers.ValidationError(errors)
+
+    def fault_outside(self, name: str, value: Any, data: Mapping[str, Any], place: str) -> str | None:
+        """Return why a field must not be ignored that was sent beside `data`, in another part of the request.
+
+        `place` names the part that has `data`, such as "the body".
+        """
+        if name in self.harmless:
+            return None
+        for names in (self.known, *self._inner.values()):
+            if meant := names.meant(name):
+                return f"Send `{meant}` in {place}." if self._is_lost(meant, value, data, name) else None
+        return self._unsupported_fault(name, value)
+
+    def _fault(self, name: str, data: Mapping[str, Any]) -> str | None:
+        value = data[name]
+        if name in self._unsupported:
+            return self._unsupported_fault(name, value)
+        if meant := self.known.meant(name):
+            lost = self.closed or self._is_lost(meant, value, data, name)
+            return f"Unknown field. Its name is `{meant}`." if lost else None
+        fault = self._unsupported_fault(name, value) or self._level_fault(name, data) or self._wrapper_fault(name, data)
+        if fault is None and self.closed:
+            return f"Unknown field. The fields are: {', '.join(self.fields)}."
+        return fault
+
+    def _is_lost(self, meant: str, value: Any, data: Mapping[str, Any], name: str = "") -> bool:
+        """Return whether a value for the field `meant` would be lost, because it was sent under `name` or elsewhere.
+
+        Beside a required field, a synonym probably has another meaning: `message` beside `msg` is a comment.
+        """
+        if meant not in data:
+            return True
+        return bool(data[meant] != value and (not self.fields[meant].required or self.known.spelt(name)))
+
+    def _unsupported_fault(self, name: str, value: Any) -> str | None:
+        meant = self._unsupported_names.meant(name)
+        return self._unsupported[meant].message if meant and self._unsupported[meant].refuses(value) else None
+
+    def _level_fault(self, name: str, data: Mapping[str, Any]) -> str | None:
+        value = data[name]
+        if value is None:
+            return None
+        for field, names in self._inner.items():
+            if meant := names.meant(name):
+                held = data.get(field)
+                items = held if isinstance(held, list) and held else [held]
+                if all(isinstance(item, dict) and item.get(meant) == value for item in items):
+                    return None
+                return f"Send `{meant}` inside {'each item of ' if isinstance(held, list) else ''}`{field}`."
+        for child in self._children.values():
+            if fault := child._unsupported_fault(name, value):
+                return fault
+        if self._outer is not None and (meant := self._outer.known.spelt(name)):
+            return f"Send `{meant}` one level further out."
+        return None
+
+    def _wrapper_fault(self, name: str, data: Mapping[str, Any]) -> str | None:
+        for given, value in _wrapped(name, data[name], WRAPPER_DEPTH):
+            if (meant := self.known.plain(given)) and self._is_lost(meant, value, data):
+                return f"Unknown field, which contains `{meant}`. Send `{meant}` without this wrapper."
+            for field, names in self._inner.items():
+                if (meant := names.plain(given)) and not self.fields[field].required:
+                    return f"Unknown field, which contains `{meant}`. Send `{meant}` inside `{field}`."
+            if (meant := self._unsupported_names.plain(given)) and self._unsupported[meant].refuses(value):
+                return f"Unknown field, which contains `{meant}`. {self._unsupported[meant].message}"
+        return None
+
+    @cached_property
+    def known(self) -> Names:
+        """The names of the declared fields."""
+        return self._names(self.fields)
+
+    @cached_property
+    def _unsupported(self) -> dict[str, Unsupported]:
+        return {name: each for name, each in self._joined("unsupported").items() if name not in self.fields}
+
+    @cached_property
+    def _unsupported_names(self) -> Names:
+        return self._names(self._unsupported)
+
+    @cached_property
+    def _children(self) -> dict[str, "RequestSerializer"]:
+        found = {name: getattr(field, "child", field) for name, field in self.fields.items()}
+        return {name: child for name, child in found.items() if isinstance(child, RequestSerializer)}
+
+    @cached_property
+    def _inner(self) -> dict[str, Names]:
+        declared = {name: self._names(names) for name, names in self._joined("inside").items()}
+        return {name: child.known for name, child in self._children.items()} | declared
+
+    @cached_property
+    def _outer(self) -> "RequestSerializer | None":
+        outer: Any = self.parent
+        while outer is not None and not isinstance(outer, RequestSerializer):
+            outer = outer.parent
+        return outer
+
+    def _names(self, names: Collection[str]) -> Names:
+        own = self._joined("synonyms")
+        return Names(names, {name: f"{SYNONYMS.get(name, '')} {own.get(name, '')}" for name in names})
+
+    def _joined(self, table: str) -> dict[str, Any]:
+        return {name: each for base in type(self).__mro__[::-1] for name, each in vars(base).get(table, {}).items()}
+
+
+def _wrapped(name: str, value: Any, levels: int) -> Iterator[tuple[str, Any]]:
+    """Yield the fields inside the value of an unknown field. Of a list only the first item is searched."""
+    if isinstance(value, list) and value:
+        value = value[0]
+    if levels and isinstance(value, dict) and letters(name) not in FREE_FORM:
+        for inner in value.items():
+            yield inner
+            yield from _wrapped(*inner, levels - 1)

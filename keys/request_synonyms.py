@@ -1,0 +1,47 @@
+"""Names that people and other services use for the fields of requests."""
+
+# A synonym counts only in requests that have its field. Case and separators don't matter.
+SYNONYMS: dict[str, str] = {
+    "after": "cursor starting_after start_after after_id after_seq page_token offset",
+    "allows": "allowed allowed_actions grants permissions",
+    "chain_code": "chain_code_hex",
+    "deletions_required": "deletions required_deletions min_deletions deletions_needed",
+    "derivation_path": "path hd_path key_path bip32_path bip44_path derive_path deriv_path derivation child_path",
+    "events": "event_types event_type event_names enabled_events topics",
+    "expected_pubkey": "expected_public_key expected_key expected_pk expected_address public_key pubkey",
+    "expires_in": "expires expires_at expires_after expire expiry expiration expires_in_seconds lifetime ttl valid_for",
+    "export_to": "export_id recipient",
+    "extra_data": "additional_data",
+    "hash_algo": "hash hash_algorithm hash_alg hash_function hash_type hashing_algorithm",
+    "importer_keygen_id": "importer importer_id",
+    "jwt_alg": "alg algorithm jwt_algorithm",
+    "key_format": "format private_key_format",
+    "key_id": "key key_uuid",
+    "keygen_ids": "new_keygen_ids",
+    "limit": "page_size per_page max_results",
+    "msg": "message message_hex msg_hash message_hash",
+    "name": "key_name user_name",
+    "new_threshold": "threshold t",
+    "num_parties": "parties n number_of_parties",
+    "old_threshold": "previous_threshold current_threshold",
+    "parameters": "params arguments args",
+    "policies": "policy policy_ids",
+    "policy_id": "policy policy_uuid policy_name default_policy default_policy_id",
+    "private_key": "priv_key secret_key",
+    "pubkey": "public_key",
+    "public_key": "pubkey expected_pubkey",
+    "relay_address": "relay relay_url relay_addr relay_host",
+    "room_uuid": "room room_id",
+    "rule_id": "rule",
+    "rules": "rule_ids rule_id rules_ids rule_uuids rule_list rule_names",
+    "sign_requests": "requests",
+    "statement_hash": "statement statement_digest hash",
+    "subject": "subject_id key_id",
+    "threshold": "t",
+    "tweak": "taproot_tweak tap_tweak bip341_tweak tweak_hex merkle_root taproot_merkle_root taproot",
+    "url": "uri endpoint webhook_url callback_url",
+    "user_id": "user user_uuid",
+}
+
+# Fields that hold the caller's own data. Their content is never taken for a field at the wrong level.
+FREE_FORM = frozenset({"metadata", "meta", "annotations", "labels", "tags", "context", "trace", "comment"})

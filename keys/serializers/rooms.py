@@ -1,0 +1,84 @@
+"""The fields that calls of protocols share: the room, the parties and their number."""
+
+from typing import Any
+
+from django.conf import settings
+from drf_spectacular.utils import extend_schema_field
+from rest_framework import serializers
+
+from keys.request_fields import (
+    KEYGEN_ID,
+    MAX_NAME,
+    KeyIdField,
+    StrictCharField,
+    StrictIntegerField,
+    StrictListField,
+    StrictUUIDField,
+)
+from keys.request_names import RequestSerializer
+
+
+@extend_schema_field({"type": "integer", "minimum": 2, "maximum": settings.VERTEX_MAX_PARTIES})
+class QuorumField(StrictIntegerField):
+    """A number of parties or a threshold.
+
+    The service that uses the number checks its bounds and raises `bad_n_and_t_params`.
+    """
+
+
+_MAX_IDS = 2 * settings.VERTEX_MAX_PARTIES
+
+
+@extend_schema_field(
+    {
+        "type": "array",
+        "items": {"type": "string", "pattern": KEYGEN_ID},
+        "minItems": 1,
+        "maxItems": _MAX_IDS,
+        "uniqueItems": True,
+    }
+)
+class IdListField(StrictListField):
+    """A list of keygen ids, which may include the caller's own."""
+
+    def __init__(self, **kwargs: Any) -> None:
+        super().__init__(child=StrictCharField(max_length=MAX_NAME), min_length=1, max_length=_MAX_IDS, **kwargs)
+
+
+class IdListMixin(RequestSerializer):
+    """The keygen ids of the parties, as `others_keygen_ids` or as `keygen_ids`."""
+
+    further_schema = {"oneOf": [{"required": ["others_keygen_ids"]}, {"required": ["keygen_ids"]}]}
+
+    harmless = ("keygen_id",)  # programs pass on the whole answer of `create`
+
+    others_keygen_ids = IdListField(required=False)
+    keygen_ids = IdListField(required=False)
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        given = [name for name in ("others_keygen_ids", "keygen_ids") if name in attrs]
+        if len(given) != 1:
+            raise serializers.ValidationError("send either others_keygen_ids or keygen_ids")
+        ids = attrs.pop(given[0])
+        if len(set(ids)) != len(ids):
+            raise serializers.ValidationError({given[0]: "An id is listed twice."})
+        return {**attrs, "keygen_ids": ids}
+
+
+class RoomSizeField(StrictIntegerField):
+    """The number of parties that meet in a room.
+
+    It may be twice the maximum of a key, because the old and the new parties of a reshare meet in one room.
+    """
+
+    def __init__(self, **kwargs: Any) -> None:
+        super().__init__(min_value=1, max_value=2 * settings.VERTEX_MAX_PARTIES, **kwargs)
+
+
+class RoomSerializer(RequestSerializer):
+    """The fields of every call that runs a protocol."""
+
+    key_id = KeyIdField()
+    room_uuid = StrictUUIDField()
+    room_size = RoomSizeField(required=False, allow_null=True, help_text="Makes the room if there is none.")
+    relay_address = StrictCharField(required=False, allow_null=True, max_length=MAX_NAME)
