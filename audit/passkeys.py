@@ -32,6 +32,7 @@ from audit import chain
 REGISTERED = "passkey.registered"
 CHANGES = (REGISTERED, "passkey.removed")  # the events that add or remove an operator's passkey
 _ANSWERS = {"decision.proposed": "confirm", "decision.taken": "confirm", "decision.rejected": "reject"}
+MAX_ANSWER = 16_384  # characters of a browser's answer; an event must hold two of them
 _VERIFIED = UserVerificationRequirement.REQUIRED  # the device must ask for a PIN, a fingerprint or a face
 
 
@@ -88,7 +89,7 @@ def registration(origin: str, user: str, known: Collection[bytes]) -> tuple[dict
 def registered(origin: str, state: dict[str, Any], answer: str) -> AttestedCredentialData:
     """Return the new passkey from the browser's answer (JSON). Raise Refused if the answer is not valid."""
     try:
-        data = _server(origin).register_complete(state, json.loads(answer)).credential_data
+        data = _server(origin).register_complete(state, _parsed(answer)).credential_data
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
         raise Refused(str(error)) from error
     if data is None:
@@ -110,7 +111,7 @@ def answered(origin: str, known: Collection[bytes], challenge: bytes, answer: st
     """
     state = {"challenge": websafe_encode(challenge), "user_verification": _VERIFIED}
     try:
-        parsed = json.loads(answer)
+        parsed = _parsed(answer)
         _server(origin).authenticate_complete(state, [AttestedCredentialData(each) for each in known], parsed)
         response = AuthenticationResponse.from_dict(parsed)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
@@ -118,6 +119,12 @@ def answered(origin: str, known: Collection[bytes], challenge: bytes, answer: st
     signed = response.response
     encoded = (response.raw_id, signed.client_data, signed.authenticator_data, signed.signature)
     return Proof(nonce, *(websafe_encode(bytes(each)) for each in encoded))
+
+
+def _parsed(answer: str) -> Any:
+    if len(answer) > MAX_ANSWER:
+        raise Refused(f"the browser's answer has more than {MAX_ANSWER:,} characters")
+    return json.loads(answer)
 
 
 def _server(origin: str) -> Fido2Server:

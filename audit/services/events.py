@@ -1,5 +1,6 @@
 """Functions that append events to the audit log, and sign the number and hash of its last event."""
 
+import hashlib
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -16,7 +17,8 @@ from vertex.requests import request_id
 
 _ACTION = re.compile(r"[a-z_]+(\.[a-z_]+)+\Z")
 _ACTOR = re.compile(r"(admin|system|user:[0-9a-f-]{36}|operator:.{1,150})\Z")
-_MAX_DATA = 65_536
+_MAX_DATA = 65_536  # characters of an event's data as JSON
+_SIGNED = frozenset({"passkey", "proof"})  # fields whose signatures the check of the log needs
 _Event = tuple[str, str, str, list[str]]  # the arguments of `append`
 _held: ContextVar[list[_Event] | None] = ContextVar("held", default=None)
 
@@ -25,6 +27,8 @@ def record(*, action: str, actor: str, subject: str, data: dict[str, Any]) -> No
     """Append an event to the audit log. Call this at the end of the transaction that makes the change.
 
     Do no work and no I/O after this call, because no other transaction can append events until this one ends.
+
+    If the data are too long for an event, their longest fields are recorded as length and hash.
 
     Raise RuntimeError outside a transaction. Raise ValueError for an actor, action or data that the log can't hold. The
     caller must then roll back, because the change would have no event.
@@ -42,10 +46,20 @@ def record_each(*, action: str, actor: str, subject: str, data: Sequence[dict[st
         raise ValueError(f"invalid action or actor (see _ACTION and _ACTOR): {action}, {actor}")
     if caused := request_id():
         data = [{"request_id": caused} | each for each in data]
-    texts = [chain.canonical(each) for each in data]
-    if any(len(text) > _MAX_DATA for text in texts):
-        raise ValueError(f"the data of an event must have at most {_MAX_DATA} characters")
-    _append_or_hold((action, actor, subject, texts))
+    _append_or_hold((action, actor, subject, list(map(_fitted, data))))
+
+
+def _fitted(data: dict[str, Any]) -> str:
+    """Return an event's data as JSON. Replace the longest fields by their length and hash until the data fit."""
+    text = chain.canonical(data)
+    if len(text) <= _MAX_DATA:
+        return text
+    fields = {name: chain.canonical(value) for name, value in data.items() if name not in _SIGNED}
+    for name, field in sorted(fields.items(), key=lambda each: -len(each[1])):
+        data = data | {name: {"omitted_characters": len(field), "sha256": hashlib.sha256(field.encode()).hexdigest()}}
+        if len(text := chain.canonical(data)) <= _MAX_DATA:
+            return text
+    raise ValueError(f"the data of an event must have at most {_MAX_DATA} characters")
 
 
 def _append_or_hold(event: _Event) -> None:

@@ -119,7 +119,7 @@ def test_event_outside_a_transaction_is_refused() -> None:
         pytest.param({"data": {"text": "\ud800"}}, id="surrogate"),
         pytest.param({"data": {1: "x"}}, id="key is not text"),
         pytest.param({"data": {"raw": b"x"}}, id="bytes"),
-        pytest.param({"data": {"long": "x" * 70_000}}, id="too long"),
+        pytest.param({"data": {"proof": "x" * 70_000}}, id="signature too long"),
         pytest.param({"data": json.loads("[" * 20 + "]" * 20)}, id="too deep"),
         pytest.param({"actor": "somebody"}, id="unknown kind of actor"),
         pytest.param({"actor": "user:42"}, id="user without id"),
