@@ -166,7 +166,17 @@ class PartyListAnswer(serializers.Serializer[Any]):
 class ReceivedRuleSerializer(RequestSerializer):
     name = StrictCharField(max_length=MAX_NAME)
     kind = StrictCharField(max_length=MAX_NAME)
-    parameters = StrictDictField()
+    parameters = StrictDictField(required=False)
+    same_as = StrictCharField(
+        required=False,
+        max_length=64,
+        help_text="Instead of `parameters`: the SHA-256 hash of those of another rule here, see docs/moving.md.",
+    )
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        if ("parameters" in attrs) == ("same_as" in attrs):
+            raise serializers.ValidationError("send either parameters or same_as")
+        return attrs
 
 
 class ReceivedPolicySerializer(RequestSerializer):

@@ -4,21 +4,39 @@ The method `refusal` returns the reason why a rule refuses a call. `claim` retur
 a limit, or an operator's approval.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, ClassVar
-from zoneinfo import ZoneInfo, available_timezones
 
 from rest_framework import serializers
 
 from keys.message_digest import HASH_ALGOS
-from keys.policies.ethereum import NotATransaction, Transaction, parse_transaction
+from keys.policies.ethereum import NotATransaction, Transaction, Unsupported, parse_transaction
+from keys.policies.fields import MAX_LIST, AddressField, ClockField, TimeZoneField, WeiField, choices_field
 from keys.policies.request import ACTIONS, GuardedCall
-from keys.request_fields import HexField, StrictBooleanField, StrictCharField, StrictIntegerField
+from keys.policies.windows import WEEKDAYS, is_open
+from keys.request_fields import HexField, StrictBooleanField, StrictIntegerField, StrictListField
+from keys.request_names import RequestSerializer
 
 DAY = 86_400
-MAX_LIST = 1000
-WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+# For each parameter, other names that people give it.
+PARAMETER_SYNONYMS = {
+    "above": "threshold min_value above_value",
+    "algorithms": "hash_algorithms hash_algos hash_algo hashes",
+    "begin": "start start_time begin_time from",
+    "calldata": "allow_calldata allow_data",
+    "calls": "max_calls count",
+    "chain_ids": "chains chain networks",
+    "end": "end_time until",
+    "max_fee": "fee_limit max_gas_fee",
+    "max_value": "limit max_amount amount value value_limit max_wei",
+    "max_value_per_day": "daily_limit max_per_day max_daily_value limit_per_day",
+    "recipients": "addresses allowed_addresses allowed_recipients allowlist whitelist destinations",
+    "seconds": "period interval",
+    "timezone": "tz zone",
+    "weekdays": "days",
+}
 
 
 @dataclass(frozen=True)
@@ -42,13 +60,18 @@ class Approval:
 Claim = Count | Approval
 
 
-class Parameters(serializers.Serializer[Any]):
+class Parameters(RequestSerializer):
     """A serializer that refuses unknown fields, because a misspelt limit would limit nothing."""
 
-    def to_internal_value(self, data: Any) -> Any:
-        if isinstance(data, dict) and (unknown := sorted(str(name)[:60] for name in data.keys() - self.fields.keys())):
-            raise serializers.ValidationError({name: ["Unknown parameter."] for name in unknown})
-        return super().to_internal_value(data)
+    closed = True
+    synonyms = PARAMETER_SYNONYMS
+
+    def check_names(self, data: Mapping[str, Any]) -> None:
+        for name in data:
+            if name in KINDS_WITH and not self.known.meant(name):
+                text = f"It belongs to a rule of kind {' or '.join(KINDS_WITH[name])}. This kind has: "
+                raise serializers.ValidationError({name: [f"{text}{', '.join(self.fields)}."]})
+        super().check_names(data)
 
 
 class BuiltIn:
@@ -58,6 +81,13 @@ class BuiltIn:
 
     class Parameters(Parameters):
         pass
+
+    def mistake(self, parameters: dict[str, Any]) -> str | None:
+        """Return why valid parameters can't be what their author means, or None.
+
+        Only new rules are refused for this, and none that is stored or that another party sends.
+        """
+        return None
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
         """Return the reason why the rule refuses a call, or None if the call passes."""
@@ -75,11 +105,6 @@ class BuiltIn:
         return "sign" in parameters.get("actions", ACTIONS)
 
 
-def _actions(*, required: bool = False) -> serializers.ListField:
-    child = serializers.ChoiceField(choices=ACTIONS)
-    return serializers.ListField(child=child, min_length=1, max_length=len(ACTIONS), required=required)
-
-
 def _concerned(call: GuardedCall, parameters: dict[str, Any]) -> bool:
     return call.action in parameters.get("actions", ACTIONS)
 
@@ -90,7 +115,7 @@ class AllowedActions(BuiltIn):
     name = "allowed_actions"
 
     class Parameters(Parameters):
-        actions = _actions(required=True)
+        actions = choices_field(ACTIONS)
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
         return None if call.action in parameters["actions"] else f"{call.action} is not among the allowed actions"
@@ -105,7 +130,7 @@ class HashAlgorithms(BuiltIn):
     name = "hash_algorithms"
 
     class Parameters(Parameters):
-        algorithms = serializers.ListField(child=serializers.ChoiceField(choices=sorted(HASH_ALGOS)), min_length=1)
+        algorithms = choices_field(sorted(HASH_ALGOS))
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
         used = call.request.get("hash_algo")
@@ -120,7 +145,7 @@ class MessagePrefix(BuiltIn):
     name = "message_prefix"
 
     class Parameters(Parameters):
-        prefixes = serializers.ListField(child=HexField(max_bytes=256), min_length=1, max_length=100)
+        prefixes = StrictListField(child=HexField(max_bytes=256), min_length=1, max_length=100)
 
         def validate_prefixes(self, prefixes: list[bytes]) -> list[bytes]:
             if b"" in prefixes:
@@ -139,40 +164,26 @@ class MessagePrefix(BuiltIn):
         return "the message begins with none of the allowed prefixes"
 
 
-class WeiField(serializers.Field[str, Any, str, Any]):
-    """An amount of wei as a decimal string, because JSON numbers of that size are not exact."""
-
-    default_error_messages = {"invalid": "An amount of wei is a string of up to 78 digits."}
-
-    def to_internal_value(self, data: Any) -> str:
-        if not (isinstance(data, str) and data.isascii() and data.isdigit() and len(data) <= 78):
-            self.fail("invalid")
-        return str(int(data))
-
-    def to_representation(self, value: str) -> str:
-        return value
-
-
 class Ethereum(BuiltIn):
     """A rule that allows signatures only of Ethereum transactions (EIP-1559 or legacy) within the rule's limits."""
 
     name = "ethereum"
 
     class Parameters(Parameters):
-        chain_ids = serializers.ListField(
+        chain_ids = StrictListField(
             child=StrictIntegerField(min_value=1, max_value=2**63 - 1), min_length=1, max_length=MAX_LIST
         )
-        recipients = serializers.ListField(child=HexField(max_bytes=20), max_length=MAX_LIST, required=False)
+        recipients = StrictListField(child=AddressField(), max_length=MAX_LIST, required=False)
         max_value = WeiField(required=False)
         max_value_per_day = WeiField(required=False)
         max_fee = WeiField(required=False)
         contract_creation = StrictBooleanField(required=False, default=False)
         calldata = StrictBooleanField(required=False, default=False)
 
-        def validate_recipients(self, recipients: list[bytes]) -> list[bytes]:
-            if any(len(each) != 20 for each in recipients):
-                raise serializers.ValidationError("An address must have 20 bytes.")
-            return recipients
+    def mistake(self, parameters: dict[str, Any]) -> str | None:
+        if parameters.get("recipients") == [] and not parameters["contract_creation"]:
+            return "recipients: No transaction passes an empty list. To allow all recipients, leave the parameter out."
+        return None
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
         if call.action != "sign":
@@ -181,6 +192,8 @@ class Ethereum(BuiltIn):
             return "hash_algo must be keccak256, because only Ethereum transactions may be signed"
         try:
             transaction = parse_transaction(call.message or b"")
+        except Unsupported as error:
+            return str(error)
         except NotATransaction as error:
             return f"the message is not an Ethereum transaction: {error}"
         return next(_against(transaction, parameters), None)
@@ -209,49 +222,38 @@ def _against(transaction: Transaction, parameters: dict[str, Any]) -> Any:
         yield f"the fee may be {transaction.max_fee} wei, which is above the limit"
 
 
-class ClockField(StrictCharField):
-    """A time of day, `HH:MM`; `24:00` is the end of the day."""
-
-    default_error_messages = {"clock": "A time of day must be HH:MM."}
-
-    def to_internal_value(self, data: Any) -> str:
-        text = super().to_internal_value(data)
-        hours, colon, minutes = text.partition(":")
-        plain = colon and text.isascii() and len(text) == 5 and hours.isdigit() and minutes.isdigit()
-        if not plain or int(minutes) > 59 or (int(hours), int(minutes)) > (24, 0):
-            self.fail("clock")
-        return text
-
-
 class TimeWindow(BuiltIn):
-    """A rule that allows calls only on the given days of the week, between the given times of day."""
+    """A rule that allows calls only on the given days of the week, between the given times of day.
+
+    If `end` is before `begin`, the window ends on the next day. Earlier releases refuse such a rule when they receive
+    it.
+    """
 
     name = "time_window"
 
     class Parameters(Parameters):
-        weekdays = serializers.ListField(
-            child=serializers.ChoiceField(choices=WEEKDAYS), min_length=1, default=list(WEEKDAYS)
-        )
+        weekdays = choices_field(WEEKDAYS, default=list(WEEKDAYS))
         begin = ClockField(default="00:00")
         end = ClockField(default="24:00")
-        timezone = StrictCharField(default="UTC", max_length=60)
-        actions = _actions()
-
-        def validate_timezone(self, name: str) -> str:
-            if name not in available_timezones():
-                raise serializers.ValidationError("Unknown time zone.")
-            return name
+        timezone = TimeZoneField(default="UTC")
+        actions = choices_field(ACTIONS, required=False)
 
         def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-            if attrs["begin"] >= attrs["end"]:
-                raise serializers.ValidationError({"end": "It must be later than the beginning."})
-            return attrs
+            if attrs["begin"] == "24:00":
+                raise serializers.ValidationError({"begin": "A day begins at 00:00. Only `end` can be 24:00."})
+            if attrs["begin"] == attrs["end"]:
+                raise serializers.ValidationError({"end": "It equals `begin`. For whole days, leave both out."})
+            return attrs | {"end": "24:00"} if attrs["end"] == "00:00" else attrs
+
+    def mistake(self, parameters: dict[str, Any]) -> str | None:
+        if parameters["timezone"] == "localtime":
+            return "timezone: localtime differs between machines. Name a time zone, such as Europe/Berlin."
+        return None
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
-        local = now.astimezone(ZoneInfo(parameters["timezone"]))
-        inside = parameters["begin"] <= f"{local:%H:%M}" < parameters["end"]
-        allowed = inside and WEEKDAYS[local.weekday()] in parameters["weekdays"]
-        return None if allowed or not _concerned(call, parameters) else "it is outside the allowed time"
+        return (
+            None if is_open(parameters, now) or not _concerned(call, parameters) else "it is outside the allowed time"
+        )
 
 
 class Rate(BuiltIn):
@@ -262,7 +264,7 @@ class Rate(BuiltIn):
     class Parameters(Parameters):
         calls = StrictIntegerField(min_value=1, max_value=10**9)
         seconds = StrictIntegerField(min_value=1, max_value=366 * DAY)
-        actions = _actions()
+        actions = choices_field(ACTIONS, required=False)
 
     def claim(self, call: GuardedCall, parameters: dict[str, Any]) -> Claim | None:
         return Count(parameters["seconds"], 1, parameters["calls"]) if _concerned(call, parameters) else None
@@ -275,8 +277,13 @@ class OperatorApproval(BuiltIn):
     name = "operator_approval"
 
     class Parameters(Parameters):
-        actions = _actions()
+        actions = choices_field(ACTIONS, required=False)
         above = WeiField(required=False)
+
+    def mistake(self, parameters: dict[str, Any]) -> str | None:
+        if "above" in parameters and "sign" not in parameters.get("actions", ACTIONS):
+            return "above: No payment would need an approval, because `actions` lacks sign. Add it, or omit `above`."
+        return None
 
     def claim(self, call: GuardedCall, parameters: dict[str, Any]) -> Claim | None:
         return Approval() if _concerned(call, parameters) and not _is_small(call, parameters) else None
@@ -308,3 +315,8 @@ KINDS: dict[str, BuiltIn] = {
         OperatorApproval(),
     )
 }
+# The kinds of rules that have a parameter, by the parameter's name.
+KINDS_WITH: dict[str, list[str]] = {}
+for _kind in KINDS.values():
+    for _name in _kind.Parameters().fields:
+        KINDS_WITH.setdefault(_name, []).append(_kind.name)

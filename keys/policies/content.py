@@ -1,24 +1,33 @@
 """The content of a policy as JSON, for people, for decisions, and for parties that join a quorum."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 import msgspec
 
-from keys.models import KeyShare, Policy
+from audit import chain
+from keys.models import KeyShare, Policy, Rule
 from mpc.wire import MAX_RULES_BYTES
+
+LIMIT = f"the limit of {MAX_RULES_BYTES:,} bytes"
+TOO_LARGE = f"its rules were too large to travel with the key, because they exceed {LIMIT}"
+_UNREADABLE = "a policy that can't be read"
 
 
 def content_of(policy: Policy) -> dict[str, Any]:
     """Return a policy's name, grants and rules, without ids.
     Policies with equal content allow and refuse the same calls."""
-    rules = [{"name": rule.name, "kind": rule.kind, "parameters": rule.parameters} for rule in policy.rules.all()]
     return {
         "name": policy.name,
         "confirms_deletion": policy.confirms_deletion,
         "allows": sorted(policy.allows),
-        "rules": sorted(rules, key=lambda rule: str(rule["name"])),
+        "rules": sorted(map(content_of_rule, policy.rules.all()), key=lambda rule: str(rule["name"])),
     }
+
+
+def content_of_rule(rule: Rule) -> dict[str, Any]:
+    """Return a rule's name, kind and parameters."""
+    return {"name": rule.name, "kind": rule.kind, "parameters": rule.parameters}
 
 
 def policies_with_rules(key: KeyShare) -> list[dict[str, Any]]:
@@ -26,31 +35,51 @@ def policies_with_rules(key: KeyShare) -> list[dict[str, Any]]:
     return [content for content in map(content_of, _policies(key)) if content["rules"]]
 
 
+def _json_size(rule: Mapping[str, Any]) -> int:
+    return len(msgspec.json.encode(rule["parameters"]))
+
+
+def rules_size(
+    policies: Iterable[Mapping[str, Any]], size_of_parameters: Callable[[Mapping[str, Any]], int] = _json_size
+) -> int:
+    """Return the number of bytes in which a key's policies travel to a joining party. The limit is MAX_RULES_BYTES."""
+    travelling = _travelling(policies)
+    outline = [
+        policy | {"rules": [{"name": rule["name"], "kind": rule["kind"], "parameters": {}} for rule in policy["rules"]]}
+        for policy in travelling
+    ]
+    parameters = sum(size_of_parameters(rule) - len("{}") for policy in travelling for rule in policy["rules"])
+    return len(msgspec.json.encode(outline)) + parameters
+
+
+def _travelling(policies: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """Return the names and rules of one vertex's policies. A rule that an earlier policy has is not repeated."""
+    found, seen = [], set[str]()
+    for policy in policies:
+        if rules := [rule for rule in policy["rules"] if rule["name"] not in seen]:
+            found.append({"name": policy["name"], "rules": rules})
+            seen.update(rule["name"] for rule in rules)
+    return found
+
+
 def encode_rules(key: KeyShare) -> bytes:
     """Return a share's policies as JSON, for parties that join its quorum.
 
-    Return empty bytes if no policy has a rule.
+    Return empty bytes if no policy has a rule. If the rules are too large, return the policies without their rules.
     """
-    policies = policies_with_rules(key)
+    policies = _travelling(policies_with_rules(key))
     if not policies:
         return b""
     encoded = msgspec.json.encode(policies, order="deterministic")
     if len(encoded) <= MAX_RULES_BYTES:
         return encoded
-    return msgspec.json.encode(
-        [{"name": policy["name"], "rules": []} for policy in policies]
-    )  # too long, so send only the policies' names
+    return msgspec.json.encode([{"name": policy["name"], "rules": []} for policy in policies])
 
 
 class _Rule(msgspec.Struct, forbid_unknown_fields=True):
     name: str
     kind: str
     parameters: dict[str, Any]
-
-    @property
-    def effect(self) -> tuple[str, dict[str, Any]]:
-        """The rule's kind and parameters. Rules that differ only in their name refuse the same calls."""
-        return self.kind, self.parameters
 
 
 class _Received(msgspec.Struct):
@@ -67,18 +96,30 @@ def _policies(key: KeyShare) -> list[Policy]:
 def decode_rules(sent: Iterable[tuple[str, bytes]], key: KeyShare) -> list[dict[str, Any]]:
     """Return the policies that other parties sent. Leave out those whose rules this key already has.
 
-    ``sent``: pairs of keygen id and JSON. Unreadable JSON becomes a policy without rules, so that operators see it.
+    ``sent``: pairs of keygen id and JSON. A policy whose rules did not arrive has the reason in the field `missing`.
     """
-    own_rules = [(rule.kind, rule.parameters) for policy in _policies(key) for rule in policy.rules.all()]
+    # Rules that differ only in their name refuse the same calls.
+    own = [(rule.kind, rule.parameters) for policy in _policies(key) for rule in policy.rules.all()]
     found = []
     for party, encoded in sent:
-        if not encoded:
-            continue
-        try:
-            policies = msgspec.json.decode(encoded, type=list[_Received])
-        except msgspec.DecodeError:
-            policies = [_Received("a policy that can't be read", [])]
-        new = [each for each in policies if not each.rules or any(rule.effect not in own_rules for rule in each.rules)]
-        text = msgspec.to_builtins(new)
-        found += [{"from": party, **policy} for policy in text if "\\u0000" not in msgspec.json.encode(policy).decode()]
+        for policy in _decode(encoded) if encoded else ():
+            if not policy["rules"]:
+                found.append({"from": party, **policy, "missing": why_missing(policy)})
+            elif any((rule["kind"], rule["parameters"]) not in own for rule in policy["rules"]):
+                found.append({"from": party, **policy})
     return found
+
+
+def _decode(encoded: bytes) -> list[dict[str, Any]]:
+    """Return one party's policies. Unreadable JSON becomes a policy without rules, so that operators see it."""
+    try:
+        policies: list[dict[str, Any]] = msgspec.to_builtins(msgspec.json.decode(encoded, type=list[_Received]))
+        chain.canonical({"statement": policies})  # operators must be able to decide about them
+    except (msgspec.DecodeError, ValueError, RecursionError):
+        return [{"name": _UNREADABLE, "rules": []}]
+    return policies
+
+
+def why_missing(received: Mapping[str, Any]) -> str:
+    """Return the reason why a received policy has no rules."""
+    return "this vertex can't read its rules" if received["name"] == _UNREADABLE else TOO_LARGE

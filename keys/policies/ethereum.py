@@ -14,13 +14,19 @@ from keys.message_digest import HASH_ALGOS
 Item = bytes | list["Item"]
 
 MAX_SIZE = 1 << 17  # maximum length of a transaction in bytes; Ethereum nodes forward no larger ones
-MAX_ITEMS = 2000  # maximum number of RLP items in a transaction; limits the time to parse it
+# Limits the time to parse. No valid transaction has more RLP items: the most are 3 in the 23 bytes of an access entry.
+MAX_ITEMS = MAX_SIZE // 7
+_OTHER_TYPES = {1: "EIP-2930, with an access list", 3: "EIP-4844, with blobs", 4: "EIP-7702, with authorizations"}
 _ADDRESS = 20
 _WORD = 32
 
 
 class NotATransaction(ValueError):
     """The error for bytes that are not an unsigned transaction of a supported type."""
+
+
+class Unsupported(NotATransaction):
+    """The error for bytes that may be a transaction, but whose type or size this parser doesn't support."""
 
 
 @dataclass(frozen=True)
@@ -49,13 +55,20 @@ class Transaction:
 @lru_cache(maxsize=8)  # because several rules parse the same transaction, each time a call is checked
 def parse_transaction(message: bytes) -> Transaction:
     """Parse an unsigned transaction. Raise NotATransaction if the bytes are not a transaction of a supported type."""
-    if not 0 < len(message) <= MAX_SIZE:
-        raise NotATransaction(f"a transaction must have 1 to {MAX_SIZE} bytes")
+    if not message:
+        raise NotATransaction("it is empty")
+    if len(message) > MAX_SIZE:
+        raise Unsupported(f"the message has {len(message):,} bytes, and the limit for a transaction is {MAX_SIZE:,}")
     if message[0] == 2:
         return _dynamic_fee(_fields(message[1:], (9,)))
     if message[0] >= 0xC0:
         return _legacy(_fields(message, (6, 9)))
-    raise NotATransaction("only legacy and EIP-1559 transactions are supported")
+    if message[0] < 0x80 and message[1:2] >= b"\xc0":  # a type and an RLP list (EIP-2718)
+        known = f" ({_OTHER_TYPES[message[0]]})" if message[0] in _OTHER_TYPES else ""
+        raise Unsupported(
+            f"transactions of type {message[0]}{known} are not supported: send a legacy one, or type 2 (EIP-1559)"
+        )
+    raise NotATransaction("it is not an RLP list, with or without a type")
 
 
 def describe(transaction: Transaction) -> dict[str, str | int]:
@@ -148,7 +161,7 @@ def _decode(encoded: memoryview, counter: Iterator[int], depth: int = 0) -> tupl
     if not encoded or depth > 4:
         raise NotATransaction("the transaction is truncated, or nested too deeply")
     if next(counter) >= MAX_ITEMS:
-        raise NotATransaction("the transaction has too many items")
+        raise NotATransaction(f"it has more than {MAX_ITEMS:,} RLP items")
     first = encoded[0]
     if first < 0x80:
         return bytes(encoded[:1]), encoded[1:]

@@ -15,8 +15,9 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question, decide, owner_actors
 from keys.models import ApiUser, KeyShare, Policy, Rule
+from keys.policies.admission import check_added_rule, check_default_policy, check_new_policy, check_policy_of_key
 from keys.policies.builtin import KINDS
-from keys.policies.content import content_of
+from keys.policies.content import content_of, why_missing
 from keys.policies.external import check_key
 from keys.policies.request import plain
 from keys.policies.waiting import end_refused_sessions
@@ -38,9 +39,16 @@ def external_rule_add(*, name: str, url: str, pubkey: str, jwt_alg: str, actor: 
 
 def built_in_rule_add(*, name: str, kind: str, parameters: dict[str, Any], actor: str) -> Rule:
     """Add a rule of a built-in kind. Raise ValidationError (`bad_request_params`) if its parameters are wrong."""
+    checked = _validated(kind, parameters)
+    if (mistake := KINDS[kind].mistake(checked)) is not None:
+        raise ApiError("bad_request_params", mistake)
+    return _add(name, kind, checked, actor)
+
+
+def _validated(kind: str, parameters: dict[str, Any]) -> dict[str, Any]:
     checked = KINDS[kind].Parameters(data=parameters)
     checked.is_valid(raise_exception=True)
-    return _add(name, kind, plain(checked.validated_data), actor)
+    return dict(plain(checked.validated_data))
 
 
 def _add(name: str, kind: str, parameters: dict[str, Any], actor: str) -> Rule:
@@ -74,11 +82,15 @@ def policy_create(
     *, name: str, rules: Sequence[UUID], confirms_deletion: bool = False, allows: Collection[str] = (), actor: str
 ) -> Policy:
     """Create a policy with these rules and grants. A policy without rules refuses nothing."""
-    found = [_rule(rule_id) for rule_id in sorted(set(rules))]
-    policy = Policy(name=name, confirms_deletion=confirms_deletion, allows=sorted(allows))
+    found = _rules(rules)
+    check_new_policy(name, found)
+    return _create(Policy(name=name, confirms_deletion=confirms_deletion, allows=sorted(set(allows))), found, actor)
+
+
+def _create(policy: Policy, rules: Sequence[Rule], actor: str) -> Policy:
     _unique(policy, "a policy")
-    policy.rules.set(found)
-    _record("policy.created", actor, str(policy.id), **content_of(policy), rule_ids=[str(each.id) for each in found])
+    policy.rules.set(rules)
+    _record("policy.created", actor, str(policy.id), **content_of(policy), rule_ids=[str(each.id) for each in rules])
     return policy
 
 
@@ -102,6 +114,7 @@ def policy_rule_add(*, policy_id: UUID, rule_id: UUID, actor: str) -> None:
     """
     policy, rule = _policy(policy_id), _rule(rule_id)
     if not policy.rules.contains(rule):
+        check_added_rule(policy, rule)
         policy.rules.add(rule)
         _record("policy.rule_added", actor, str(policy.id), rule=str(rule.id))
         end_refused_sessions(_under(policy))
@@ -145,6 +158,7 @@ def key_policy_set(*, key_id: UUID, policy_id: UUID | None, actor: str) -> Decis
         if key.policy_id == policy_id and not key.received_policies:
             return None
         if _only_protects(key.policy_id, policy) and not key.received_policies:
+            check_policy_of_key(key, policy)
             _attach(key, policy, actor)
             return None
     return _decide(PolicyOfKey.name, str(key_id), actor, policy_id=policy_id)
@@ -158,10 +172,13 @@ def received_rules_attach(*, key_id: UUID, actor: str) -> Policy:
     One person may do this, because the new policy allows nothing that the present policy refuses.
     """
     key = _key(key_id)
-    if not any(policy["rules"] for policy in key.received_policies):
+    if not key.received_policies:
         raise ApiError("policy_not_found", "this key has no received rules that still wait to be attached")
-    held = key.policy.rules.all() if key.policy is not None else ()
-    policy = _received_policy(str(key_id), key.received_policies, held, actor)
+    for each in key.received_policies:
+        if not each["rules"]:  # without them, the new policy would allow what the old quorum refused
+            text = f'the policy "{each["name"][:200]}" of the old quorum has not arrived: {why_missing(each)}'
+            raise ApiError("policy_not_found", f"{text}. Create it here, and use attach-policy-to-key")
+    policy = _received_policy(str(key_id), key.received_policies, key, {}, actor)
     _attach(key, policy, actor)
     return policy
 
@@ -169,29 +186,44 @@ def received_rules_attach(*, key_id: UUID, actor: str) -> Policy:
 @transaction.atomic
 @audit.recorded_last()
 def rules_attach_before_joining(
-    *, about: str, received: Sequence[Mapping[str, Any]], keys: Iterable[UUID], actor: str
+    *, about: str, received: Sequence[Mapping[str, Any]], keys: Iterable[UUID], made: dict[bytes, Rule], actor: str
 ) -> None:
     """Create a policy with rules of an old quorum, and attach it to keys that will join that quorum.
 
     The keys must have the same policy, whose rules the new policy has too. Call this after operators have approved the
-    received rules. `about` (an id) makes the names of policy and rules unique.
+    received rules. `about` (an id) makes the names of policy and rules unique. Pass the same `made`, at first empty, to
+    all calls of a move, so that a rule of many policies is stored once.
     """
     joining = [_key(key_id) for key_id in keys]
-    held = joining[0].policy.rules.all() if joining[0].policy is not None else ()
-    policy = _received_policy(about, received, held, actor)
+    policy = _received_policy(about, received, joining[0], made, actor)
     for key in joining:
         _attach(key, policy, actor)
 
 
-def _received_policy(about: str, received: Sequence[Mapping[str, Any]], held: Iterable[Rule], actor: str) -> Policy:
-    """Create a policy with the rules in ``held`` and those that other parties sent."""
-    rules: dict[str, Rule] = {}
+def _received_policy(
+    about: str, received: Sequence[Mapping[str, Any]], key: KeyShare, made: dict[bytes, Rule], actor: str
+) -> Policy:
+    """Create a policy with the rules of a key's policy and those that other parties sent. Add new rules to ``made``.
+
+    The policy may be larger than a new one, or let the key never sign, because no rule of the old quorum may be lost.
+    """
+    held, default = (list(each.rules.all()) if each else [] for each in (key.policy, key.user.default_policy))
+    present = {_effect(rule.kind, rule.parameters): rule for rule in (*default, *held)}
+    rules: dict[bytes, Rule] = {}
     for number, given in enumerate(rule for policy in received for rule in policy["rules"]):
-        named = msgspec.json.encode([given["kind"], given["parameters"]], order="deterministic").decode()
-        if named not in rules:
-            rules[named] = _received_rule(f"{about} {number}: {given['name']}"[:200], given, actor)
-    all_rules = [rule.id for rule in (*held, *rules.values())]
-    return policy_create(name=f"received with {about}", rules=all_rules, actor=actor)
+        effect = _effect(given["kind"], given["parameters"])
+        if effect not in rules:
+            name = f"{about} {number}: {given['name']}"[:200]
+            rules[effect] = present.get(effect) or made.get(effect) or _received_rule(name, given, actor)
+    all_rules = _rules(rule.id for rule in (*held, *rules.values()))
+    policy = _create(Policy(name=f"received with {about}"), all_rules, actor)
+    made.update({effect: rule for effect, rule in rules.items() if effect not in present})
+    return policy
+
+
+def _effect(kind: str, parameters: Mapping[str, Any]) -> bytes:
+    """Return bytes that are equal for rules that refuse the same calls."""
+    return msgspec.json.encode([kind, parameters], order="deterministic")
 
 
 def _received_rule(name: str, given: Mapping[str, Any], actor: str) -> Rule:
@@ -200,7 +232,7 @@ def _received_rule(name: str, given: Mapping[str, Any], actor: str) -> Rule:
         return external_rule_add(name=name, **wanted, actor=actor)
     if given["kind"] not in KINDS:
         raise ApiError("bad_request_params", f"this vertex has no rules of kind {given['kind']}: upgrade it first")
-    return built_in_rule_add(name=name, kind=given["kind"], parameters=given["parameters"], actor=actor)
+    return _add(name, given["kind"], _validated(given["kind"], given["parameters"]), actor)
 
 
 def user_policy_set(*, user_id: UUID, policy_id: UUID | None, actor: str) -> Decision | None:
@@ -212,6 +244,8 @@ def user_policy_set(*, user_id: UUID, policy_id: UUID | None, actor: str) -> Dec
     with transaction.atomic():
         user, policy = _user(user_id), _policy(policy_id) if policy_id is not None else None
         if _only_protects(user.default_policy_id, policy) or user.default_policy_id == policy_id:
+            if user.default_policy_id != policy_id:
+                check_default_policy(user, policy)
             _set_default(user, policy, actor)
             return None
     return _decide(PolicyOfUser.name, str(user_id), actor, policy_id=policy_id)
@@ -228,6 +262,8 @@ class PolicyOfKey(DecisionKind):
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         key, policy = _key(UUID(subject)), _named(arguments)
+        if policy != key.policy:
+            check_policy_of_key(key, policy)
         statement = {
             "key_id": subject,
             "public_key": public_key_hex(key.scheme, key.public_key),
@@ -250,6 +286,7 @@ class PolicyOfUser(DecisionKind):
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         user, policy = _user(UUID(subject)), _named(arguments)
+        check_default_policy(user, policy)
         statement = {
             "user": user.name,
             "keys": user.shares.count(),
@@ -361,6 +398,10 @@ def _user(user_id: UUID) -> ApiUser:
 def _rule(rule_id: UUID) -> Rule:
     # Locked, so that a rule can't be deleted while a policy begins to use it.
     return get_or_refuse(Rule.objects.select_for_update(), "rule_not_found", "there is no such rule", id=rule_id)
+
+
+def _rules(ids: Iterable[UUID]) -> list[Rule]:
+    return [_rule(rule_id) for rule_id in sorted(set(ids))]
 
 
 def _policy(policy_id: UUID) -> Policy:

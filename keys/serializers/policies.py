@@ -7,7 +7,7 @@ from rest_framework import serializers
 
 from keys.message_digest import HASH_ALGOS
 from keys.models import Policy, Rule
-from keys.policies.builtin import KINDS
+from keys.policies.builtin import KINDS, KINDS_WITH, PARAMETER_SYNONYMS
 from keys.policies.external import ALGORITHMS
 from keys.policies.request import ACTIONS
 from keys.request_fields import (
@@ -16,68 +16,125 @@ from keys.request_fields import (
     HexField,
     KeyIdField,
     NameField,
+    PathField,
     StrictBooleanField,
     StrictCharField,
+    StrictChoiceField,
+    StrictDictField,
+    StrictListField,
     StrictUUIDField,
+    TweakField,
     UrlField,
 )
+from keys.request_names import RequestSerializer, Unsupported
 
 MAX_URL, MAX_PEM, MAX_RULES = 2000, 8000, 100
+_OF_RULE = Unsupported("It belongs to a rule. Make one with add-built-in-rule, and add its id to the policy.")
+_OF_POLICY = Unsupported("It belongs to a policy, and only create-policy sets it.", harmless=(False,))
+_PARAMETERS = dict.fromkeys(KINDS_WITH, _OF_RULE)
+_GRANTS = dict.fromkeys(("allows", "confirms_deletion"), _OF_POLICY)
+_CONTENT = {
+    **_PARAMETERS,
+    **_GRANTS,
+    "parameters": _OF_RULE,
+    "rules": Unsupported("Only create-policy takes a list of rules. add-rule-to-policy adds one `rule_id`."),
+}
+_HOLDERS = {
+    "key_id": Unsupported("This call changes no key. Use attach-policy-to-key."),
+    "user_id": Unsupported("This call changes no user. Use set-default-user-policy."),
+}
+_IN_POLICY = {"policy_id": Unsupported("A new rule is in no policy. Use add-rule-to-policy afterwards.")}
 
 
-class ExternalRuleSerializer(serializers.Serializer[Any]):
+class ChangeSerializer(RequestSerializer):
+    """A request that adds or changes a rule or a policy. Its subclasses refuse the fields of the other such routes."""
+
+    synonyms = PARAMETER_SYNONYMS | {"kind": "type rule_type", "key_id": "keys", "rule_id": "rule_ids rules"}
+
+
+class ExternalRuleSerializer(ChangeSerializer):
+    unsupported = _CONTENT | _HOLDERS | _IN_POLICY
+
     name = NameField(max_length=MAX_NAME)
     url = UrlField(max_length=MAX_URL)
     pubkey = StrictCharField(
         max_length=MAX_PEM, help_text="PEM: an EC key on P-256, or an RSA key of at least 2048 bits."
     )
-    jwt_alg = serializers.ChoiceField(choices=ALGORITHMS)
+    jwt_alg = StrictChoiceField(ALGORITHMS)
 
 
-class BuiltInRuleSerializer(serializers.Serializer[Any]):
+class BuiltInRuleSerializer(ChangeSerializer):
+    inside = {"parameters": KINDS_WITH}
+    unsupported = _GRANTS | _HOLDERS | _IN_POLICY
+
     name = NameField(max_length=MAX_NAME)
-    kind = serializers.ChoiceField(choices=sorted(KINDS))
-    parameters = serializers.DictField(
-        required=False, default=dict, help_text="Each kind has its own, see docs/policies.md."
-    )
+    kind = StrictChoiceField(sorted(KINDS))
+    parameters = StrictDictField(required=False, default=dict, help_text="Each kind has its own, see docs/policies.md.")
 
 
-class RuleIdSerializer(serializers.Serializer[Any]):
+class RuleIdSerializer(RequestSerializer):
     rule_id = StrictUUIDField()
 
 
-class PolicyIdSerializer(serializers.Serializer[Any]):
+class PolicyIdSerializer(RequestSerializer):
     policy_id = StrictUUIDField()
 
 
-class PolicySerializer(serializers.Serializer[Any]):
+class GrantsOfPolicySerializer(PolicyIdSerializer):
+    unsupported = dict.fromkeys(_GRANTS, Unsupported("This call removes all grants. Send only `policy_id`.", (False,)))
+
+
+class PolicySerializer(ChangeSerializer):
+    unsupported = _CONTENT | _HOLDERS
+
     name = NameField(max_length=MAX_NAME)
-    rules = serializers.ListField(child=StrictUUIDField(), required=False, default=list, max_length=MAX_RULES)
+    rules = StrictListField(child=StrictUUIDField(), required=False, default=list, max_length=MAX_RULES)
     confirms_deletion = StrictBooleanField(required=False, default=False)
-    allows = serializers.MultipleChoiceField(choices=Policy.GRANTED, required=False, default=set)
+    allows = StrictListField(
+        child=StrictChoiceField(Policy.GRANTED), required=False, default=list, max_length=MAX_RULES
+    )
 
 
-class RuleOfPolicySerializer(RuleIdSerializer, PolicyIdSerializer):
-    pass
+class RuleOfPolicySerializer(ChangeSerializer, RuleIdSerializer, PolicyIdSerializer):
+    unsupported = _CONTENT | _HOLDERS
 
 
-class PolicyOfKeySerializer(PolicyIdSerializer):
+class PolicyOfKeySerializer(ChangeSerializer, PolicyIdSerializer):
+    unsupported = _CONTENT
+
     key_id = KeyIdField()
 
 
-class KeyIdSerializer(serializers.Serializer[Any]):
+class KeyIdSerializer(RequestSerializer):
     key_id = KeyIdField()
 
 
-class PolicyOfUserSerializer(serializers.Serializer[Any]):
+class PolicyOfUserSerializer(ChangeSerializer):
+    unsupported = _CONTENT | _HOLDERS
+
     user_id = StrictUUIDField()
     policy_id = StrictUUIDField(required=False, allow_null=True, default=None)
 
 
-class EvaluateSerializer(serializers.Serializer[Any]):
+class EvaluatedSignSerializer(RequestSerializer):
+    """The fields of a call to sign that rules read."""
+
+    harmless = ("dry_run",)
+
+    msg = HexField()
+    hash_algo = HashAlgoField(choices=sorted(HASH_ALGOS), required=False)
+    derivation_path = PathField(required=False, allow_null=True)
+    tweak = TweakField(required=False, allow_null=True)
+    extra_data = HexField(required=False, allow_null=True)
+
+
+class EvaluateSerializer(RequestSerializer):
+    inside = {"request": tuple(EvaluatedSignSerializer().fields)}
+    harmless = ("dry_run",)
+
     key_id = KeyIdField()
-    action = serializers.ChoiceField(choices=ACTIONS)
-    request = serializers.DictField(required=False, default=dict, help_text="The body of the call to evaluate.")
+    action = StrictChoiceField(ACTIONS)
+    request = StrictDictField(required=False, default=dict, help_text="The body of the call to evaluate.")
 
     def validate_request(self, asked: dict[str, Any]) -> dict[str, Any]:
         """Refuse JSON that the database can't store: with NUL, half of a surrogate pair, or an infinite number."""
@@ -88,17 +145,9 @@ class EvaluateSerializer(serializers.Serializer[Any]):
             raise serializers.ValidationError(
                 "This JSON can't be stored. It has half of a surrogate pair, an infinite number or too many levels."
             ) from error
-        if "\\u0000" in text:
+        if "\\u0000" in text.replace("\\\\", ""):
             raise serializers.ValidationError("This JSON can't be stored, because it contains NUL.")
         return asked
-
-
-class EvaluatedSignSerializer(serializers.Serializer[Any]):
-    """The fields of a call to sign that rules read."""
-
-    msg = HexField()
-    hash_algo = HashAlgoField(choices=sorted(HASH_ALGOS), required=False)
-    extra_data = HexField(required=False, allow_null=True)
 
 
 class RuleIdAnswer(serializers.Serializer[Any]):

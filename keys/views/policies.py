@@ -22,6 +22,7 @@ from keys.serializers.policies import (
     EvaluatedSignSerializer,
     EvaluateSerializer,
     ExternalRuleSerializer,
+    GrantsOfPolicySerializer,
     KeyIdSerializer,
     PoliciesAnswer,
     PolicyIdAnswer,
@@ -174,11 +175,11 @@ class RemoveGrants(PolicyChange):
     """POST /admin/policies/remove-grants-from-policy"""
 
     @refuses("policy_not_found")
-    @extend_schema(request=PolicyIdSerializer, responses={200: Empty})
+    @extend_schema(request=GrantsOfPolicySerializer, responses={200: Empty})
     def post(self, request: Request) -> Response:
         """Remove the grants of a policy. The grants `confirms_deletion` and `allows` permit actions that would
         otherwise be refused or need an operator."""
-        return self.change(request, services.grants_remove, PolicyIdSerializer)
+        return self.change(request, services.grants_remove, GrantsOfPolicySerializer)
 
 
 class AttachPolicy(PolicyChange):

@@ -8,6 +8,7 @@ from rest_framework.response import Response
 from keys.accounts.tokens import user_in
 from keys.calls import operations, worker_calls
 from keys.models import Operation
+from keys.policies.admission import check_new_key
 from keys.serializers.answers import (
     EcdsaSigned,
     NewKeyAnswer,
@@ -53,6 +54,7 @@ class Create(UserView):
         arguments = {"scheme": self.scheme, **valid(NewKeySerializer, request.query_params.dict())}
 
         def start(operation: Operation, deadline: datetime) -> None:
+            check_new_key(user_in(request), self.scheme)
             worker_calls.send_to_worker(operation, task="keys.key_create", arguments=arguments)
 
         return operations.perform(request, action=f"{self.scheme}.create", start=start)

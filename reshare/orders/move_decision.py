@@ -16,10 +16,12 @@ from rest_framework.exceptions import ValidationError
 from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
+from keys.models import Rule
 from keys.policies.services import rules_attach_before_joining
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.moves import confirm_deletions, leave_out_changed
 from vertex.errors import ApiError, as_api_error, get_or_refuse
+from vertex_input.repeated_rules import RepeatedRules
 
 _LISTED = 20  # maximum number of keys that a fact names
 State = Move.State
@@ -105,15 +107,18 @@ def _attach_policies(move: Move, actor: str) -> None:
     Leave out the keys whose policies this vertex can't use, for example because it may not call a rule's server.
     """
     same: defaultdict[tuple[UUID | None, bytes], list[MovedKey]] = defaultdict(list)
-    for key in move.keys.filter(refused="").select_related("share"):
-        if key.share is not None and key.facts["received_policies"]:
-            received = msgspec.json.encode(key.facts["received_policies"], order="deterministic")
+    all_keys = list(move.keys.select_related("share").order_by("id"))
+    rules = RepeatedRules(policy for key in all_keys for policy in key.facts["received_policies"])
+    made: dict[bytes, Rule] = {}
+    for key in all_keys:
+        if not key.refused and key.share is not None and key.facts["received_policies"]:
+            received = _encode(list(map(rules.brief, key.facts["received_policies"])))
             same[key.share.policy_id, received].append(key)
     for number, keys in enumerate(same.values(), 1):
         shares = [key.share_id for key in keys if key.share_id is not None]
-        received = keys[0].facts["received_policies"]
+        about, policies = f"move {move.id} {number}", list(map(rules.whole, keys[0].facts["received_policies"]))
         try:
-            rules_attach_before_joining(about=f"move {move.id} {number}", received=received, keys=shares, actor=actor)
+            rules_attach_before_joining(about=about, received=policies, keys=shares, made=made, actor=actor)
         except (ApiError, ValidationError) as error:
             reason = f"this vertex can't use the key's policies: {as_api_error(error).message}"
             move.keys.filter(share__in=shares).update(refused=reason[:300])
@@ -132,7 +137,8 @@ def statement_of(move: Move, keys: list[MovedKey]) -> dict[str, Any]:
         "keys_that_need_a_leaving_vertex": [each for each in facts if _needs_leaver(each)],
         "keys_without_rules": [each for each in facts if not (each["policies"] or each["received_policies"])],
     }
-    policies = {msgspec.json.encode(policy, order="deterministic") for each in facts for policy in _policies(each)}
+    rules = RepeatedRules(policy for key in keys for policy in _policies(key.facts))
+    policies = {_encode(rules.brief(policy)): policy for each in facts for policy in _policies(each)}
     quorums = Counter(f"{_quorum(each['old'])} → {_quorum(each['new'])}" for each in facts)
     return {
         **{name: _names(found) for name, found in unusual.items() if found},
@@ -140,9 +146,13 @@ def statement_of(move: Move, keys: list[MovedKey]) -> dict[str, Any]:
         "keys": len(facts),
         "quorums": [f"{number} × {quorum}" for quorum, number in quorums.most_common()],
         "vertices": move.vertices,
-        "policies": [msgspec.json.decode(policy) for policy in sorted(policies)],
+        "policies": [rules.once(policies[each]) for each in sorted(policies)],
         "all_facts": audit.statement_hash({"keys": [key.facts for key in keys]}).hex(),
     }
+
+
+def _encode(value: Any) -> bytes:
+    return msgspec.json.encode(value, order="deterministic")
 
 
 def _policies(facts: Mapping[str, Any]) -> list[dict[str, Any]]:

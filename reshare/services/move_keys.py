@@ -15,16 +15,19 @@ from audit.models import Decision
 from keys import clock
 from keys.models import ApiUser, KeyShare, PartyIdentity
 from keys.policies.check import refusal_now
+from keys.policies.content import LIMIT, rules_size
 from keys.selectors import keygen_id, public_key_hex
 from keys.services.party_lists import PartyList, own_list, read_list
 from keys.shares.permissions import require
 from mpc.identity import decode_keygen_id, encode_keygen_id
 from mpc.schemes import scheme_of
+from mpc.wire import MAX_RULES_BYTES
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
 from vertex.errors import ApiError
 from vertex.postgres.rows import fetch
+from vertex_input.repeated_rules import RepeatedRules
 
 MAX_KEYS = 1_000  # maximum number of keys in one move
 MAX_WAITING = 100  # maximum number of moves of one user that wait for operators
@@ -79,7 +82,8 @@ def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Seque
         label = each.vertex if each.user == user.name else f"{each.vertex} (user {each.user})"
         names |= dict.fromkeys(each.parties, label)
     own = own_facts(shares)
-    rows = [_moved_key(shares[key["key_id"]], key, names, own[key["key_id"]]) for key in keys]
+    rules = _received_rules([key for key in keys if shares[key["key_id"]].gid is None])
+    rows = [_moved_key(shares[key["key_id"]], key, names, own[key["key_id"]], rules) for key in keys]
     refused = all(row.refused for row in rows)
     with transaction.atomic():
         state = Move.State.REJECTED if refused else Move.State.WAITING
@@ -90,6 +94,16 @@ def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Seque
         if not refused:
             audit.request_decision(kind=MoveKeys.name, subject=str(move.id), arguments={}, asked_by=f"user:{user.id}")
     return move
+
+
+def _received_rules(joining: Sequence[WantedKey]) -> RepeatedRules:
+    """Return the rules that joining keys bring. Raise ApiError if `same_as` names parameters that no rule has."""
+    policies = [policy for key in joining for policy in key.get("policies", [])]
+    rules = RepeatedRules(policies)
+    for rule in (rule for policy in policies for rule in policy["rules"]):
+        if not rules.knows(rule):
+            raise ApiError("bad_request_params", "same_as: no rule in this request has parameters with this hash")
+    return rules
 
 
 def _own_parties(keys: Sequence[WantedKey], shares: Iterable[KeyShare]) -> list[PartyList]:
@@ -122,7 +136,9 @@ def _vertices(lists: Iterable[PartyList]) -> dict[str, str]:
     return vertices
 
 
-def _moved_key(share: KeyShare, key: WantedKey, names: Mapping[str, str], own: dict[str, Any]) -> MovedKey:
+def _moved_key(
+    share: KeyShare, key: WantedKey, names: Mapping[str, str], own: dict[str, Any], rules: RepeatedRules
+) -> MovedKey:
     joins = share.gid is None
     old = key.get("old_keygen_ids", []) if joins else [encode_keygen_id(bytes.fromhex(each)) for each in share.parties]
     threshold = key.get("old_threshold", 0) if joins else share.threshold
@@ -139,10 +155,11 @@ def _moved_key(share: KeyShare, key: WantedKey, names: Mapping[str, str], own: d
         **own,
     }
     try:
-        audit.statement_hash({"keys": [facts]})
+        audit.statement_hash({"keys": [facts | {"policies": []}]})  # this vertex's own policies are valid
     except ValueError as error:
         raise ApiError("bad_request_params", f"policies: {error}") from error
     refused = _problem(share, facts) if len(set(new)) == len(new) else "a keygen id is listed twice"
+    refused = refused or _too_large(facts, rules)
     return MovedKey(
         share=share,
         new_parties=sorted(_identity(party).hex() for party in new),
@@ -171,6 +188,16 @@ def _problem(share: KeyShare, facts: Mapping[str, Any]) -> str:
     if keygen_id(share) not in old["parties"] | new["parties"]:
         return "this vertex is in neither quorum"
     return "" if 2 <= new["threshold"] <= len(new["parties"]) else "new_threshold does not fit the new quorum"
+
+
+def _too_large(facts: Mapping[str, Any], rules: RepeatedRules) -> str:
+    """Return the reason why an old vertex can't send a key's rules to the joining parties, or empty text."""
+    if facts["new"]["parties"].keys() <= facts["old"]["parties"].keys():
+        return ""
+    received = (rules_size([policy], rules.size) for policy in facts["received_policies"])
+    size = max((rules_size(facts["policies"]), *received))
+    text = f"the key's rules are too large to travel: they have {size:,} bytes as JSON, which exceeds {LIMIT}"
+    return f"{text}. Give it a smaller policy, or reshare it alone" if size > MAX_RULES_BYTES else ""
 
 
 def move_line(move: Move) -> dict[str, Any]:

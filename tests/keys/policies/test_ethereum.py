@@ -118,6 +118,26 @@ def test_invalid_transaction_is_refused(name: str) -> None:
         parse_transaction(REFUSED[name])
 
 
+def test_transactions_with_the_most_items_pass_up_to_the_size_limit() -> None:
+    for access in ([[TO, [bytes(32)] * 3969]], [[TO, []]] * 5696):
+        message = dynamic(access=access)  # type: ignore[arg-type]
+        assert MAX_SIZE - 33 < len(message) <= MAX_SIZE
+        assert KINDS["ethereum"].refusal(signing_call(message), rule_parameters(), NOON) is None
+
+
+def test_refusal_names_an_unsupported_type_or_size() -> None:
+    fields = rlp([1, 0, 1, 1, TO, 1, b"", []])
+    for message, beginning in (
+        (b"\x01" + fields, "transactions of type 1 (EIP-2930"),
+        (b"\x03" + fields, "transactions of type 3 (EIP-4844"),
+        (b"\x04" + fields, "transactions of type 4 (EIP-7702"),
+        (b"\x7e" + fields, "transactions of type 126 are not supported"),
+        (dynamic(data=bytes(MAX_SIZE)), "the message has 131,127 bytes, and the limit for a transaction is 131,072"),
+        (b"hello", "the message is not an Ethereum transaction"),
+    ):
+        assert str(KINDS["ethereum"].refusal(signing_call(message), rule_parameters(), NOON)).startswith(beginning)
+
+
 def test_address_has_the_checksum_of_eip_55() -> None:
     for shown in ("0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed", "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359"):
         assert checksum_address(bytes.fromhex(shown[2:])) == shown

@@ -71,7 +71,7 @@ def test_rate_and_approval_rules_return_their_claims() -> None:
         ("time_window", {"begin": "24:00"}),
         ("time_window", {"begin": "9:00"}),
         ("time_window", {"begin": "09:60"}),
-        ("time_window", {"begin": "22:00", "end": "06:00"}),
+        ("time_window", {"begin": "22:00", "end": "22:00"}),
         ("time_window", {"timezone": "../etc/passwd"}),
         ("rate", {"calls": 0, "seconds": 1}),
         ("rate", {"calls": 1, "seconds": 60, "second": 1}),

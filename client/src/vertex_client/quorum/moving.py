@@ -5,12 +5,15 @@ import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, TypeVar
 
 from vertex_client.answers import Move, MovedKey, NewKey
 from vertex_client.errors import NOT_WAITED_FOR, QuorumError
 from vertex_client.quorum.changing import POLL, Changing
 from vertex_client.quorum.keys import Key, current_generation, group_by_generation
+from vertex_client.quorum.move_requests import IN_ONE_REQUEST as IN_ONE_REQUEST
+from vertex_client.quorum.move_requests import MoveRequests
 from vertex_client.quorum.together import Answers
 from vertex_client.routes.reshares import WantedKey
 from vertex_client.vertex import AsyncVertex
@@ -18,7 +21,6 @@ from vertex_client.vertex import AsyncVertex
 S = TypeVar("S")
 T = TypeVar("T")
 AT_ONCE = 10  # maximum number of keys whose shares are made at the same time; a vertex votes for no more at a time
-IN_ONE_REQUEST = 1_000  # maximum number of keys in one request to a vertex
 PROOF_FORMAT = "vertex-moves/1"
 UNDER_WAY = frozenset({"moving", "stored", "committed"})
 
@@ -125,10 +127,16 @@ class Moving(Changing):
             else:
                 left.append(key)
 
-        async def plan(key: Key) -> _Plan:
-            return await self._plan(key, leaving, joining)
+        async def plan(key: Key) -> _Plan | None:
+            try:
+                return await self._plan(key, leaving, joining)
+            except QuorumError as error:
+                if set(error.err_types.values()) != {"bad_request_params"}:
+                    raise
+                failures[key.public_key] = _cause(error)  # for example, no key of this scheme could sign there
+                return None
 
-        plans = await _few_at_once(plan, left)
+        plans = [each for each in await _few_at_once(plan, left) if each is not None]
         asked = await self._ask(plans, joining, away, failures)
         last: MoveProgress | None = None
         while undecided := [name for name, ids in asked.items() if not await self._approved(name, ids)]:
@@ -225,12 +233,13 @@ class Moving(Changing):
                     known.append(move)
                     covered |= found
             missing = [plan for plan in mine if (plan.key_ids[name], plan.new_parties) not in covered]
-            for start in range(0, len(missing), IN_ONE_REQUEST):
-                some = missing[start : start + IN_ONE_REQUEST]
-                lists = [await self._party_list(other, some) for other in names if other != name]
-                request = [plan.wanted(name, policies.get(plan.key.public_key, [])) for plan in some]
-                move = await self.vertex(name).ask_move(request, [each for each in lists if each])
-                failures |= _refused(move.keys, some)
+            by_id = {plan.key_ids[name]: plan for plan in missing}
+            others = [other for other in names if other != name]
+            requests = MoveRequests(self.vertex(name), partial(self._party_lists, others, by_id))
+            await requests.send([plan.wanted(name, policies.get(plan.key.public_key, [])) for plan in missing])
+            failures |= {by_id[key_id].key.public_key: f"{name}: {why}" for key_id, why in requests.too_large.items()}
+            for move in requests.moves:
+                failures |= _refused(move.keys, missing)
                 known += [move] if move.state != "rejected" else []  # it is rejected if all keys are refused
             asked[name] = [move.move_id for move in known]
             for key in (key for move in known for key in move.keys):
@@ -238,9 +247,13 @@ class Moving(Changing):
                 held += [policy for policy in key.facts["policies"] if policy not in held]
         return asked
 
-    async def _party_list(self, name: str, plans: Sequence[_Plan]) -> str:
-        ids = [plan.key_ids[name] for plan in plans if name in plan.key_ids]
-        return (await self.vertex(name).party_list(ids)).party_list if ids else ""
+    async def _party_lists(
+        self, names: Sequence[str], plans: Mapping[str, _Plan], keys: Sequence[WantedKey]
+    ) -> list[str]:
+        """Return these vertices' lists of their parties of some keys. `plans` has each key's plan by its id."""
+        parties = [plans[key["key_id"]].key_ids for key in keys]
+        ids = {name: [each[name] for each in parties if name in each] for name in names}
+        return [(await self.vertex(name).party_list(ids[name])).party_list for name in names if ids[name]]
 
     async def _approved(self, name: str, ids: Sequence[str]) -> bool:
         """Return whether a vertex's operators have approved these moves. Raises ValueError if they rejected one."""

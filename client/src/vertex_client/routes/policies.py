@@ -29,6 +29,13 @@ def _delete(route: str, **fields: Any) -> Call[None]:
     return Call("DELETE", f"/admin/policies/{route}", read_nothing, without_none(**fields), as_admin=True)
 
 
+def _listed(name: str, items: Sequence[str] | None) -> list[str] | None:
+    """Return the items as a list. Refuse a mapping, because its keys would count even if their values are False."""
+    if isinstance(items, str | Mapping):
+        raise TypeError(f"{name} must be a list, not {type(items).__name__}")
+    return None if items is None else list(items)
+
+
 def _unchanged(data: Any) -> Any:
     return data
 
@@ -77,14 +84,13 @@ class PolicyRoutes:
           refuses exports and backups that are not listed here. Unlisted reshares need the approval of operators.
         * `confirms_deletion`: after a reshare, the old share is deleted without an operator's confirmation.
         """
-        listed, allowed = (None if each is None else list(each) for each in (rules, allows))
         return _post(
             "create-policy",
             read(PolicyId),
             name=name,
-            rules=listed,
+            rules=_listed("rules", rules),
             confirms_deletion=confirms_deletion,
-            allows=allowed,
+            allows=_listed("allows", allows),
         )
 
     @Route

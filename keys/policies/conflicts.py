@@ -1,0 +1,91 @@
+"""Sets of rules under which a key can never sign, whatever the request.
+
+A rule `allowed_actions` without `sign` is no conflict, because it forbids signatures on purpose.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import reduce
+from typing import Any
+
+from django.utils import timezone
+
+from keys.message_digest import HASH_ALGOS
+from keys.policies.request import ACTIONS
+from keys.policies.windows import overlap
+
+Rules = Sequence[Mapping[str, Any]]  # each with its name, kind and parameters
+_NAMED = 5  # maximum number of rules that a message names
+
+
+def conflict(rules: Iterable[Mapping[str, Any]], scheme: str) -> str | None:
+    """Return the reason why a key of this scheme can't sign anything under all these rules, or None if it can."""
+    kinds: defaultdict[str, list[Mapping[str, Any]]] = defaultdict(list)
+    for rule in {rule["name"]: rule for rule in rules}.values():
+        kinds[rule["kind"]].append(rule)
+    ethereum, hashes, prefixes = kinds["ethereum"], kinds["hash_algorithms"], kinds["message_prefix"]
+    if ethereum and scheme != "ecdsa":
+        return f"only ecdsa keys sign Ethereum transactions, and {scheme} keys can't pass {_names(ethereum)}"
+    found = (
+        *(_of_hashes(hashes, ethereum, prefixes) if scheme == "ecdsa" else ()),
+        *_of_transactions(ethereum),
+        *_of_prefixes(prefixes, ethereum),
+        *_of_windows(kinds["time_window"]),
+    )
+    return next(iter(found), None)
+
+
+def _of_hashes(hashes: Rules, ethereum: Rules, prefixes: Rules) -> Iterator[str]:
+    allowed = set(HASH_ALGOS).intersection(*(rule["parameters"]["algorithms"] for rule in hashes))
+    if not allowed:
+        yield f"no hash algorithm passes {_names(hashes)}"
+    if ethereum and "keccak256" not in allowed:
+        yield f"Ethereum transactions need keccak256, so no hash algorithm passes {_names([*ethereum, *hashes])}"
+    if prefixes and allowed == {"none"}:
+        yield f"a prefix can't be checked in a hash, so no hash algorithm passes {_names([*prefixes, *hashes])}"
+
+
+def _of_transactions(ethereum: Rules) -> Iterator[str]:
+    if ethereum and not _common(ethereum, "chain_ids"):
+        yield f"no chain passes {_names(ethereum)}"
+    listing = [rule for rule in ethereum if "recipients" in rule["parameters"]]
+    creates = all(rule["parameters"]["contract_creation"] for rule in ethereum)
+    if listing and not creates and not _common(listing, "recipients"):
+        yield f"no recipient passes {_names(listing)}"
+
+
+def _of_prefixes(prefixes: Rules, ethereum: Rules) -> Iterator[str]:
+    if not prefixes:
+        return
+    common = reduce(_under_both, (set(rule["parameters"]["prefixes"]) for rule in prefixes))
+    if not common:
+        yield f"no beginning of a message passes {_names(prefixes)}"
+    # A transaction is an RLP list, whose first byte is at least c0. In EIP-1559 the byte 02 comes before it.
+    if ethereum and not any(prefix == "02" or prefix.removeprefix("02") >= "c0" for prefix in common):
+        yield f"no Ethereum transaction has an allowed prefix, so no message passes {_names([*ethereum, *prefixes])}"
+
+
+def _under_both(one: set[str], other: set[str]) -> set[str]:
+    """Return the prefixes of the messages that begin with a prefix of each set."""
+
+    def extending(prefixes: set[str], shorter: set[str]) -> set[str]:
+        lengths = set(map(len, shorter))
+        return {prefix for prefix in prefixes if any(prefix[:length] in shorter for length in lengths)}
+
+    return extending(one, other) | extending(other, one)
+
+
+def _of_windows(windows: Rules) -> Iterator[str]:
+    signing = [rule for rule in windows if "sign" in rule["parameters"].get("actions", ACTIONS)]
+    if len(signing) > 1 and not overlap([rule["parameters"] for rule in signing], timezone.now()):
+        yield f"no time passes {_names(signing)}"
+
+
+def _common(rules: Rules, name: str) -> set[Any]:
+    return set.intersection(*(set(rule["parameters"][name]) for rule in rules))
+
+
+def _names(rules: Rules) -> str:
+    names = ", ".join(f'"{rule["name"]}"' for rule in rules[:_NAMED])
+    more = f" and {len(rules) - _NAMED} more" if len(rules) > _NAMED else ""
+    return f"the rule {names}" if len(rules) == 1 else f"all of the rules {names}{more}"

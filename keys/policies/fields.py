@@ -1,0 +1,93 @@
+"""Serializer fields for the parameters of rules."""
+
+import re
+from collections.abc import Sequence
+from functools import cache
+from string import hexdigits
+from typing import Any
+from zoneinfo import available_timezones
+
+from rest_framework import serializers
+
+from keys.policies.ethereum import checksum_address
+from keys.request_fields import HexField, StrictCharField, StrictChoiceField, StrictListField
+from vertex_input.names import near_miss
+
+MAX_LIST = 1000  # items of one list in a rule
+_ADDRESS = 20
+_CLOCK = re.compile(r"([01][0-9]|2[0-3]):[0-5][0-9]|24:00")
+
+
+def choices_field(choices: Sequence[str], **kwargs: Any) -> StrictListField:
+    """Return a field for a list of some of these words, with at least one."""
+    empty = {"empty": f"List at least one of {', '.join(choices)}."}
+    child = StrictChoiceField(choices)
+    return StrictListField(child=child, allow_empty=False, max_length=MAX_LIST, error_messages=empty, **kwargs)
+
+
+class AddressField(HexField):
+    """An Ethereum address. If it has both small and capital letters, they must be its checksum (EIP-55)."""
+
+    default_error_messages = {
+        "length": "An address must have 20 bytes, which are 40 hex digits.",
+        "checksum": "The address doesn't fit its checksum (EIP-55), so a character is probably wrong. Copy it again.",
+    }
+
+    def to_internal_value(self, text: Any) -> bytes:
+        address = super().to_internal_value(text)
+        if len(address) != _ADDRESS:
+            self.fail("length")
+        digits = "".join(each for each in text if each in hexdigits)[-2 * _ADDRESS :]
+        if digits not in (digits.lower(), digits.upper(), checksum_address(address)[2:]):
+            self.fail("checksum")
+        return address
+
+
+class WeiField(serializers.Field[str, Any, str, Any]):
+    """An amount of wei as a decimal string, because JSON numbers of that size are not exact."""
+
+    default_error_messages = {
+        "invalid": "An amount of wei is a string of up to 78 digits.",
+        "null": "Give an amount of wei, or leave the parameter out.",
+    }
+
+    def to_internal_value(self, data: Any) -> str:
+        digits = data.strip() if isinstance(data, str) else ""
+        if not (digits.isascii() and digits.isdigit() and len(digits) <= 78):
+            self.fail("invalid")
+        return str(int(digits))
+
+    def to_representation(self, value: str) -> str:
+        return value
+
+
+class ClockField(StrictCharField):
+    """A time of day, `HH:MM`; `24:00` is the end of the day."""
+
+    # `5:00` is refused, because it often means 17:00.
+    default_error_messages = {"clock": "A time of day must be HH:MM on the 24-hour clock, such as 09:00 or 17:30."}
+
+    def to_internal_value(self, data: Any) -> str:
+        text = super().to_internal_value(data)
+        if not _CLOCK.fullmatch(text):
+            self.fail("clock")
+        return text
+
+
+class TimeZoneField(StrictCharField):
+    """The name of a time zone in the IANA database, in upper or lower case."""
+
+    default_error_messages = {"zone": "Unknown time zone. Use a name of the IANA database, such as {example}."}
+
+    def to_internal_value(self, data: Any) -> str:
+        name, zones = super().to_internal_value(data)[:60], _zones()
+        if name.lower() not in zones:
+            cities = (zone for lower, zone in zones.items() if lower.endswith(f"/{name.lower()}"))
+            self.fail("zone", example=next(cities, None) or near_miss(name, zones.values()) or "UTC or Europe/Berlin")
+        return zones[name.lower()]
+
+
+@cache
+def _zones() -> dict[str, str]:
+    """Return the time zones by their names in lower case. Cached, because listing them reads hundreds of files."""
+    return {name.lower(): name for name in sorted(available_timezones())}
