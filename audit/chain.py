@@ -159,6 +159,11 @@ def digest(purpose: str, *parts: bytes) -> bytes:
     return hashlib.sha256(b"".join(len(part).to_bytes(8, "big") + part for part in tagged)).digest()
 
 
+def statement_hash(statement: Mapping[str, Any]) -> bytes:
+    """Return the hash (32 bytes) of the facts that operators are shown."""
+    return digest("decision", canonical(dict(statement)).encode())
+
+
 def time_text(time: datetime) -> str:
     return time.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%f+00:00")
 

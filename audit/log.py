@@ -7,7 +7,8 @@ from pathlib import Path
 from django.db import DataError
 
 from audit import chain, selectors
-from audit.exported import Checks, Report, entries_in, heads_in
+from audit.exported import Checks, Report
+from audit.files import entries_in, heads_in, open_parts
 from audit.heads import Head
 from audit.models import AuditHead, Event
 
@@ -34,17 +35,18 @@ def export_until(last: int) -> Iterator[str]:
 def verify_table(checks: Checks, segments: Sequence[Path] = ()) -> Report:
     """Check all events and signed heads: first those in `segments`, the files of sealed segments, then the database.
 
-    Raise Broken for the first bad event, or OSError if a file can't be read.
+    Raise Broken for the first bad event, or UnreadableInput if a file can't be read.
     """
+    parts = open_parts(segments)
     # Read the signed heads before the events. Otherwise a head signed meanwhile could name an event that was not read.
     rows = list(AuditHead.objects.order_by("pk"))
-    heads, bad = list(heads_in(segments)), None
+    heads, bad = list(heads_in(parts)), None
     for row in rows:
         try:
             heads.append(_head(row))
         except chain.Broken as broken:
             bad = bad or broken
-    report = checks.verify(joined(entries_in(segments), _entries()), heads)
+    report = checks.verify(joined(entries_in(parts), _entries()), heads)
     if bad is not None:
         raise bad
     checks.check_signatures(heads)

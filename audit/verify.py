@@ -10,8 +10,17 @@ import sys
 from argparse import ArgumentParser, Namespace
 from pathlib import Path
 
-from audit import chain
-from audit.exported import BEGINNING, Checks, UnreadableInput, parse_claim, read_heads, read_key, verify_files
+try:
+    from audit import chain
+    from audit.exported import BEGINNING, Checks, UnreadableInput, parse_claim, read_heads, read_key, verify_files
+except ImportError as missing:  # Python would exit with 1, which means a bad log
+    if __name__ != "__main__":
+        raise
+    needs = "the folders audit and vertex_input, and `pip install cryptography fido2 msgspec`"
+    sys.stderr.write(f"the audit log was not checked: {missing}. The check needs {needs}\n")
+    sys.exit(2)
+
+UNVERIFIED = "nothing was verified: don't rely on this log"
 
 
 def add_checks(parser: ArgumentParser, *, key: str) -> None:
@@ -53,7 +62,7 @@ def checks_of(
 
 def main(arguments: list[str] | None = None) -> int:
     parser = ArgumentParser(prog="python -m audit.verify", description="Check an exported audit log.")
-    parser.add_argument("file", type=Path, nargs="+", help="sealed segments in order, output of manage.py audit_export")
+    parser.add_argument("file", type=Path, nargs="+", help="segments in order, audit_export's output; - is stdin")
     add_checks(parser, key="--key")
     options: Namespace = parser.parse_args(arguments)
     try:
@@ -62,7 +71,8 @@ def main(arguments: list[str] | None = None) -> int:
     except chain.Broken as broken:
         sys.stderr.write(f"the audit log failed the check: {broken}\n")
         return 1
-    except (UnreadableInput, OSError) as error:
+    except UnreadableInput as error:
+        sys.stdout.write(f"{UNVERIFIED}\n")
         sys.stderr.write(f"the audit log was not checked: {error}\n")
         return 2
     sys.stdout.writelines(f"{line}\n" for line in report.lines())

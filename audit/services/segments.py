@@ -10,7 +10,8 @@ from django.conf import settings
 from django.db import transaction
 
 from audit import chain, log, selectors
-from audit.exported import BEGINNING, SEGMENT_HEADER, Checks, Report, verify_files
+from audit.exported import BEGINNING, Checks, Report, verify_files
+from audit.files import SEGMENT_HEADER
 from audit.heads import PublicKey
 from audit.models import AuditHead, Event, Segment
 from audit.services.events import record
@@ -29,7 +30,7 @@ def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Colle
     event is moved, it is recorded again.
 
     The process must use the database role that owns the tables, because no other role may delete events. Raise Broken
-    if the log or a file is damaged, OSError if the file can't be written, and UnreadableInput for a newer format.
+    if the log or a file is damaged, OSError if the file can't be written, and UnreadableInput if it can't be read.
     """
     with database_lock(_LOCK):
         last = selectors.last_segment()

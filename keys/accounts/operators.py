@@ -75,7 +75,7 @@ def operator_ensure(*, entry: OperatorEntry, actor: str) -> bool:
     Raises ValueError for an unknown group, Django's ValidationError for a weak password.
     """
     if unknown := set(entry.groups) - GROUPS.keys():
-        raise ValueError(f"unknown groups: {', '.join(sorted(unknown))}. See the list in docs/operators.md")
+        raise ValueError(f"unknown groups: {', '.join(sorted(unknown))}. The groups are {', '.join(GROUPS)}")
     if EMERGENCY in entry.groups and len(entry.groups) > 1:
         raise ValueError(f"{entry.username}: an operator in the group {EMERGENCY} can be in no other group")
     operator = Operator.objects.select_for_update().filter(username=entry.username).first()

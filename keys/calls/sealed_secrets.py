@@ -7,53 +7,19 @@ in an answer is sealed to an ephemeral key of the view that waits for it.
 from datetime import timedelta
 
 from celery import shared_task
-from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
-from cryptography.hazmat.primitives.hpke import AEAD, KDF, KEM, Suite
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from django.conf import settings
 from django.db import transaction
 from django.db.models.functions import Now
 from django.utils import timezone
 
 from keys.models import BoxKey, Operation, ProtocolSession
+from keys.sealing import KEY_BYTES, SealError, seal, unseal
 from keystore import KeyGone, Tampered, keystore
 from mpc.hashing import TH
 from mpc.secret import Confidential
 from vertex.celery import app
 from vertex.errors import ApiError
-
-KEY_BYTES = 32
-_SUITE = Suite(KEM.X25519, KDF.HKDF_SHA256, AEAD.AES_256_GCM)
-
-
-class SealError(Exception):
-    """The error for a secret that can't be sealed or opened.
-
-    The key, the purpose or the context is wrong, or the ciphertext was changed.
-    """
-
-
-def seal(public: bytes, plaintext: bytes, purpose: str, *context: bytes) -> bytes:
-    """Encrypt a secret for the holder of the public key ``public`` (32 bytes). The ciphertext is 48 bytes longer.
-
-    `unseal` needs the same purpose and context. Raises SealError if ``public`` is invalid.
-    """
-    try:
-        return _SUITE.encrypt(plaintext, X25519PublicKey.from_public_bytes(public), _info(purpose, context))
-    except ValueError as error:
-        raise SealError("the public key is invalid") from error
-
-
-def unseal(private: X25519PrivateKey, sealed: bytes, purpose: str, *context: bytes) -> bytes:
-    """Decrypt a secret that `seal` returned. Raises SealError if key, purpose or context differ."""
-    try:
-        return _SUITE.decrypt(sealed, private, _info(purpose, context))
-    except (InvalidTag, ValueError) as error:
-        raise SealError("the secret can't be decrypted: wrong key, purpose or context, or changed bytes") from error
-
-
-def _info(purpose: str, context: tuple[bytes, ...]) -> bytes:
-    return TH("box", purpose.encode(), *context)
 
 
 class AnswerKey(Confidential):

@@ -1,47 +1,30 @@
-"""Receipts: statements that a party has signed, for example that it has stored its share.
-
-Any party can pass on a receipt, because the signature proves its origin.
-
-A receipt is encoded as ``msgpack([payload, signature])``. The Ed25519 signature covers the tag ``receipt`` and the
-payload's exact bytes.
-"""
+"""The receipts that this vertex has stored. `keys.receipts.signed` defines their format."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-import msgspec
-
 from keys.receipts.audit_heads import head_in
+from keys.receipts.signed import ABORTED as ABORTED
+from keys.receipts.signed import COMPLETED as COMPLETED
+from keys.receipts.signed import CONFIRMED as CONFIRMED
+from keys.receipts.signed import DELETED as DELETED
+from keys.receipts.signed import FAILED as FAILED
+from keys.receipts.signed import KINDS as KINDS
+from keys.receipts.signed import MAX_BYTES as MAX_BYTES
+from keys.receipts.signed import PROMISED as PROMISED
+from keys.receipts.signed import STORED as STORED
+from keys.receipts.signed import TAG as TAG
+from keys.receipts.signed import BadReceipt as BadReceipt
+from keys.receipts.signed import Receipt as Receipt
+from keys.receipts.signed import issue as issue
+from keys.receipts.signed import parse as parse
+from keys.receipts.signed import parse_unverified
 from mpc.hashing import TH
-from mpc.identity import Identity, verify
-from mpc.wire import MAX_K
 from vertex.postgres.rows import execute_later, fetch, fetch_each
 
-TAG = "receipt"
-MAX_BYTES = 262_144
 MAX_RECEIPTS = 1_000  # maximum number of receipts in one API call
 MAX_PER_SIGNER = 64  # maximum number of stored receipts with the same signer, kind and subject
-STORED, FAILED, CONFIRMED, ABORTED = "STORED", "FAILED", "CONFIRMED", "ABORTED"
-PROMISED, DELETED, COMPLETED = "PROMISED", "DELETED", "COMPLETED"
-KINDS = frozenset({STORED, FAILED, CONFIRMED, ABORTED, PROMISED, DELETED, COMPLETED})
-
-
-class BadReceipt(ValueError):
-    """The error for a malformed receipt, or one without a valid signature of the party that it names."""
-
-
-class Receipt(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A party's statement about a key generation or a reshare."""
-
-    version: int
-    kind: str
-    subject: bytes  # 32 bytes: id of the key generation (sid) or the reshare (rid)
-    gid: bytes  # 32 bytes: id of the set of shares that was generated, or that the reshare replaces
-    k: int  # number of the reshare attempt (ballot); 0 for a key generation
-    digest: bytes  # 32 bytes: hash of the key generation's or reshare's description; empty if there is none yet
-    party: bytes  # 32 bytes: the signer's public identity key
-    body: dict[str, Any]  # fields that only this kind of receipt has, such as the proof in `STORED`
 
 
 @dataclass(frozen=True)
@@ -60,46 +43,6 @@ class Bundle:
             "receipts": [each.hex() for each in self.receipts],
             "preimage": self.preimage.hex() if self.preimage is not None else None,
         }
-
-
-class _Signed(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    payload: bytes
-    signature: bytes
-
-
-def issue(
-    identity: Identity,
-    *,
-    kind: str,
-    subject: bytes,
-    gid: bytes,
-    k: int,
-    digest: bytes,
-    body: dict[str, Any] | None = None,
-) -> bytes:
-    """Return a new receipt, signed with this party's identity key."""
-    receipt = Receipt(1, kind, subject, gid, k, digest, identity.public, body or {})
-    payload = msgspec.msgpack.encode(receipt, order="sorted")
-    return msgspec.msgpack.encode(_Signed(payload, identity.sign(TAG, payload)))
-
-
-def parse(encoded: bytes) -> Receipt:
-    """Decode a receipt and verify its signature. Raises BadReceipt if the bytes or the signature are not valid."""
-    if len(encoded) > MAX_BYTES:
-        raise BadReceipt(f"a receipt must have at most {MAX_BYTES} bytes")
-    try:
-        signed = msgspec.msgpack.decode(encoded, type=_Signed)
-        receipt = msgspec.msgpack.decode(signed.payload, type=Receipt)
-    except (msgspec.DecodeError, msgspec.ValidationError, RecursionError) as error:
-        raise BadReceipt("these bytes are not a receipt") from error
-    if receipt.version != 1 or receipt.kind not in KINDS:
-        raise BadReceipt("unknown version or kind of receipt")
-    fixed = (receipt.subject, receipt.gid, receipt.party)
-    if any(len(field) != 32 for field in fixed) or len(receipt.digest) not in (0, 32) or not 0 <= receipt.k <= MAX_K:
-        raise BadReceipt("a field of the receipt has a wrong length or value")
-    if len(signed.signature) != 64 or not verify(receipt.party, TAG, (signed.payload,), signed.signature):
-        raise BadReceipt("the receipt is not signed by the party that it names")
-    return receipt
 
 
 def fingerprint(encoded: bytes) -> bytes:
@@ -165,7 +108,7 @@ def find_by_gid(gid: bytes, parties: Iterable[bytes]) -> list[tuple[bytes, Recei
 def find_by_gids(gids: Iterable[bytes]) -> list[list[Receipt]]:
     """Return the receipts about each of these sets of shares, the oldest first."""
     found = fetch_each("SELECT encoded FROM keys_receipt WHERE gid = %s ORDER BY id", [[gid] for gid in gids])
-    return [[_payload(encoded) for (encoded,) in rows] for rows in found]
+    return [[parse_unverified(encoded) for (encoded,) in rows] for rows in found]
 
 
 def _read(condition: str, parameters: list[Any]) -> list[tuple[bytes, Receipt]]:
@@ -174,11 +117,7 @@ def _read(condition: str, parameters: list[Any]) -> list[tuple[bytes, Receipt]]:
     Their signatures are not verified again, because only verified receipts are stored.
     """
     rows = fetch(f"SELECT encoded FROM keys_receipt WHERE {condition} ORDER BY id", parameters)  # noqa: S608
-    return [(encoded, _payload(encoded)) for (encoded,) in rows]
-
-
-def _payload(encoded: bytes) -> Receipt:
-    return msgspec.msgpack.decode(msgspec.msgpack.decode(encoded, type=_Signed).payload, type=Receipt)
+    return [(encoded, parse_unverified(encoded)) for (encoded,) in rows]
 
 
 def store_statement(*, subject: bytes, digest: bytes, preimage: bytes) -> None:

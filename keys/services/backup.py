@@ -4,10 +4,8 @@ A backup contains everything that another vertex needs to use the share, except 
 this state, a restored backup would let a banned party continue its attack (cryptography.md, section 9).
 """
 
-import base64
-import binascii
 from datetime import UTC, datetime
-from typing import Annotated, Final, Literal
+from typing import Annotated
 from uuid import UUID
 
 from celery import shared_task
@@ -17,11 +15,12 @@ from django.utils import timezone
 from msgspec import Meta
 
 from audit import services as audit
+from keys.backup_container import BACKUP, FORMAT, Container
 from keys.caller import check_caller
 from keys.calls import operations, worker_calls
-from keys.calls.sealed_secrets import SealError, seal
 from keys.models import ApiUser, KeyShare, Operation, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
+from keys.sealing import SealError, seal
 from keys.selectors import key_of
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares import bans
@@ -31,33 +30,10 @@ from keys.shares.storage import share_open
 from keys.stopping import check_running
 from mpc.errors import Malformed
 from mpc.shares import Share, UncheckedShare
-from mpc.wire import Count, Hash, Identities, Message, SecretMessage, decode, encode
+from mpc.wire import Count, Hash, Identities, SecretMessage, decode, encode
 from vertex.errors import ApiError
 
-FORMAT: Final = "vertex-backup/1"
-# Values of `purpose` for `seal`: a backup encrypted to the backup key, and one encrypted to a vertex.
-BACKUP, TO_VERTEX = "backup", "backup to a vertex"
-Kind = Literal["plaintext", "encrypted", "vertex"]
 Seconds = Annotated[int, Meta(ge=0, lt=2**37)]  # Unix time in seconds
-
-
-class Container(Message):
-    """A backup as it is sent, in base64. ``body``: a `Content`, plain or sealed to the backup key or to one vertex."""
-
-    format: Literal["vertex-backup/1"]
-    kind: Kind
-    body: bytes
-
-    def text(self) -> str:
-        return base64.b64encode(encode(self)).decode()
-
-    @staticmethod
-    def parse(text: str) -> "Container":
-        """Decode a backup from its base64 text. Raise Malformed if the text is not a backup."""
-        try:
-            return decode(Container, base64.b64decode(text, validate=True))
-        except (binascii.Error, ValueError) as error:
-            raise Malformed("not a backup of a key share") from error
 
 
 class Content(SecretMessage):

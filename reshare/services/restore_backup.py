@@ -16,11 +16,12 @@ from django.dispatch import receiver
 from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer, decide
+from keys.backup_container import TO_VERTEX, Container
 from keys.calls import abandoned, operations, worker_calls
 from keys.calls.sealed_secrets import box_public, open_in_worker, seal_to_workers
 from keys.models import ApiUser, KeyShare, Operation, PartyIdentity
 from keys.services import reactivation
-from keys.services.backup import TO_VERTEX, Container, Content, backup_mode, parse_content
+from keys.services.backup import Content, backup_mode, parse_content
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares.identities import identity_import
 from keys.shares.storage import journal_name, share_row_from_journal, share_store

@@ -1,4 +1,4 @@
-"""Verification of a file that proves moves of keys. This needs neither a database nor a network.
+"""Verification of a file that proves moves of keys. This needs neither Django nor a network.
 
 `vertex-client proof` writes the file. Each line is a JSON object: a move with its decision, or a key with its receipts.
 The parties' receipts are signed, decisions are not. So auditors compare the decisions with the event log.
@@ -9,15 +9,16 @@ The line of a move states the `format`. Files without it have format 1.
 import json
 import re
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from audit import services as audit
-from keys.receipts import receipts
-from keys.selectors import public_key_hex
+from audit import chain
+from keys.receipts import signed as receipts
 from mpc.errors import ProtocolError
 from mpc.identity import encode_keygen_id
 from mpc.reshare import ReshareStatement, verify_preimage
+from mpc.schemes import scheme_of
 
 FORMAT = 1
 
@@ -55,16 +56,21 @@ def verify(lines: Iterable[str]) -> tuple[list[Decided], list[Verdict]]:
 
     If the same old shares were in several moves, the best proof counts.
     """
-    decided: dict[str, Decided] = {}
+    return verify_numbered(enumerate(lines, 1))
+
+
+def verify_numbered(lines: Iterable[tuple[int, str]]) -> tuple[list[Decided], list[Verdict]]:
+    """Do `verify` for lines that come with their numbers."""
+    moves: list[tuple[Decided, list[dict[str, Any]]]] = []  # joined files can have a move twice
     facts: dict[str, list[dict[str, Any]]] = {}
     verdicts: dict[str, Verdict] = {}
-    for number, line in enumerate(lines, 1):
+    for number, line in lines:
         try:
             entry = json.loads(line)
             _check_format(entry.get("format", "vertex-moves/1"))
             if "key" not in entry:
-                decided[entry["move_id"]] = _decided(entry["move_id"], entry["decision"])
                 facts[entry["move_id"]] = []
+                moves.append((_decided(entry["move_id"], entry["decision"]), facts[entry["move_id"]]))
                 continue
             shown = entry["key"]["facts"]
             facts[entry["move_id"]].append(shown)
@@ -73,14 +79,20 @@ def verify(lines: Iterable[str]) -> tuple[list[Decided], list[Verdict]]:
             shares = json.dumps([shown["public_key"], shown["old"], shown["gid"]])
             if shares not in verdicts or len(verdict.missing) < len(verdicts[shares].missing):
                 verdicts[shares] = verdict
-        except (LookupError, TypeError, AttributeError, ValueError, receipts.BadReceipt, ProtocolError) as error:
+        except (LookupError, TypeError, AttributeError, ValueError, RecursionError, ProtocolError) as error:
             raise BadProof(f"line {number}: {error}") from error
-    if not decided:
+    if not moves:
         raise BadProof("it contains no move")
-    for move, shown_facts in facts.items():
-        if audit.statement_hash({"keys": shown_facts}).hex() != decided[move].all_facts:
-            raise BadProof(f"move {move}: operators were not shown exactly these keys")
-    return list(decided.values()), list(verdicts.values())
+    for decided, shown_facts in moves:
+        _check_shown(decided, shown_facts)
+    return list(dict.fromkeys(decided for decided, _ in moves)), list(verdicts.values())
+
+
+def _check_shown(decided: Decided, facts: list[dict[str, Any]]) -> None:
+    with suppress(ValueError):  # such facts have no hash
+        if chain.statement_hash({"keys": facts}).hex() == decided.all_facts:
+            return
+    raise BadProof(f"move {decided.move}: operators were not shown exactly these keys")
 
 
 def _check_format(name: str) -> None:
@@ -93,7 +105,7 @@ def _check_format(name: str) -> None:
 
 def _decided(move: str, decision: Mapping[str, Any]) -> Decided:
     statement = decision["statement"]
-    if audit.statement_hash(statement).hex() != decision["statement_hash"]:
+    if chain.statement_hash(statement).hex() != decision["statement_hash"]:
         raise BadProof("the decision's statement does not have the stated hash")
     by = str(decision["decided_by"] or "")
     return Decided(str(move), str(decision["state"]), by, decision["statement_hash"], str(statement["all_facts"]))
@@ -125,7 +137,6 @@ def _check_quorums(attempt: ReshareStatement, facts: Mapping[str, Any]) -> None:
         if (shown["parties"].keys(), shown["threshold"]) != (set(map(encode_keygen_id, parties)), threshold):
             raise BadProof(f"{facts['name']} was moved to or from other parties than the operators were shown")
     # A vertex that joins doesn't know the id of the old shares (`gid`).
-    if facts["public_key"] != public_key_hex(attempt.old.scheme, attempt.public_key) or (
-        facts["gid"] and facts["gid"] != attempt.old.gid.hex()
-    ):
+    public_key = scheme_of(attempt.old.scheme).external_key(attempt.public_key).hex()
+    if facts["public_key"] != public_key or (facts["gid"] and facts["gid"] != attempt.old.gid.hex()):
         raise BadProof(f"{facts['name']}: the receipts are about other shares")

@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from django.core.management import CommandError, call_command
 
 from audit import verify as offline
+from audit.files import SEGMENT_HEADER
 from audit.models import AuditHead, Event
 from audit.services import head_sign
 from keys.services.audit_head import head_data
@@ -79,7 +80,7 @@ DAMAGES: dict[str, tuple[Callable[[Lines], Lines], str]] = {
     "tail and head cut": (lambda lines: lines[:3], "event 3: no signed head follows"),
     "head deleted": (lambda lines: lines[:5], "event 5: no signed head follows"),
     "head only": (lambda lines: lines[5:], "event 1: is no longer there"),
-    "empty": (lambda lines: [], "event 1: is missing: the file holds no event"),
+    "only a format": (lambda lines: [SEGMENT_HEADER], "event 1: is missing: the file holds no event"),
     "a foreign line": (lambda lines: [*lines, "{}"], "event 6: can't be read: line 7: not an exported event"),
     "a head's vertex changed": (
         replaced(r"\"vertex\":\"a\"", r"\"vertex\":\"b\""),
@@ -96,7 +97,6 @@ DAMAGES: dict[str, tuple[Callable[[Lines], Lines], str]] = {
 }
 # For each case: how the file is damaged, the first line that can't be read, and what is wrong with it.
 UNREADABLE: dict[str, tuple[Callable[[Lines], Lines], int, str]] = {
-    "a blank line": (lambda lines: [*lines[:2], "", *lines[2:]], 3, "not an exported event"),
     "not JSON": (lambda lines: ["nonsense", *lines], 1, "not an exported event"),
     "not an object": (lambda lines: [lines[0], "[7]", *lines[2:]], 2, "not an exported event"),
     "number is a boolean": (replaced('"seq":3', '"seq":true'), 3, "not an exported event"),
@@ -114,10 +114,8 @@ UNREADABLE: dict[str, tuple[Callable[[Lines], Lines], int, str]] = {
     ),
     "not canonical": (replaced('"n":1', '"n": 1'), 1, "not an exported event in canonical form"),
     "a field twice": (replaced('"seq":1', '"seq":1,"seq":1'), 1, "not an exported event in canonical form"),
-    "carriage returns": (lambda lines: [line + "\r" for line in lines], 1, ""),
     "cut within a line": (lambda lines: [*lines[:2], lines[2][:40]], 3, ""),
     "not ASCII": (lambda lines: [lines[0].replace("thing", "thing\u00e9")], 1, "not ASCII text"),
-    "a line that is too long": (lambda lines: [lines[0], "x" * 300_000], 2, "longer than any"),
     "an empty head": (lambda lines: [*lines[:5], '{"head":"{}","signature":""}'], 6, "not an exported head"),
     "a head not canonical": (
         replaced('"signature":"30', '"signature": "30'),
@@ -173,7 +171,7 @@ def pem_of(key: ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey) -> bytes
     [
         pytest.param(["absent.jsonl"], "No such file", id="no file"),
         pytest.param(["."], "Is a directory", id="a directory"),
-        pytest.param(["log.jsonl", "--key", "absent.pem"], "absent.pem: ", id="no key file"),
+        pytest.param(["log.jsonl", "--key", "absent.pem"], "absent.pem can't be read", id="no key file"),
         pytest.param(["log.jsonl", "--key", "log.jsonl"], "not a public key in PEM", id="key is not PEM"),
         pytest.param(["log.jsonl", "--key", "other.pem"], "not a public key on P-256", id="key of another kind"),
         pytest.param(["log.jsonl", "--key", "p384.pem"], "not a public key on P-256", id="key on another curve"),
@@ -187,7 +185,7 @@ def pem_of(key: ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey) -> bytes
         pytest.param(
             ["log.jsonl", "--against", "empty"], "empty: the file contains no signed head", id="empty file of heads"
         ),
-        pytest.param(["log.jsonl", "--against", "absent"], "absent: ", id="no file of heads"),
+        pytest.param(["log.jsonl", "--against", "absent"], "absent can't be read", id="no file of heads"),
     ],
 )
 def test_invalid_arguments_exit_with_status_2(

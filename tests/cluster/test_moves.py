@@ -72,7 +72,7 @@ def test_keys_move_with_one_decision_at_each_vertex(cluster: Cluster, quorum: Qu
         with pytest.raises(BadProof, match=reason):
             verify(changed)
     written.write_bytes(b"\xff")
-    assert "CommandError: the file is not correct" in verify_offline(written).stderr
+    assert verify_offline(written).returncode == 2
 
 
 def test_receipts_of_an_earlier_reshare_prove_nothing(quorum: Quorum) -> None:

@@ -14,15 +14,16 @@ from django.db import DatabaseError
 
 from audit import chain, log
 from audit.exported import UnreadableInput, verify_files
-from audit.verify import add_checks, checks_of
+from audit.verify import UNVERIFIED, add_checks, checks_of
 
 
 class Command(BaseCommand):
     help = "Check the audit log's hash chain and signed heads. If an event is bad, name the first one and exit with 1."
+    requires_system_checks = ()  # a failed system check would exit with 1
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("segments", type=Path, nargs="*", help="files of the sealed segments, in order")
-        parser.add_argument("--file", type=Path, help="an exported log instead of the table")
+        parser.add_argument("--file", type=Path, help="an exported log instead of the table; - is standard input")
         add_checks(parser, key="--pubkey")
 
     def handle(
@@ -42,7 +43,8 @@ class Command(BaseCommand):
             report = log.verify_table(checks, segments) if file is None else verify_files([*segments, file], checks)
         except chain.Broken as error:
             raise CommandError(f"the audit log failed the check: {error}") from error
-        except (UnreadableInput, OSError, DatabaseError) as error:
+        except (UnreadableInput, DatabaseError) as error:
+            self.stdout.write(UNVERIFIED)
             raise CommandError(f"the audit log was not checked: {error}", returncode=2) from error
         for line in report.lines():
             self.stdout.write(line)

@@ -57,7 +57,7 @@ def read_lines(path: Path, limit: int = MAX_LINE) -> Iterator[tuple[int, str]]:
 
 def lines_of(file: io.BufferedReader, name: str, limit: int = MAX_LINE) -> Iterator[tuple[int, str]]:
     """Yield the lines of an open file, such as standard input, like `read_lines`. `name` names it in errors."""
-    text = io.TextIOWrapper(file, _encoding(file.peek(4)[:4]), errors="surrogateescape")
+    text = io.TextIOWrapper(file, encoding_of(file.peek(4)[:4]), errors="surrogateescape")
     try:
         for number, line in enumerate(iter(lambda: text.readline(limit + 1), ""), 1):
             if len(line.removesuffix("\n")) > limit:
@@ -76,12 +76,17 @@ def lines_of(file: io.BufferedReader, name: str, limit: int = MAX_LINE) -> Itera
 def decode(data: bytes, name: str) -> str:
     """Return the text of saved bytes, like `read_text`. `name` names them in errors."""
     try:
-        text = data.decode(_encoding(data), "surrogateescape")
+        text = data.decode(encoding_of(data), "surrogateescape")
     except UnicodeError:
         raise _damaged(name) from None
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     _check_text(text, name, 1)
     return text
+
+
+def encoding_of(start: bytes) -> str:
+    """Return the encoding of a file that begins with these bytes."""
+    return next((encoding for mark, encoding in MARKS if start.startswith(mark)), "utf-8-sig")
 
 
 @contextmanager
@@ -91,10 +96,6 @@ def _opened(path: Path) -> Iterator[io.BufferedReader]:
             yield file
     except OSError as error:
         raise InputError(f"{path} can't be read: {error.strerror}") from error
-
-
-def _encoding(start: bytes) -> str:
-    return next((encoding for mark, encoding in MARKS if start.startswith(mark)), "utf-8-sig")
 
 
 def _check_text(text: str, name: str, first_line: int) -> None:

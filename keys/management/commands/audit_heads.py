@@ -13,6 +13,7 @@ from django.core.management.base import BaseCommand, CommandError
 from keys.receipts.audit_heads import countersign_heads
 from keystore import KeystoreError
 from mpc.identity import decode_keygen_id
+from vertex_input.values import unquoted
 
 
 class Command(BaseCommand):
@@ -23,7 +24,7 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, party: str, **options: Any) -> None:
         try:
-            lines = list(countersign_heads(decode_keygen_id(party)))
+            lines = list(countersign_heads(decode_keygen_id(unquoted(party).lower())))
         except ValueError as error:
             raise CommandError(f"not a keygen id: {error}") from error
         except KeystoreError as error:

@@ -3,7 +3,8 @@
 Run it with the database user who owns the tables, because no other user can delete events.
 """
 
-from argparse import ArgumentParser
+import re
+from argparse import ArgumentParser, ArgumentTypeError
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,16 @@ from audit.exported import UnreadableInput
 from audit.heads import PublicKey
 from audit.services import seal
 from keys import vertex_identity
+from vertex_input.values import unquoted
+
+MAX_DAYS = 36_500
+
+
+def _days(text: str) -> int:
+    found = re.fullmatch(r"([0-9]{1,5}) *(d|days?)?", unquoted(text).lower())
+    if not found or int(found[1]) > MAX_DAYS:
+        raise ArgumentTypeError(f"must be a whole number of days from 0 to {MAX_DAYS:,}")
+    return int(found[1])
 
 
 class Command(BaseCommand):
@@ -24,9 +35,12 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("directory", type=Path, help="existing directory for the segment, outside the database")
-        parser.add_argument("--keep-days", type=int, default=90, help="keep the events of so many days (default: 90)")
+        parser.add_argument("--keep-days", type=_days, default=90, help="days of events to keep (default: 90)")
 
     def handle(self, *args: Any, directory: Path, keep_days: int, **options: Any) -> None:
+        if not directory.is_dir():
+            cause = f"{directory} is not a directory"
+            raise CommandError(f"nothing was deleted, because the segment can't be written: {cause}")
         with connection.cursor() as cursor:
             cursor.execute("SELECT has_table_privilege('audit_event', 'DELETE')")
             if not cursor.fetchone()[0]:

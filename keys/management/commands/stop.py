@@ -11,8 +11,10 @@ class Command(BaseCommand):
     help = "Stop this vertex: it signs, deals, exports and backs up nothing until two operators start it again."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        parser.add_argument("reason", nargs="?", default="", help="the reason, for the event log")
+        parser.add_argument("reason", nargs="*", help="the reason, for the event log")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        row = stopping.stop(actor="system", reason=options["reason"])
+        # A reason without quotes, or in another encoding, must not prevent the stop.
+        reason = " ".join(options["reason"]).encode(errors="replace").decode()
+        row = stopping.stop(actor="system", reason=reason)
         self.stdout.write(f"stopped by {row.stopped_by} at {row.stopped_at:%Y-%m-%d %H:%M:%S} UTC")

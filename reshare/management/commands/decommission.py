@@ -11,6 +11,11 @@ from django.core.management.base import BaseCommand, CommandError
 
 from reshare.services.decommission import decommission
 from vertex.errors import ApiError
+from vertex_input.values import unquoted
+
+
+def key_id(text: str) -> UUID:
+    return UUID(unquoted(text))
 
 
 class Command(BaseCommand):
@@ -20,7 +25,7 @@ class Command(BaseCommand):
     )
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("key_id", type=UUID)
+        parser.add_argument("key_id", type=key_id)
         parser.add_argument(
             "--abandon",
             action="store_true",

@@ -1,5 +1,6 @@
 """Tests of backups of single shares. A restored share is suspended until an operator agrees."""
 
+import textwrap
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -161,6 +162,14 @@ def test_backups_are_made_and_restored_only_in_the_configured_mode(vertex: Verte
         with pytest.raises(ApiError) as error:
             restore(vertex, party, backup["key_share"])
         assert error.value.err_type == "server_share_backup_setting_disabled"
+
+
+def test_wrapped_backup_is_restored(vertex: Vertex, settings: Any) -> None:
+    settings.VERTEX_BACKUP = "plaintext"
+    party = vertex.keygen("ab", 2, "ed25519")[0]
+    wrapped = "\ufeff" + "\r\n".join(textwrap.wrap(export(vertex, party)["key_share"], 76)) + "\r\n"
+    delete_all_traces(party)
+    assert restore(vertex, party, wrapped).state == Operation.State.DONE
 
 
 @pytest.mark.parametrize("text", ["", "!", "AAAA", "kw==", "x" * 100])

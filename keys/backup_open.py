@@ -1,0 +1,94 @@
+"""`vertex backup_open` decrypts a backup with the backup key, and encrypts it again for one vertex.
+
+Run it on the host that has the backup key. It needs neither settings nor Django.
+"""
+
+import os
+import re
+import sys
+from argparse import ArgumentParser
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+
+from keys.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
+from keys.sealing import SealError, seal, unseal
+from mpc.errors import Malformed
+from vertex.standalone import Failed, run
+from vertex_input.errors import InputError
+from vertex_input.inputs import STANDARD_INPUT, name_of, parse_json, read_input
+from vertex_input.values import unquoted
+
+HELP = "Open an encrypted backup with the backup key and seal it to a vertex. --new: make a key."
+
+
+def add_arguments(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "backup",
+        type=Path,
+        nargs="?",
+        default=STANDARD_INPUT,
+        help="file with the backup, or with the API's whole answer (default: standard input)",
+    )
+    parser.add_argument("--new", action="store_true", help="write a new backup key to --key, print its public half")
+    parser.add_argument("--key", type=Path, required=True, help="file of the private half, 32 bytes in hex")
+    parser.add_argument("--vertex", help="the vertex's box key in hex; its refusal of the encrypted backup names it")
+
+
+def perform(*, backup: Path, new: bool, key: Path, vertex: str | None, **options: Any) -> Iterator[str]:
+    """Yield the backup for the vertex, or the public half of a new key. Raise Failed."""
+    try:
+        yield _new_key(key) if new else _reseal(backup, key, vertex)
+    except (InputError, Malformed, SealError) as error:
+        raise Failed(f"the backup was not opened: {error}") from error
+
+
+def _new_key(path: Path) -> str:
+    key = X25519PrivateKey.generate()
+    try:
+        with open(path, "x", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+            file.write(key.private_bytes_raw().hex())
+    except OSError as error:
+        raise Failed(f"no key was made: {path} can't be created: {error.strerror}") from error
+    return key.public_key().public_bytes_raw().hex()
+
+
+def _reseal(backup: Path, key: Path, vertex: str | None) -> str:
+    if not vertex:
+        raise InputError("--vertex is missing: send the backup to the vertex, whose refusal names its box key")
+    box = _key_in(vertex, "--vertex")
+    private = X25519PrivateKey.from_private_bytes(_key_in(read_input(key), name_of(key)))
+    container = Container.parse(_backup_in(read_input(backup), name_of(backup)))
+    if container.kind != "encrypted":
+        raise Failed("this backup is not encrypted to a backup key: send it to the vertex as it is")
+    body = box + seal(box, unseal(private, container.body, BACKUP), TO_VERTEX)
+    return Container(format=FORMAT, kind="vertex", body=body).text()
+
+
+def _key_in(text: str, name: str) -> bytes:
+    found = re.fullmatch(r"(?:0x)?([0-9a-f]{64})", "".join(unquoted(text).lower().split()))
+    if not found:
+        raise InputError(f"{name} must be 64 hex digits")
+    return bytes.fromhex(found[1])
+
+
+def _backup_in(text: str, name: str) -> str:
+    """Return the backup in the API's answer. Return any other text unchanged."""
+    if not text.lstrip().startswith("{"):
+        return text
+    backup = parse_json(text, name).get("key_share")
+    if not isinstance(backup, str):
+        raise InputError(f"{name} has no field key_share: only the first answer of a successful export has it")
+    return backup
+
+
+def main(arguments: list[str] | None = None, prog: str = "python -m keys.backup_open") -> int:
+    parser = ArgumentParser(prog=prog, description=HELP)
+    add_arguments(parser)
+    return run(perform, parser, arguments)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

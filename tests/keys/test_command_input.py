@@ -1,0 +1,77 @@
+"""Tests of the management commands with files and arguments as people write them."""
+
+import json
+
+import pytest
+from django.core.management import CommandError, call_command
+
+from audit.models import Event
+from keys.models import Operator, Stop
+from mpc.identity import encode_keygen_id
+from tests.saved import pipe_in, saved_forms
+
+pytestmark = pytest.mark.django_db
+ZOE = {"username": "zoë", "groups": ["approver"], "account": "https://id.example 1"}
+BEN = {"username": "ben", "groups": ["viewer"]}
+
+
+@pytest.fixture
+def ensure(monkeypatch, capsys):
+    def run(data, *arguments):
+        pipe_in(monkeypatch, data if isinstance(data, bytes) else json.dumps(data).encode())
+        call_command("ensure_operators", *arguments)
+        return capsys.readouterr().out
+
+    return run
+
+
+def test_saved_file_of_operators_means_the_same(ensure, tmp_path):
+    assert ensure([ZOE]) == "1 operators, changed: zoë\n"
+    unchanged = "1 operators, changed: none\n"
+    for form, data in saved_forms(json.dumps([ZOE], indent=2, ensure_ascii=False)).items():
+        assert ensure(data) == unchanged, form
+    untidy = {"username": " zoe\u0308 ", "groups": ["Approver "], "account": " https://id.example  1\r"}
+    (tmp_path / "operators").write_text(json.dumps([untidy]))
+    assert ensure(b"", str(tmp_path / "operators")) == unchanged
+
+
+REFUSED = {
+    "empty": (b"\r\n", "standard input is empty"),
+    "a trailing comma": (b'[\n{"username": "ben", "groups": [],}]', "line 2 column 3[34]"),
+    "a field twice": (b'[{"username": "ben", "groups": ["viewer"], "groups": ["approver"]}]', "groups.* twice"),
+    "a bad second entry": ([BEN, ZOE | {"groups": ["approvers"]}], "operator 2: unknown groups: approvers.* approver,"),
+    "a weak password": ([BEN, ZOE | {"password": "hunter2"}], "operator 2: This password is too short"),
+    "a name twice": ([BEN, BEN | {"groups": ["approver"]}], "operator 2: .*same username"),
+    "an account twice": ([ZOE, BEN | {"account": ZOE["account"]}], "operator 2: .*account"),
+    "an account without issuer": ([BEN | {"account": "1001"}], "operator 1: .*<issuer> <subject>"),
+    "deep nesting": (b"[" * 100_000, "nested too deeply"),
+}
+
+
+@pytest.mark.parametrize(("data", "cause"), REFUSED.values(), ids=REFUSED)
+def test_bad_file_of_operators_changes_nothing_and_names_the_place(ensure, data, cause):
+    with pytest.raises(CommandError, match=cause) as refused:
+        ensure(data)
+    assert "hunter2" not in str(refused.value)
+    assert not Operator.objects.exists()
+    assert not Event.objects.exists()
+
+
+def test_stop_takes_any_reason():
+    call_command("stop", "key", "was", "stolen\udcff")
+    assert Stop.objects.get().reason == "key was stolen?"
+
+
+def test_pasted_ids_are_trimmed():
+    with pytest.raises(CommandError, match="has received no head"):
+        call_command("audit_heads", f" {encode_keygen_id(bytes(32)).upper()}\r")
+    with pytest.raises(CommandError, match="the identity key is kept"):
+        call_command("decommission", " 22923953-852F-4F9C-BEFD-0B916ED38412\r")
+
+
+def test_seal_checks_its_arguments_first(tmp_path):
+    for days in ("-90", "9999999999", "3months"):
+        with pytest.raises(CommandError, match="whole number of days from 0 to 36,500"):
+            call_command("audit_seal", str(tmp_path), f"--keep-days={days}")
+    with pytest.raises(CommandError, match="absent is not a directory"):
+        call_command("audit_seal", str(tmp_path / "absent"))

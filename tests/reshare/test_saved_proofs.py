@@ -1,0 +1,79 @@
+"""Tests of proofs of moves as people save them, and of the difference between forged and unreadable."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from django.core.management import CommandError, call_command
+
+from tests.reshare.test_proof_format import STORED
+from tests.saved import pipe_in, saved_forms, unreadable_files
+
+CHECKOUT = Path(__file__).resolve().parents[2]
+PROOF = STORED.read_text()
+CHANGED = PROOF.replace('"threshold": 2', '"threshold": 3')
+
+
+@pytest.fixture
+def run(capsys, tmp_path):
+    def verify(proof):
+        if isinstance(proof, bytes):
+            (tmp_path / "proof").write_bytes(proof)
+            proof = tmp_path / "proof"
+        try:
+            call_command("verify_moves", proof)
+        except CommandError as error:
+            return error.returncode, capsys.readouterr().out + str(error)
+        return 0, capsys.readouterr().out
+
+    return verify
+
+
+def test_saved_proof_gives_the_same_result_and_a_change_is_still_detected(run, monkeypatch):
+    clean = run(STORED)
+    assert clean[0] == 0
+    for form, data in saved_forms(PROOF).items():
+        assert run(data) == clean, form
+        pipe_in(monkeypatch, data)
+        assert run("-") == clean, form
+    for form, data in saved_forms(CHANGED).items():
+        code, printed = run(data)
+        assert (code, "other parties than the operators were shown" in printed) == (1, True), form
+
+
+def test_error_counts_blank_lines_too(run):
+    assert "line 4: " in run(b"\n\n" + CHANGED.encode())[1]
+
+
+def test_unreadable_proof_is_neither_correct_nor_forged(run, tmp_path):
+    for path, cause in unreadable_files(tmp_path).items():
+        code, printed = run(path)
+        assert code == 2, printed
+        assert all(part in printed for part in (str(path), cause, "nothing was verified")), printed
+
+
+def test_junk_in_a_proof_fails_the_check(run):
+    for data in (b"<html>\n" + PROOF.encode(), PROOF.encode() + b"\xff\n", PROOF.encode() + b"[" * 100_000):
+        assert run(data)[0] == 1
+    assert run(CHANGED.encode() + b'{"format": "vertex-moves/2"}\n')[0] == 1
+
+
+def test_repeated_move_hides_no_key_that_operators_were_not_shown(run):
+    renamed = PROOF.replace('"name": "', '"name": "not shown: ')
+    code, printed = run((renamed + PROOF).encode())
+    assert (code, "operators were not shown exactly these keys" in printed) == (1, True)
+    assert run((PROOF + PROOF).encode()) == run(STORED)
+
+
+def test_unsigned_text_adds_no_line_to_the_result(run):
+    code, printed = run(PROOF.replace('"decided_by": "admin"', f'"decided_by": {json.dumps("a" + chr(10))}').encode())
+    assert (code, r"taken by a\n, statement" in printed) == (0, True)
+
+
+def test_proof_is_checked_without_settings_and_django():
+    code = "import runpy, sys; sys.modules['django'] = None; runpy.run_module('reshare.verify_moves', None, '__main__')"
+    command = [sys.executable, "-c", code, STORED, "--no-color", "-v", "0"]
+    done = subprocess.run(command, cwd=CHECKOUT, env={}, capture_output=True, text=True)
+    assert (done.returncode, done.stderr, done.stdout[:22]) == (0, "", "1 of 1 keys have moved")

@@ -1,0 +1,41 @@
+"""The forms in which editors and shells save the same text."""
+
+import codecs
+import io
+import sys
+
+
+def saved_forms(text):
+    """Return the bytes of each form, by the form's name."""
+    windows = text.replace("\n", "\r\n")
+    untidy = "\n \n" + "".join(f"  {line} \t\n\n" for line in text.splitlines())
+    return {
+        "byte-order mark": codecs.BOM_UTF8 + text.encode(),
+        "CRLF": windows.encode(),
+        "UTF-16": windows.encode("utf-16"),
+        "UTF-16, big-endian": codecs.BOM_UTF16_BE + text.encode("utf-16-be"),
+        "blank lines and spaces": untidy.encode(),
+        "no last line break": text.rstrip("\n").encode(),
+        "all at once": untidy.replace("\n", "\r\n").encode("utf-16"),
+    }
+
+
+def pipe_in(monkeypatch, data):
+    """Make these bytes the standard input."""
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(data)))
+
+
+def unreadable_files(folder):
+    """Return paths that are neither an event log nor a proof, each with a part of the message that names the cause."""
+    contents = {
+        "empty": (b"", "is empty"),
+        "blank": (codecs.BOM_UTF8 + b"\r\n \r\n", "is empty"),
+        "picture": (b"\x89PNG\r\n\x1a\n\0\0", "not UTF-8"),
+        "unmarked": ('{"a":1}\n'.encode("utf-16-le"), "UTF-16 without a byte-order mark"),
+        "page": (b"<html>\n<p>Sign in</p>\n", "is not a"),
+        "refusal": (b'{"err_type":"access_denied"}\n', "is not a"),
+    }
+    for name, (data, _) in contents.items():
+        (folder / name).write_bytes(data)
+    causes = {folder / name: cause for name, (_, cause) in contents.items()}
+    return causes | {folder / "absent": "No such file", folder: "Is a directory"}
