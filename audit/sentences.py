@@ -99,6 +99,7 @@ SENTENCES: dict[str, str] = {
     "audit.cut": "The event log lacks events that this vertex has shared with others: the database was restored or cut",
     "audit.head_conflict": "The event log of {subject} contradicts what that party signed before",
     "audit.sealed": "{actor} moved the events {first} to {last} of this log to a file",
+    "authority.refused": "{actor} may not make the call {call}: {reason}",
     "decision.asked": "{actor} asked the operators to decide: “{kind}”, {subject}",
     "decision.passkey_refused": "The passkey of {actor} did not confirm a decision about {subject}",
     "decision.password_refused": "{actor} gave a wrong password for a decision about {subject}",

@@ -121,8 +121,13 @@ def allows(scope: str, route: str) -> bool:
 
     `route` is written as in the URL patterns: ``POST /reshares/<str:name>/abort``.
     """
-    named = re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", route)
+    named = documented(route)
     return scope == "act" or decider_of(named) is None or (scope == "protect" and named in PROTECTING)
+
+
+def documented(route: str) -> str:
+    """Return a route of the URL patterns as the documents write it: ``POST /reshares/{name}/abort``."""
+    return re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", route)
 
 
 def decider_of(route: str) -> Decider | None:

@@ -16,6 +16,7 @@ from vertex.requests import request_id
 
 log = structlog.get_logger()
 PAUSE = timedelta(minutes=1)
+_MAX_CALLER = 200  # length of the column; callers that differ only later are counted together
 _BATCH = 500  # maximum number of callers that one sweep handles
 
 
@@ -30,7 +31,7 @@ def record_refusal(*, action: str, actor: str, subject: str, data: dict[str, Any
     """
     log.warning("refused", kind=action, actor=actor, subject=subject, data=data)
     named = {"request_id": request} if (request := request_id()) else {}
-    row, _ = Refusal.objects.select_for_update().get_or_create(action=action, caller=caller or actor)
+    row, _ = Refusal.objects.select_for_update().get_or_create(action=action, caller=(caller or actor)[:_MAX_CALLER])
     row.actor, row.subject, row.data, row.count = actor, subject, named | data, row.count + 1
     if row.recorded_at is None or row.recorded_at <= timezone.now() - PAUSE:
         _record(row)

@@ -11,7 +11,6 @@ from django.db.models import Model, QuerySet
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.serializers import Serializer
-from rest_framework.views import APIView
 
 from audit.services import OperatorAnswer
 from keys.accounts.tokens import principal_in, user_in
@@ -22,13 +21,14 @@ from keys.request_fields import PageSerializer
 from keys.selectors import READERS, page_after
 from keys.sessions.rooms import Room
 from keys.sessions.services import report_refusal, session_cancel
+from keys.views.refusals import RecordingView
 from vertex.auth import IsAdmin, IsUser
 from vertex.errors import ApiError
 
 M = TypeVar("M", bound=Model | dict[str, Any])
 
 
-class ApiView(APIView):
+class ApiView(RecordingView):
     """A view of the API. It doesn't answer HEAD, because some GETs create something."""
 
     http_method_names = ["get", "post", "delete"]
