@@ -50,13 +50,23 @@ _READY = f"""
 """  # noqa: S608 - both parts are constants
 _HAS_PLACE = f"SELECT FROM reshare_move AS move WHERE ({_PLACES}) > 0 AND id = %s AND state = 'approved'"
 _WITH_MOVE = "SELECT {move}, {key} FROM reshare_movedkey AS key JOIN reshare_move AS move ON move.id = move_id"
+# The oldest undecided move that names a share of this party. A refresh gives the key a new share, but keeps the party.
+_WAITING = """
+    SELECT move.id FROM keys_keyshare AS share
+      JOIN reshare_movedkey AS key ON key.share_id = share.id JOIN reshare_move AS move ON move.id = move_id
+     WHERE identity_id = %s AND refused = '' AND move.state = 'waiting' AND move.created_at > statement_timestamp() - %s
+     ORDER BY move.created_at LIMIT 1
+"""
 
 
-def approved_key(share: KeyShare, new_parties: Collection[str], new_threshold: int) -> MovedKey | None:
+def approved_key(
+    share: KeyShare, new_parties: Collection[str], new_threshold: int, *, refresh: bool = False
+) -> MovedKey | None:
     """Return the key of an approved move that allows this reshare, or None. `new_parties` are identities (hex).
 
     Raise ApiError `reshare_conflict` if operators have paused or rejected a move with this reshare, or if the key was
     left out of it. Otherwise the approvals at other vertices could complete the reshare against this vertex's decision.
+    Unless the call is a `refresh`, also raise it for any other reshare of a key whose move waits for its decision.
     """
     # A key that joins a quorum has no `gid` yet. Once it has, its next reshare needs another decision.
     gid = bytes(share.gid).hex() if share.gid is not None else ""
@@ -69,10 +79,23 @@ def approved_key(share: KeyShare, new_parties: Collection[str], new_threshold: i
     parties = sorted(new_parties)
     # An earlier refusal must prevent neither a refresh after a theft, nor the repair of a reshare that hangs.
     repairs = (parties, new_threshold) == (sorted(share.parties), share.threshold) or share.state not in _AT_REST
-    for move, key in fetch(query, [share.id, parties, new_threshold, gid, LIFE], move=Move, key=MovedKey):
-        if not (repairs and (key.refused or move.state == Move.State.REJECTED)):
-            return _checked(move, key)
-    return None
+    rows = fetch(query, [share.id, parties, new_threshold, gid, LIFE], move=Move, key=MovedKey)
+    found = [(move, key) for move, key in rows if not (repairs and (key.refused or move.state == Move.State.REJECTED))]
+    approved = any(move.state == Move.State.APPROVED and not key.refused for move, key in found)
+    if not (approved or refresh) and share.state in _AT_REST:
+        _check_no_move_waits(share)
+    return _checked(*found[0]) if found else None
+
+
+def _check_no_move_waits(share: KeyShare) -> None:
+    """Raise ApiError `reshare_conflict` if operators can still decide about a move of this key."""
+    for (move_id,) in fetch(_WAITING, [share.identity_id, audit.PROPOSAL_LIFE]):
+        decision = audit.open_proposal(kind="move", subject=str(move_id))
+        text = (
+            f"the move {move_id} of this key waits for operators, for at most {audit.PROPOSAL_LIFE.days} days: repeat "
+            "the call once they have approved it. For another reshare, one operator must reject the move first"
+        )
+        raise ApiError("reshare_conflict", text, decision_id=decision.id if decision is not None else None)
 
 
 def check_still_approved(moved_id: int) -> None:

@@ -35,7 +35,7 @@ from reshare.engine.snapshot import attempt_of
 from reshare.engine.status import missing_receipts
 from reshare.evidence import other_attempts, preimages
 from reshare.models import Reshare
-from reshare.orders.moves import check_still_approved
+from reshare.orders.moves import approved_key, check_still_approved
 from reshare.protocol.hello import completion_receipts, highest_k
 from reshare.protocol.old_quorum import old_quorum_of
 from vertex.errors import ApiError
@@ -282,6 +282,9 @@ def _check_may_deal(session: ProtocolSession) -> None:
     check_caller(session.operation)
     if session.reshare.moved_id is not None:
         check_still_approved(session.reshare.moved_id)
+    else:  # a move of this key may have been requested meanwhile
+        row = session.reshare
+        approved_key(session.share, row.new_parties, row.new_threshold, refresh=bool(session.params.get("refresh")))
     if (permit := session.params.get("permit")) is not None:  # policies are not asked if this party joins
         check_again(Permit.from_data(session.share, permit))
 

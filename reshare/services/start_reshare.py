@@ -76,8 +76,7 @@ def joining_request(
     The session later compares the old quorum with `old_threshold` and `expected_pubkey`.
     """
     key = key_of(user=user, key_id=key_id, scheme=scheme)
-    if key.state != KeyShare.State.CREATED:
-        raise ApiError("already_performed_keygen", "this key already has a share: a joining party needs a new key")
+    require(key, "join")
     _check_old_quorum(old_threshold, deletions_required)
     if expected_pubkey is not None and len(expected_pubkey) not in scheme_of(scheme).key_lengths:
         raise ApiError("bad_request_params", f"expected_pubkey does not have the length of an {scheme} key")
@@ -179,7 +178,7 @@ def _open(
         bans.refuse_banned(key, parties)
     refresh = bool(extra.get("refresh"))
     new = [party.hex() for party in parties]
-    moved = approved_key(key, new, threshold)
+    moved = approved_key(key, new, threshold, refresh=refresh)
     permit = None
     if old:
         asked: dict[str, Any] = {"refresh": refresh, "decided": moved is not None, "api_key": operation.token}
