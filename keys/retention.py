@@ -14,7 +14,7 @@ from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 
 from audit.models import Decision
 from keys import clock
-from keys.models import ApiKey, Operation, ProtocolSession, RuleCount, UsedSid, WebhookDelivery
+from keys.models import ApiKey, CountedRequest, Operation, ProtocolSession, RuleCount, UsedSid, WebhookDelivery
 from keys.services.users import MADE_WITH
 
 BATCH = 200  # maximum number of rows of each kind that one sweep deletes
@@ -32,6 +32,7 @@ def delete_expired() -> dict[str, int]:
         "operations": _delete(_operations(now), order="finished_at"),
         "deliveries": _delete(_deliveries(now), order="finished_at"),
         "counts": _delete(_counts(now), order="ends"),
+        "counted_requests": _delete(_counted_requests(now), order="ends"),
         "decisions": _delete(_decisions(now), order="created_at"),
         "sessions": _delete_sessions(now),
         "api_keys": _delete_api_keys(now),
@@ -59,6 +60,11 @@ def _deliveries(now: datetime) -> QuerySet[Any]:
 def _counts(now: datetime) -> QuerySet[Any]:
     """Return the rows in which rules have counted calls or amounts, for periods that are over."""
     return RuleCount.objects.filter(ends__lt=int(now.timestamp()) - GRACE)
+
+
+def _counted_requests(now: datetime) -> QuerySet[Any]:
+    """Return the records of signing requests whose repetitions count again."""
+    return CountedRequest.objects.filter(ends__lt=int(now.timestamp()))
 
 
 def _decisions(now: datetime) -> QuerySet[Any]:

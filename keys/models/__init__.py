@@ -4,7 +4,7 @@ from keys.models.boxes import BoxKey
 from keys.models.heads import PeerHead
 from keys.models.node import Inbox, Node, PartyName, Stop
 from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passkey, Policy
-from keys.models.policies import Rule, RuleCount, RuleRequest
+from keys.models.policies import CountedRequest, Rule, RuleCount, RuleRequest
 from keys.models.receipts import Receipt, Statement
 from keys.models.sessions import Operation, ProtocolSession, SessionMessage, UsedSid
 from keys.models.shares import KeyShare, PairState, PartyIdentity, Scheme, ShareExport, key_title
@@ -15,6 +15,7 @@ __all__ = [
     "ApiUser",
     "BoxKey",
     "ConsoleSession",
+    "CountedRequest",
     "Inbox",
     "KeyShare",
     "Node",

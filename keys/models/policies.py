@@ -38,6 +38,17 @@ class RuleCount(models.Model):
         constraints = [models.UniqueConstraint(fields=["rule", "subject", "period"], name="one_count_per_period")]
 
 
+class CountedRequest(models.Model):
+    """A signing request that a rule has counted or has had approved. Its repetitions use up nothing."""
+
+    # The hash of rule and request (`keys.policies.counts.Usage.mark`). A foreign key would lock the rule's row.
+    mark = models.BinaryField(primary_key=True, max_length=32)
+    ends = models.BigIntegerField(db_index=True)  # in seconds since 1970; from then on the request counts again
+
+    class Meta:
+        default_permissions = ()
+
+
 class RuleRequest(models.Model):
     """A question to a rule server. It is deleted once the server has answered or the vertex has stopped waiting.
 

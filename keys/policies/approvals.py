@@ -131,6 +131,19 @@ class NotApproved(Exception):
         self.decision = decision
 
 
+class Rejected(NotApproved):
+    """The error for a call that an operator has rejected recently."""
+
+    def __init__(self, decision: UUID) -> None:
+        super().__init__("an operator rejected this call", decision)
+
+
+def check_not_rejected(call: GuardedCall, rule: Rule) -> None:
+    """Raise Rejected if an operator has recently rejected this call under this rule."""
+    if (last := _last(call, rule)) is not None and last.state == State.REJECTED and _is_recent(last):
+        raise Rejected(last.id)
+
+
 def find_approval(call: GuardedCall, rule: Rule | None = None) -> Decision:
     """Return the decision by which operators have approved this call.
 
@@ -148,7 +161,7 @@ def find_approval(call: GuardedCall, rule: Rule | None = None) -> Decision:
     if last is None or not _is_recent(last):
         raise NotApproved("an operator must approve" if rule is not None else "two operators must approve")
     if last.state == State.REJECTED:
-        raise NotApproved("an operator rejected this call", last.id)
+        raise Rejected(last.id)
     return last
 
 
@@ -159,8 +172,7 @@ def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of:
     the call, if two operators must approve it anyway. A rejection under one of these rules still refuses it.
     """
     for replaced in instead_of:
-        if (last := _last(call, replaced)) is not None and last.state == State.REJECTED and _is_recent(last):
-            raise NotApproved("an operator rejected this call", last.id)
+        check_not_rejected(call, replaced)
     try:
         find_approval(call, rule)
     except NotApproved as missing:

@@ -1,10 +1,9 @@
 """Checks of a call against policies: when the call is made, and again when it takes effect.
 
 All rules of the key's policy and of its user's default policy must pass. Counts and approvals are used up only in the
-transaction in which the call takes effect.
+transaction in which the call takes effect. A repeated signature uses up nothing, but all other checks apply to it.
 """
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -14,15 +13,14 @@ from uuid import UUID
 
 from audit import services as audit
 from keys.models import KeyShare, Policy, Rule
-from keys.policies import approvals
-from keys.policies.approvals import NotApproved
-from keys.policies.builtin import KINDS, Approval, Count
+from keys.policies import approvals, counts
+from keys.policies.approvals import NotApproved, Rejected
+from keys.policies.builtin import KINDS, Approval
+from keys.policies.counts import LimitExceeded, Planned, Usage
 from keys.policies.external import NoServerApproval, ask_server
 from keys.policies.request import Action, GuardedCall
 from vertex.errors import ApiError
 from vertex.postgres.rows import execute_later, fetch
-
-CountId = tuple[UUID, str, int]  # a count's rule, subject and period
 
 
 class Binding(NamedTuple):
@@ -109,7 +107,7 @@ def policy_check(
     operators: bool = False,
     decided: bool = False,
     api_key: str = "",
-    planned: Counter[CountId] | None = None,
+    planned: Planned | None = None,
 ) -> Permit:
     """Check a new call against its policies. Raise Denied if it can't pass now, and record the refusal.
 
@@ -124,17 +122,20 @@ def policy_check(
     bindings = _bindings(key)
     with denials_recorded():
         _check_rules(call, bindings)
-        planned = Counter() if planned is None else planned
+        planned = Planned() if planned is None else planned
         operators = operators or _needs_operators(call, bindings)
-        counts, holding = _claims(call, bindings)
-        for binding, count in counts:
-            _check_count(call, binding, count, planned)
-        for rule in _approvers(holding, operators) if not decided else ():
-            try:
-                approvals.request_approval(call, rule, instead_of=holding if operators else ())
-            except NotApproved as missing:
-                raise Denied(call, rule, str(missing), missing.decision) from missing
-    planned.update({_count_id(call, binding, count): count.amount for binding, count in counts})
+        usages = _usages(call, bindings)
+        with _limits_deny():
+            new = counts.check_limits(usages, planned)
+        holding = [usage for usage in usages if isinstance(usage.claim, Approval)]
+        if operators and not decided:
+            with _operators_deny(call, None):
+                approvals.request_approval(call, instead_of=[usage.rule for usage in holding])
+        for usage in holding if not (operators or decided) else ():
+            with _operators_deny(call, usage.rule):
+                if not _is_approved(usage):
+                    approvals.request_approval(call, usage.rule)
+    planned.add(new)
     return Permit(call, operators, decided, servers=bool(_each_rule_once(bindings, external=True)))
 
 
@@ -172,19 +173,26 @@ def use_permits(permits: Sequence[Permit]) -> None:
     for permit in permits:
         _check_rules(permit.call, bindings)
         _check_server_approvals(permit, bindings)
-    approvers: list[tuple[GuardedCall, Rule | None]] = []
+    usages: list[Usage] = []
+    for_two: list[GuardedCall] = []
     for permit in permits:
         operators = permit.operators or _needs_operators(permit.call, bindings)
-        counts, holding = _claims(permit.call, bindings)
-        for binding, count in counts:
-            _count(permit.call, binding, count)
-        approvers += [(permit.call, rule) for rule in _approvers(holding, operators) if not permit.decided]
+        replaced = operators or permit.decided  # the decision of two operators replaces the approvals of rules
+        usages += [
+            each for each in _usages(permit.call, bindings) if not (replaced and isinstance(each.claim, Approval))
+        ]
+        for_two += [permit.call] if operators and not permit.decided else []
+    with _limits_deny():
+        new = counts.use_up(usages)
     # Use up approvals last, because this locks the event log until the commit.
-    for call, rule in approvers:
-        try:
-            approvals.use_approval(call, rule)
-        except NotApproved as missing:
-            raise Denied(call, rule, str(missing)) from missing
+    for usage in usages:
+        if isinstance(usage.claim, Approval):
+            with _operators_deny(usage.call, usage.rule):
+                check = approvals.use_approval if usage in new else approvals.check_not_rejected
+                check(usage.call, usage.rule)
+    for call in for_two:
+        with _operators_deny(call, None):
+            approvals.use_approval(call)
 
 
 def explain(*, key: KeyShare, action: Action, fields: Mapping[str, Any]) -> list[tuple[Policy, Rule, str | None]]:
@@ -226,10 +234,7 @@ def _bindings(key: KeyShare, *, lock: bool = False) -> list[Binding]:
 
 
 def _each_rule_once(bindings: Iterable[Binding], *, external: bool) -> list[Binding]:
-    """Return one binding of each external or each built-in rule.
-
-    The order is always the same, so that two calls can't deadlock when they lock the counts of several rules.
-    """
+    """Return one binding of each external or each built-in rule, always in the same order."""
     found = {each.rule.pk: each for each in bindings if (each.rule.kind == Rule.EXTERNAL) == external}
     return [found[identifier] for identifier in sorted(found)]
 
@@ -273,49 +278,41 @@ def _check_server_approvals(permit: Permit, bindings: Iterable[Binding]) -> None
             raise Denied(permit.call, rule, "the approval of the rule's server is missing or too old: repeat the call")
 
 
-def _claims(call: GuardedCall, bindings: Iterable[Binding]) -> tuple[list[tuple[Binding, Count]], list[Rule]]:
-    """Return the parts of limits that the call uses up, and the rules for which an operator must approve it."""
-    built_in = _each_rule_once(bindings, external=False)
-    claims = [(each, KINDS[each.rule.kind].claim(call, each.rule.parameters)) for each in built_in]
-    counts = [(each, claim) for each, claim in claims if isinstance(claim, Count)]
-    return counts, [each.rule for each, claim in claims if isinstance(claim, Approval)]
+def _usages(call: GuardedCall, bindings: Iterable[Binding]) -> list[Usage]:
+    """Return the parts of limits and the approvals that the call needs, unless it is a repetition."""
+    return [
+        Usage(call, rule, claim, int(now.timestamp()))
+        for _, rule, now in _each_rule_once(bindings, external=False)
+        if (claim := KINDS[rule.kind].claim(call, rule.parameters)) is not None
+    ]
 
 
-def _approvers(holding: Sequence[Rule], operators: bool) -> Sequence[Rule | None]:
-    """Return the rules that each need an operator's approval, or `[None]` if two operators must approve instead."""
-    return [None] if operators else holding
+def _is_approved(usage: Usage) -> bool:
+    """Return whether an operator has approved the call, or an equal signature. Raise NotApproved after a rejection."""
+    try:
+        approvals.find_approval(usage.call, usage.rule)
+    except Rejected:
+        raise
+    except NotApproved:
+        # Read this last, because an equal request may have used the approval a moment ago.
+        return counts.is_repetition(usage)
+    return True
 
 
-def _check_count(call: GuardedCall, binding: Binding, claim: Count, planned: Mapping[CountId, int]) -> None:
-    count_id = _count_id(call, binding, claim)
-    found = fetch("SELECT amount FROM keys_rulecount WHERE rule_id = %s AND subject = %s AND period = %s", count_id)
-    counted = sum(int(amount) for (amount,) in found)  # ints, because a sum of Decimals would be rounded to 28 digits
-    _check_limit(call, binding.rule, claim, counted + planned.get(count_id, 0) + claim.amount)
+@contextmanager
+def _limits_deny() -> Iterator[None]:
+    try:
+        yield
+    except LimitExceeded as exceeded:
+        raise Denied(exceeded.usage.call, exceeded.usage.rule, str(exceeded)) from exceeded
 
 
-def _count(call: GuardedCall, binding: Binding, claim: Count) -> None:
-    """Add this call to the rule's count.
-
-    The row stays locked until the commit, so that simultaneous calls can't exceed the limit together.
-    """
-    query = """
-        INSERT INTO keys_rulecount AS counted (rule_id, subject, period, ends, amount) VALUES (%s, %s, %s, %s, %s)
-        ON CONFLICT (rule_id, subject, period) DO UPDATE SET amount = counted.amount + excluded.amount
-        RETURNING amount
-    """
-    _check_limit(call, binding.rule, claim, claim.amount)  # an amount above the limit may not fit in the column
-    rule, subject, period = _count_id(call, binding, claim)
-    [(total,)] = fetch(query, [rule, subject, period, period + claim.seconds, claim.amount])
-    _check_limit(call, binding.rule, claim, int(total))
-
-
-def _count_id(call: GuardedCall, binding: Binding, claim: Count) -> CountId:
-    return binding.rule.pk, call.subject, int(binding.now.timestamp()) // claim.seconds * claim.seconds
-
-
-def _check_limit(call: GuardedCall, rule: Rule, claim: Count, total: int) -> None:
-    if total > claim.limit:
-        raise Denied(call, rule, f"this call would exceed the limit of {claim.limit} in {claim.seconds} seconds")
+@contextmanager
+def _operators_deny(call: GuardedCall, rule: Rule | None) -> Iterator[None]:
+    try:
+        yield
+    except NotApproved as missing:
+        raise Denied(call, rule, str(missing), missing.decision) from missing
 
 
 def _reason_now(call: GuardedCall, binding: Binding) -> str | None:
@@ -333,11 +330,10 @@ def _reason_now(call: GuardedCall, binding: Binding) -> str | None:
         if rule.kind == Rule.EXTERNAL:
             ask_server(rule, call, dry_run=True)
             return None
-        claim = KINDS[rule.kind].claim(call, rule.parameters)
-        if isinstance(claim, Count):
-            _check_count(call, binding, claim, {})
-        elif claim is not None:
-            approvals.find_approval(call, rule)
-    except (Denied, NotApproved, NoServerApproval) as refused:
-        return refused.reason if isinstance(refused, Denied) else str(refused)
+        for usage in _usages(call, [binding]):
+            counts.check_limits([usage], Planned())
+            if isinstance(usage.claim, Approval) and not _is_approved(usage):
+                approvals.find_approval(call, rule)
+    except (LimitExceeded, NotApproved, NoServerApproval) as refused:
+        return str(refused)
     return None

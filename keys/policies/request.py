@@ -8,9 +8,10 @@ from uuid import UUID
 
 import msgspec
 
-from keys.message_digest import digest_of
+from keys.message_digest import HASH_ALGOS, digest_of
 from keys.models import KeyShare
 from mpc.hashing import TH
+from mpc.schemes import scheme_of
 
 Action = Literal["sign", "reshare", "refresh", "export", "backup", "delete"]
 ACTIONS: tuple[Action, ...] = get_args(Action)
@@ -81,6 +82,20 @@ class GuardedCall:
             content = {"signed": signed.hex(), "path": path, "tweak": tweak}
         canonical = msgspec.json.encode(content, order="deterministic")
         return TH("call", self.key.id.bytes, self.action.encode(), canonical)
+
+    @cached_property
+    def signature_id(self) -> bytes:
+        """The hash (32 bytes) of the signing key and the signed data. Equal hashes mean interchangeable signatures.
+
+        Unlike `digest`, it stays the same after a reshare. It covers the chain code if there is a path, because two
+        imports of one private key can have different children.
+        """
+        signed, path = self.message or b"", self.request.get("derivation_path") or []
+        if scheme_of(self.key.scheme).pairwise:
+            signed = HASH_ALGOS[self.request.get("hash_algo", "none")](signed)
+        chain_code = bytes(self.key.chain_code or b"") if path else b""
+        derived = msgspec.json.encode([self.key.scheme, self.subject, path, self.request.get("tweak")])
+        return TH("signature", derived, chain_code, signed)
 
     @property
     def message(self) -> bytes | None:

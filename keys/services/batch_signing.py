@@ -1,6 +1,5 @@
 """The call `batch-sign`: several signing requests, each in its own room or all in one room."""
 
-from collections import Counter
 from contextlib import suppress
 from datetime import datetime
 from typing import Any
@@ -10,7 +9,7 @@ from django.db import transaction
 from keys.calls import operations
 from keys.calls.abandoned import require_pending
 from keys.models import ApiUser, KeyShare, Operation
-from keys.policies.check import CountId
+from keys.policies.counts import Planned
 from keys.selectors import key_of
 from keys.services.signing import check_request, sign_request
 from keys.sessions.rooms import Room, group_of
@@ -101,7 +100,7 @@ def _check_requests(
             "batch_too_large",
             f"in one room, requests times counterparties must be at most {MAX_SHARED}: send several smaller batches",
         )
-    planned: Counter[CountId] = Counter()
+    planned = Planned()
     for fields in requests:
         try:
             checked = check_request(key=key, fields=fields, planned=planned)

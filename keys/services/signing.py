@@ -4,7 +4,6 @@ If a session fails after its protocol has begun, no worker runs it again. The cl
 """
 
 import hashlib
-from collections import Counter
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, ClassVar
@@ -18,7 +17,8 @@ from keys.caller import check_api_key
 from keys.calls import operations
 from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Operation, PairState, ProtocolSession
-from keys.policies.check import CountId, Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
+from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
+from keys.policies.counts import Planned
 from keys.policies.request import plain
 from keys.policies.waiting import end_if_refused
 from keys.selectors import key_of
@@ -63,7 +63,7 @@ class Checked:
     event_data: dict[str, Any]
 
 
-def check_request(*, key: KeyShare, fields: dict[str, Any], planned: Counter[CountId] | None = None) -> Checked:
+def check_request(*, key: KeyShare, fields: dict[str, Any], planned: Planned | None = None) -> Checked:
     """Check that this share can sign a request now, alone or in a batch. Raise ApiError if it can't.
 
     ``planned`` counts what earlier requests of the same batch will use up of the policies' limits.

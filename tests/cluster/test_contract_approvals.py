@@ -13,15 +13,15 @@ def test_call_is_approved_and_denied_as_an_approval(new_parties: Callable[..., l
     policy = create_policy(admin, add_built_in_rule(admin, "operator_approval"))
     admin.ok(route("attach-policy-to-key"), {"key_id": first.key_id, "policy_id": policy})
 
-    def waiting() -> str:
-        refusal = try_to_sign(owners)[0]
+    def waiting(**fields: str) -> str:
+        refusal = try_to_sign(owners, **fields)[0]
         [waits] = [row for row in first.user.ok("GET /approvals")["results"] if row["state"] == "pending"]
         assert f"approval {waits['approval_id']}" in refusal.body["err_msg"]
         return f"/approvals/{waits['approval_id']}"
 
     assert admin.ok(f"POST {waiting()}/approve", {"reason": "as agreed"})["state"] == "approved"
     sign(owners)
-    path = waiting()
+    path = waiting(msg="00")
     assert admin.refused(f"POST {path}/deny", {"statement_hash": "00" * 32}) == "policy_validation_failed"
     assert admin.ok(f"POST {path}/deny", {})["state"] == "denied"
     assert admin.refused(f"POST {path}/approve", {}) == "already_voted"

@@ -154,10 +154,10 @@ def test_key_signs_only_what_its_rule_server_approves(admin: Caller, owners: lis
     assert admin.ok(route("delete-policy"), {"policy_id": made}) == {}
 
 
-def try_to_sign(signers: list[Party]) -> list[Answer]:
+def try_to_sign(signers: list[Party], **fields: Any) -> list[Answer]:
     name = room(signers[0], len(signers))
     return parallel_map(
-        signers, lambda party: party.user.call("POST /ed25519/sign", sign_body(party, name), prefer="wait=10")
+        signers, lambda party: party.user.call("POST /ed25519/sign", sign_body(party, name, **fields), prefer="wait=10")
     )
 
 
@@ -198,8 +198,8 @@ def test_call_waits_for_the_approval_of_an_operator(admin: Caller, owners: list[
     made = create_policy(admin, add_built_in_rule(admin, "operator_approval"))
     admin.ok(route("attach-policy-to-key"), {"key_id": first.key_id, "policy_id": made})
 
-    def waiting() -> str:
-        assert try_to_sign(owners[:2])[0].error == (400, "policy_validation_failed")
+    def waiting(**fields: Any) -> str:
+        assert try_to_sign(owners[:2], **fields)[0].error == (400, "policy_validation_failed")
         [waits] = [row for row in first.user.ok("GET /decisions")["results"] if row["state"] == "proposed"]
         return f"/decisions/{waits['decision_id']}"
 
@@ -207,7 +207,7 @@ def test_call_waits_for_the_approval_of_an_operator(admin: Caller, owners: list[
     assert first.user.refused(f"POST {path}/approve", {}) == "you_have_to_be_admin"
     assert admin.ok(f"POST {path}/approve", {"reason": "as agreed"})["state"] == "taken"
     sign(owners[:2])
-    path = waiting()
+    path = waiting(msg="00")
     assert admin.ok(f"POST {path}/reject", {})["state"] == "rejected"
     assert admin.refused(f"POST {path}/approve", {}) == "already_voted"
     assert admin.call(f"POST /decisions/{NOTHING}/approve", {}).error == (404, "not_found")

@@ -1,6 +1,7 @@
 """Tests of attacks by a single person or with a stolen token, on vertices where two people must make each decision."""
 
 import hashlib
+import itertools
 import re
 import secrets
 import time
@@ -296,9 +297,12 @@ def test_vertex_with_an_older_database_stops_itself(cluster: Cluster, people: di
 # --- the hot wallet of docs/hot-wallet.md -----------------------------------------------------------------------------
 
 
+NONCES = itertools.count()
+
+
 def transfer(ether: float) -> bytes:
     value = int(ether * 1000) * ETHER // 1000
-    return Transaction(1, 0, 1, 1, 21_000, b"\x11" * 20, value, b"").message()
+    return Transaction(1, next(NONCES), 1, 1, 21_000, b"\x11" * 20, value, b"").message()
 
 
 def test_hot_wallet_of_the_documents_keeps_its_limits(cluster: Cluster, people: dict[str, People]) -> None:

@@ -9,7 +9,7 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision, Event
-from keys.models import ApiKey, KeyShare, Rule
+from keys.models import ApiKey, CountedRequest, KeyShare, Rule
 from keys.policies.check import Denied, policy_check
 from tests.api import Api, error_of
 from tests.keys.policed import SIGN, UUID, bind, decide_waiting_call, passes, rule
@@ -58,7 +58,9 @@ def test_approved_call_passes_once_and_each_step_has_its_event(key: KeyShare, ho
     approved = json.loads(answer(admin, "approve", statement_hash=listed(admin)[0]["statement_hash"]).content)
     assert (approved["state"], approved["decided_by"]) == ("approved", "admin")
     assert error_of(answer(admin, "deny")) == (400, "already_voted")
-    assert [passes(key), passes(key)] == [True, False]
+    assert passes(key)
+    CountedRequest.objects.all().delete()  # as after 7 days
+    assert not passes(key)
     assert json.loads(answer(admin, "deny").content)["state"] == "denied"
     assert not passes(key)
     used, denied = listed(admin)

@@ -8,7 +8,7 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision, Event, Refusal
-from keys.models import ApiKey, KeyShare
+from keys.models import ApiKey, CountedRequest, KeyShare
 from keys.policies import approvals
 from keys.policies.check import Denied, policy_check
 from tests.api import Api, error_of
@@ -31,6 +31,7 @@ def test_approval_lets_one_call_pass_once(key: KeyShare) -> None:
     decide_waiting_call(approve=True)
     assert not passes(key, msg=b"another"), "another call needs its own approval"
     assert passes(key)
+    CountedRequest.objects.all().delete()  # as after 7 days
     assert not passes(key)
     events = Event.objects.filter(action__startswith="decision.").order_by("seq").values_list("action", "actor")
     user = f"user:{key.user_id}"

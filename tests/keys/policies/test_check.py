@@ -10,7 +10,7 @@ from django.db import transaction
 
 from audit.models import Decision, Event
 from keys.models import KeyShare, Rule, RuleCount
-from keys.policies import approvals, check, services
+from keys.policies import approvals, counts, services
 from keys.policies.builtin import Count
 from keys.policies.check import Denied, Permit, policy_check, use_permits
 from keys.policies.request import ACTIONS, GuardedCall
@@ -41,7 +41,7 @@ def test_rule_in_both_policies_counts_a_call_once(key: KeyShare) -> None:
     rate = rule("rate", calls=2, seconds=86_400)
     bind(key, rate)
     services.user_policy_set(user_id=key.user_id, policy_id=policy_of(rate, name="q").id, actor="admin")
-    assert [passes(key) for _ in range(3)] == [True, True, False]
+    assert [passes(key, msg=bytes([number])) for number in range(3)] == [True, True, False]
     assert RuleCount.objects.get().amount == 2
 
 
@@ -60,8 +60,8 @@ def test_counts_are_taken_before_approvals(key: KeyShare, settings: Any, monkeyp
     passes(key)
     decide_waiting_call(approve=True)
     order: list[str] = []
-    count, use = check._count, approvals.use_approval
-    monkeypatch.setattr(check, "_count", lambda *args: order.append("count") or count(*args))
+    count, use = counts.use_up, approvals.use_approval
+    monkeypatch.setattr(counts, "use_up", lambda *args: order.append("count") or count(*args))
     monkeypatch.setattr(approvals, "use_approval", lambda *args: order.append("approval") or use(*args))
     assert passes(key)
     assert order == ["count", "approval"]
@@ -70,7 +70,7 @@ def test_counts_are_taken_before_approvals(key: KeyShare, settings: Any, monkeyp
 def test_count_continues_after_a_reshare_and_restarts_each_period(key: KeyShare) -> None:
     rate = rule("rate", calls=1, seconds=86_400)
     bind(key, rate)
-    assert [passes(key), passes(key)] == [True, False]
+    assert [passes(key, msg=b"first"), passes(key)] == [True, False]
     fields = {"user": key.user, "identity": key.identity, "scheme": "ecdsa", "public_key": key.public_key}
     successor = KeyShare.objects.create(**fields, policy=key.policy)
     assert not passes(successor), "a reshare must not reset the count"
@@ -79,14 +79,17 @@ def test_count_continues_after_a_reshare_and_restarts_each_period(key: KeyShare)
 
 
 def test_large_counts_are_exact(key: KeyShare) -> None:
-    bind(key, rule("rate", calls=1, seconds=60))
-    [binding], limit = check._bindings(key), 10**40
-    call = GuardedCall.from_fields(key, "sign", SIGN)
-    check._count(call, binding, Count(86_400, limit - 1, limit))
-    check._count(call, binding, Count(86_400, 1, limit))
+    rate, limit = rule("rate", calls=1, seconds=60), 10**40
+
+    def use(amount: int) -> None:
+        call = GuardedCall.from_fields(key, "refresh", {})
+        counts.use_up([counts.Usage(call, rate, Count(86_400, amount, limit), now=0)])
+
+    use(limit - 1)
+    use(1)
     for amount in (1, 2**512):
-        with pytest.raises(Denied, match="exceed the limit"):
-            check._count(call, binding, Count(86_400, amount, limit))
+        with pytest.raises(counts.LimitExceeded, match="exceed the limit"):
+            use(amount)
 
 
 def test_parallel_calls_do_not_exceed_a_limit(vertex: Vertex) -> None:
@@ -99,8 +102,8 @@ def test_parallel_calls_do_not_exceed_a_limit(vertex: Vertex) -> None:
     passed: list[bool] = []
     all_checked = threading.Barrier(6, timeout=30)
 
-    def call(share: KeyShare) -> None:
-        permit = policy_check(key=share, action="sign", fields=SIGN)
+    def call(number: int, share: KeyShare) -> None:
+        permit = policy_check(key=share, action="sign", fields=SIGN | {"msg": bytes([number])})
         all_checked.wait()
         try:
             with transaction.atomic():
@@ -110,7 +113,7 @@ def test_parallel_calls_do_not_exceed_a_limit(vertex: Vertex) -> None:
         else:
             passed.append(True)
 
-    in_parallel([partial(call, share) for share in shares * 3])
+    in_parallel([partial(call, *each) for each in enumerate(shares * 3)])
     assert sorted(passed) == [False] * 3 + [True] * 3
     assert RuleCount.objects.get().amount == 3
 
