@@ -17,6 +17,7 @@ import redis
 from cluster.process import Child, StartError, run, spawn
 from cluster.programs import SERVERS
 from cluster.rundir import RunDir, server_user
+from vertex_input.values import unquoted
 
 START_TIMEOUT = 60.0
 REDIS_DATABASES = 64
@@ -298,7 +299,7 @@ def open_servers(
     env: Mapping[str, str], *, tmpfs: bool = False, embedded: type[EmbeddedServers] = EmbeddedServers
 ) -> Servers:
     """Return the servers of DATABASE_URL and REDIS_URL, or start embedded ones if neither is set."""
-    given = env.get("DATABASE_URL"), env.get("REDIS_URL")
+    given = unquoted(env.get("DATABASE_URL", "")), unquoted(env.get("REDIS_URL", ""))
     if given[0] and given[1]:
         return ExistingServers(given[0], given[1])
     if given[0] or given[1]:

@@ -34,8 +34,11 @@ def read_yaml(text: str) -> Any:
     return yaml.load(text, _Loader)  # noqa: S506  it is a safe loader
 
 
-def read_env(text: str, file: str) -> dict[str, str]:
-    """Return the variables in the text of a file. Raise InvalidAnswer for a line whose value is not certain."""
+def read_env(text: str, file: str, known: Mapping[str, str] | None = None) -> dict[str, str]:
+    """Return the variables in the text of a file. Raise InvalidAnswer for a line whose value is not certain.
+
+    The values can name earlier variables of the file, and `known` ones.
+    """
     variables: dict[str, str] = {}
     for number, line in enumerate(map(str.strip, text.splitlines()), start=1):
         if not line or line.startswith("#"):
@@ -45,8 +48,14 @@ def read_env(text: str, file: str) -> dict[str, str]:
             raise InvalidAnswer(f"line {number} of {file} can't be read: write it as NAME='value'")
         if found["single"] is not None:
             variables[found["name"]] = found["single"]
-        else:
-            variables[found["name"]] = _substitute(found["double"] or (found["bare"] or "").strip(), variables)
+            continue
+        try:
+            value = found["double"] or (found["bare"] or "").strip()
+            variables[found["name"]] = _substitute(value, {**variables, **(known or {})})
+        except InvalidAnswer:  # its message would show the part of a secret that follows a `$`
+            raise InvalidAnswer(
+                f"line {number} of {file} has a $ that names no known variable: write it as NAME='value'"
+            ) from None
     return variables
 
 

@@ -11,13 +11,14 @@ from urllib.parse import unquote, urlsplit
 
 import yaml
 
+from deploy import check
 from deploy.compose_files import escape, read_env, read_yaml
 from deploy.credentials import new_secret, postgres_password
 from deploy.directory import PACKAGES, env_file
 from deploy.first_release import OVERRIDE, PROCESSES, FirstRelease
-from deploy.questions import InvalidAnswer, host_of, url
+from deploy.questions import host_of, url
 from deploy.vertex import server_files
-from vertex.environment import MIN_SECRET
+from vertex.variables import MIN_SECRET
 
 # The settings that are now files in secrets/, each with the service from which it is taken.
 SECRETS = {
@@ -63,8 +64,8 @@ def convert(old: FirstRelease) -> Converted:
     secrets = {name: old.environments[service].get(name, "") for name, service in SECRETS.items()}
     # The first release named this token in `.env`, but did not pass it on.
     secrets["VERTEX_METRICS_TOKEN"] = secrets["VERTEX_METRICS_TOKEN"] or old.variables.get("VERTEX_METRICS_TOKEN", "")
-    if problems := [*_problems_of_secrets(old, secrets), *_problems_of_relays(old)]:
-        raise InvalidAnswer("\n* ".join(["nothing was changed. Correct this, then repeat the command:", *problems]))
+    problems = [*_problems_of_secrets(old, secrets), *_problems_of_relays(old)]
+    check.refuse([*problems, *_problems_of_values(old, problems)])
 
     settings = {name: _settings(old.environments[name]) for name in (*PROCESSES, "migrate")}
     shared = {
@@ -120,6 +121,15 @@ def _problems_of_secrets(old: FirstRelease, secrets: dict[str, str]) -> list[str
         if value != value.strip():
             problems.append(f"{name} begins or ends with white space, which a file can't keep. Remove it.")
     return problems
+
+
+def _problems_of_values(old: FirstRelease, known: list[str]) -> list[str]:
+    """Return why processes would not start, except for the variables with which the `known` problems begin."""
+    environments = {
+        service: each | _settings(each) for service, each in old.environments.items() if service in check.SERVICES
+    }
+    named = {problem.partition(" ")[0] for problem in known}
+    return [problem for name, problem in check.services(environments, {}).problems if name not in named]
 
 
 def _problems_of_relays(old: FirstRelease) -> list[str]:

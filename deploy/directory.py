@@ -4,7 +4,6 @@ import os
 import re
 import shutil
 import tempfile
-from codecs import BOM_UTF8
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -12,6 +11,8 @@ from deploy.compose_files import read_env
 from deploy.credentials import redis_user, self_signed
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
+from vertex_input import values
+from vertex_input.files import read_text
 
 PACKAGES = Path(__file__).resolve().parent.parent  # a checkout, or site-packages
 # The version of the directory's layout, which the file `format` contains. A directory without that file has format 1.
@@ -24,8 +25,8 @@ PRIVATE = ("/secrets/", "/vertices/", "/*first-release*/", "/*.env", "/redis.con
 def check_format(directory: Path) -> None:
     """Raise InvalidAnswer if this release can't read the layout of an existing directory."""
     path = directory / FORMAT_FILE
-    text = path.read_bytes().removeprefix(BOM_UTF8).strip() if path.exists() else b"1"
-    if not re.fullmatch(rb"[1-9][0-9]{0,8}", text):
+    text = values.unquoted(read_text(path)) if path.exists() else "1"
+    if not re.fullmatch(r"[1-9][0-9]{0,8}", text):
         raise InvalidAnswer(f"{path} must contain the number of the directory's format: restore it from your copy")
     if int(text) > FORMAT:
         raise InvalidAnswer(
@@ -72,14 +73,6 @@ def ignore_file(directory: Path) -> dict[str, str]:
     path = directory / ".gitignore"
     lines = read_text(path).splitlines() if path.exists() else []
     return {path.name: "\n".join([*lines, *(pattern for pattern in PRIVATE if pattern not in lines)])}
-
-
-def read_text(path: Path) -> str:
-    """Return the text of a file, without a byte-order mark. Raise InvalidAnswer if it is not in UTF-8."""
-    try:
-        return path.read_text("utf-8-sig")
-    except UnicodeDecodeError as error:
-        raise InvalidAnswer(f"{path} is not text in UTF-8: convert it") from error
 
 
 def put(directory: Path, files: Mapping[str, str]) -> None:

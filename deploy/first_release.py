@@ -9,8 +9,9 @@ from typing import Any
 import yaml
 
 from deploy.compose_files import read_env, read_yaml, substitute
-from deploy.directory import PACKAGES, read_text
+from deploy.directory import PACKAGES
 from deploy.questions import InvalidAnswer
+from vertex_input.files import read_text
 
 OVERRIDE = "compose.override.yaml"
 FILES = (".env", "compose.yaml", OVERRIDE)
@@ -42,7 +43,7 @@ def is_first_release(directory: Path) -> bool:
     """Return whether a directory has the `.env` of the first release, and no files that `init` writes."""
     if not (directory / ".env").is_file() or (directory / "secrets/redis_url").exists():
         return False
-    return any(b"VERTEX_" in path.read_bytes() for name in FILES if (path := directory / name).is_file())
+    return any("VERTEX_" in read_text(path) for name in FILES if (path := directory / name).is_file())
 
 
 def read(originals: Path, directory: Path) -> FirstRelease:
@@ -61,7 +62,7 @@ def read(originals: Path, directory: Path) -> FirstRelease:
     released = read_yaml((PACKAGES / "deploy/first_compose.yaml").read_text())
     environments, changes = {}, {}
     for name, service in compose["services"].items():
-        environments[name] = _environment(substitute(service, variables), variables, directory)
+        environments[name] = environment_of(service, variables, directory)
         before = released["services"].get(name, {})
         changed = {key: value for key, value in service.items() if key == "ports" or value != before.get(key)}
         changed = {key: value for key, value in changed.items() if key not in ("environment", "env_file")}
@@ -76,7 +77,7 @@ def read(originals: Path, directory: Path) -> FirstRelease:
     return FirstRelease(variables, unused, environments, changes, sections)
 
 
-def _load(path: Path) -> dict[str, Any]:
+def load_compose(path: Path) -> dict[str, Any]:
     """Return a compose file, in which each service has `environment` as a mapping."""
     try:
         document: dict[str, Any] = read_yaml(read_text(path)) or {}
@@ -95,14 +96,14 @@ def _load(path: Path) -> dict[str, Any]:
 def _compose(originals: Path) -> dict[str, Any]:
     """Return compose.yaml, merged with the operator's override."""
     path = originals / "compose.yaml"
-    compose = _load(path) if path.exists() else {}
+    compose = load_compose(path) if path.exists() else {}
     if not compose or "database_url" in compose.get("secrets", {}):  # a `git pull` has deleted or replaced the file
         raise InvalidAnswer(
             "the compose.yaml with which this installation runs is missing, and only it shows all settings. Put it "
             "back. In a checkout, if you never changed it: git show 24741f1:compose.yaml > compose.yaml"
         )
     if (originals / OVERRIDE).exists():
-        compose = _merge(compose, _load(originals / OVERRIDE))
+        compose = merge(compose, load_compose(originals / OVERRIDE))
     if not {*PROCESSES, "migrate"} <= compose["services"].keys():
         raise InvalidAnswer(
             f"compose.yaml lacks one of the services {', '.join(PROCESSES)} and migrate. If it runs only a relay, "
@@ -111,10 +112,10 @@ def _compose(originals: Path) -> dict[str, Any]:
     return compose
 
 
-def _merge(base: Any, override: Any, key: str = "") -> Any:
+def merge(base: Any, override: Any, key: str = "") -> Any:
     """Merge two parts of compose files, as compose does. A later volume replaces one with the same target."""
     if isinstance(base, dict) and isinstance(override, dict):
-        return base | {name: _merge(base.get(name), value, name) for name, value in override.items()}
+        return base | {name: merge(base.get(name), value, name) for name, value in override.items()}
     if not (isinstance(base, list) and isinstance(override, list)) or key in ("command", "entrypoint", "test"):
         return override
     if key == "volumes":
@@ -126,16 +127,17 @@ def _target(volume: str | dict[str, str]) -> str:
     return volume["target"] if isinstance(volume, dict) else volume.rpartition(":/")[2].partition(":")[0].lstrip("/")
 
 
-def _environment(service: Mapping[str, Any], variables: Mapping[str, str], directory: Path) -> dict[str, str]:
+def environment_of(service: Mapping[str, Any], variables: Mapping[str, str], directory: Path) -> dict[str, str]:
+    """Return the environment that compose gives to a service. `variables` are those of `.env`."""
     environment: dict[str, str] = {}
-    files = service.get("env_file", [])
+    files = substitute(service.get("env_file", []), variables)
     for entry in [files] if isinstance(files, str) else files:
         name = entry["path"] if isinstance(entry, dict) else entry
         if Path(name) == Path(".env"):
             environment |= {key: value for key, value in variables.items() if not _NO_SETTINGS.fullmatch(key)}
-        else:
-            environment |= read_env(read_text(directory / name), name)
-    for name, value in service["environment"].items():
+        elif not isinstance(entry, dict) or entry.get("required", True) or (directory / name).exists():
+            environment |= read_env(read_text(directory / name), name, variables)
+    for name, value in substitute(service["environment"], variables).items():
         given = substitute(f"${{{name}}}", variables) if value is None else value
         environment[name] = str(given).lower() if isinstance(given, bool) else str(given)
     return environment

@@ -9,10 +9,10 @@ import sys
 from pathlib import Path
 
 from deploy.image import about_image
-from deploy.questions import InvalidAnswer
 from deploy.relay import make_relay
 from deploy.update import update
 from deploy.vertex import make_vertex
+from vertex_input.errors import InputError
 
 
 def main(arguments: list[str], prog: str = "vertex init") -> int:
@@ -20,7 +20,7 @@ def main(arguments: list[str], prog: str = "vertex init") -> int:
     options = _parser(prog).parse_args(arguments)
     try:
         lines = options.make(options)
-    except (InvalidAnswer, OSError) as error:
+    except (InputError, OSError) as error:
         print(f"init: {error}", file=sys.stderr)
         return 1
     except (EOFError, KeyboardInterrupt):

@@ -10,11 +10,15 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from vertex_input import files, values
+from vertex_input.errors import InputError
+from vertex_input.kinds import pem
+
 T = TypeVar("T")
 _HOST = re.compile(r"(?=.{1,253}$)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*")
 
 
-class InvalidAnswer(ValueError):
+class InvalidAnswer(InputError):
     """An answer or option that can't be used. The message describes a valid one."""
 
 
@@ -36,11 +40,11 @@ def ask(option: str, given: str | None, question: str, read: Callable[[str], T],
     Raise InvalidAnswer if `given` is invalid, or if it is None and there is no terminal.
     """
     if given is not None:
-        return read(given)
+        return read(values.unquoted(given))
     if not sys.stdin.isatty():
         raise InvalidAnswer(f"--{option} is missing: add it ({question})")
     while True:
-        answer = input(f"{question}{f' [{default}]' if default else ''}: ").strip()
+        answer = values.unquoted(input(f"{question}{f' [{default}]' if default else ''}: "))
         try:
             return read(answer or default)
         except InvalidAnswer as error:
@@ -56,15 +60,11 @@ def url(text: str) -> str:
     """Parse an address like https://host or https://host:port. Raise InvalidAnswer for other text.
 
     The host is a name or an IPv4 address."""
-    parts = urlsplit(text.lower())
-    try:
-        usable = parts.scheme == "https" and parts.path in ("", "/") and not parts.query and parts.port != 0
-    except ValueError:
-        usable = False
-    host = parts.hostname or ""
-    if not usable or "@" in parts.netloc or not (_HOST.fullmatch(host) or is_address(host)):
-        raise InvalidAnswer(f"{text!r} is not an address like https://host or https://host:port")
-    return f"https://{parts.netloc}"
+    found = re.fullmatch(r"https://([^:/]+)(?::([0-9]{1,5}))?/?", text.strip().lower())
+    if not (found and _HOST.fullmatch(found[1]) and 0 < int(found[2] or 443) < 65_536):
+        shown = "a URL with a user or password" if "@" in text else repr(text)
+        raise InvalidAnswer(f"{shown} is not an address like https://host or https://host:port")
+    return f"https://{found[1]}:{int(found[2])}" if found[2] else f"https://{found[1]}"
 
 
 def host_of(address: str) -> str:
@@ -90,16 +90,19 @@ def name(text: str) -> str:
 
 def names(text: str) -> list[str]:
     """Split a text into names of vertices."""
-    found = [name(each) for each in text.split()]
+    found = [name(each) for each in values.items(text)]
     if not found or len(set(found)) < len(found):
         raise InvalidAnswer("name at least one vertex, and each only once")
     return found
 
 
 def operators(text: str) -> list[str]:
-    """Split a text into operators' names. Raise InvalidAnswer if there are fewer than two."""
-    found = text.split()
-    if len({each.lower() for each in found}) < 2 or not all(re.fullmatch(r"[\w.@+-]{1,150}", each) for each in found):
+    """Split a text into operators' names. Raise InvalidAnswer for fewer than two, or for a repeated name."""
+    found = values.items(text)
+    lower = [each.casefold() for each in found]
+    if twice := [each for each in found if lower.count(each.casefold()) > 1]:
+        raise InvalidAnswer(f"the operator {twice[0]!r} is named twice: name two different people, each only once")
+    if len(found) < 2 or not all(re.fullmatch(r"[\w.@+-]{1,150}", each) for each in found):
         raise InvalidAnswer("name two different people, separated by a space, with letters, digits and @.+-_ only")
     return found
 
@@ -107,7 +110,11 @@ def operators(text: str) -> list[str]:
 def relay_access(text: str) -> RelayAccess:
     """Read a RelayAccess from the file with this path. Raise InvalidAnswer if that fails."""
     try:
-        access = msgspec.json.decode(Path(text).expanduser().read_bytes(), type=RelayAccess)
-        return msgspec.structs.replace(access, relay_url=url(access.relay_url))
-    except (OSError, ValueError) as error:
+        access = msgspec.json.decode(files.read_text(Path(text).expanduser()), type=RelayAccess)
+        api_key = values.unquoted(access.api_key)
+        if not api_key or not api_key.isprintable():
+            raise InvalidAnswer("its api_key is empty, or contains an invisible character")
+        certificate = pem(access.certificate, "its certificate")
+        return RelayAccess(relay_url=url(access.relay_url), api_key=api_key, certificate=certificate)
+    except (RuntimeError, ValueError) as error:  # RuntimeError: an unknown home directory, or JSON nested too deeply
         raise InvalidAnswer(f"{text!r} is not the file that the relay's operator made: {error}") from error

@@ -9,6 +9,9 @@ from deploy import questions
 from deploy.credentials import new_secret
 from deploy.directory import about_certificate, check_format, check_new, common_files, env_file, url_of, write
 from deploy.questions import RelayAccess, ask
+from vertex_input import values
+from vertex_input.files import read_text
+from vertex_input.kinds import certificates
 
 COPIES = ("relay/compose.yaml", "deploy/proxy.cfg")
 
@@ -19,7 +22,7 @@ def make_relay(options: argparse.Namespace) -> list[str]:
     exists = (directory / "secrets/api_keys").exists()
     if exists:
         check_format(directory)
-        if options.url is not None and options.url.rstrip("/").removesuffix(":443") != url_of(directory):
+        if options.url is not None and questions.url(options.url).removesuffix(":443") != url_of(directory):
             raise questions.InvalidAnswer(f"this relay has the address {url_of(directory)}: leave out --url")
     else:
         check_new(directory)
@@ -55,11 +58,12 @@ def make_relay(options: argparse.Namespace) -> list[str]:
 
 def _add_vertices(directory: Path, keys: dict[str, str]) -> None:
     """Add API keys to an existing relay. The vertices' old keys stay valid until they are deleted from the file."""
-    certificate = (directory / "secrets/certificate").read_text()
+    certificate = certificates(directory / "secrets/certificate")
+    path = directory / "secrets/api_keys"
+    known = values.phrases(read_text(path))
     for name, content in _access_files(keys, url_of(directory), certificate).items():
         (directory / name).write_text(content)
-    path = directory / "secrets/api_keys"
-    path.write_text(",".join([path.read_text().strip(), *keys.values()]) + "\n")
+    path.write_text(",".join([*known, *keys.values()]) + "\n", "utf-8")
 
 
 def _access_name(vertex: str) -> str:

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from cryptography import x509
 
-from deploy import first_release, relay, vertex
+from deploy import check, first_release, relay, vertex
 from deploy.compose_files import read_env, read_yaml
 from deploy.conversion import convert
 from deploy.credentials import self_signed
@@ -27,12 +27,13 @@ from deploy.directory import (
     flush,
     ignore_file,
     put,
-    read_text,
     release_files,
     url_of,
 )
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
+from vertex_input.files import read_bytes, read_text
+from vertex_input.kinds import certificates
 
 RENEW_BEFORE = timedelta(days=200)
 ORIGINALS = "first-release"  # the folder in which a converted directory keeps its old files
@@ -84,17 +85,26 @@ def _replace_release(directory: Path) -> list[str]:
     secrets = [each["file"] for each in read_yaml(files["compose.yaml"])["secrets"].values()]
     if missing := [name for name in secrets if not (directory / name).exists()]:
         raise InvalidAnswer(f"{directory} lacks {', '.join(missing)}: restore it. Nothing was changed")
+    warnings = check.installation(directory, files["compose.yaml"])
     settings, image = _with_new_image(read_text(directory / ".env"))
     renewed = _renewed_certificate(directory) if is_vertex else {}
     present = {name: read_text(directory / name) for name in files if (directory / name).exists()}
     previous = {f"{name}.previous": text for name, text in present.items() if text != files[name]}
+    put(directory, _recoded(directory))
     put(directory, ignore_file(directory) | previous | files | renewed | {".env": settings, FORMAT_FILE: str(FORMAT)})
-    notes = [f"It runs the image {image}, which VERTEX_IMAGE in .env names."]
+    notes = [f"It runs the image {image}, which VERTEX_IMAGE in .env names.", *warnings]
     if previous:
         notes.append(
             f"Replaced files are kept as {', '.join(previous)}. Your changes belong in {first_release.OVERRIDE}."
         )
     return [*notes, "It has a new self-signed certificate."] if renewed else notes
+
+
+def _recoded(directory: Path) -> dict[str, str]:
+    """Return the texts of the files in UTF-16 that compose and the proxy read. These programs need UTF-8."""
+    names = ("vertex.env", "worker.env", "relay.env", "secrets/certificate", "secrets/certificate_key")
+    paths = {name: directory / name for name in (*names, first_release.OVERRIDE)}
+    return {name: read_text(path) for name, path in paths.items() if path.is_file() and b"\0" in read_bytes(path)}
 
 
 def _with_new_image(settings: str) -> tuple[str, str]:
@@ -156,7 +166,7 @@ def _renewed_certificate(directory: Path) -> dict[str, str]:
     """
     path = directory / "secrets/certificate"
     try:
-        known = x509.load_pem_x509_certificate(path.read_bytes())
+        known = x509.load_pem_x509_certificate(certificates(path).encode())
     except ValueError:
         raise InvalidAnswer(f"{path} is no certificate in PEM: replace it. Nothing was changed") from None
     if known.issuer != known.subject or known.not_valid_after_utc - datetime.now(UTC) > RENEW_BEFORE:

@@ -11,6 +11,7 @@ from deploy.questions import ask, ask_yes_no, host_of
 
 CERTIFICATE_DAYS = 800  # some browsers refuse certificates with a longer life
 COPIES = ("deploy/compose.yaml", "deploy/proxy.cfg", "deploy/backup.sh", "deploy/roles.sh")
+_NO_PASSKEYS = "Browsers refuse passkeys at an IP address. To use them, give the vertex a host name, such as localhost."
 
 
 def make_vertex(options: argparse.Namespace) -> list[str]:
@@ -75,6 +76,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         f"{directory} is ready. Start the vertex there: docker compose up -d",
         f"Console: {url}/console/. Save the operators' passwords, which are stored nowhere else:",
         *(f"  {person}  {password}" for person, password in passwords.items()),
+        *([_NO_PASSKEYS] if questions.is_address(host) else []),
         f"Create API users with the token in {directory}/secrets/admin_token.",
         *about_certificate(directory),
     ]

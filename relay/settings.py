@@ -1,9 +1,13 @@
 """Settings of the relay from the environment, with all its limits and their defaults."""
 
 import hashlib
+import logging
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from pathlib import Path
+from dataclasses import dataclass, field, fields
+
+from vertex_input import addresses
+from vertex_input.environment import Environment, Setting
+from vertex_input.kinds import Secrets, Size, Whole
 
 MIN_API_KEY = 16  # minimum number of characters in an API key
 
@@ -19,7 +23,7 @@ INBOX_NEWS = 1_000  # approximate number of events that an inbox keeps
 
 
 class SettingsError(ValueError):
-    """The error for a missing or invalid environment variable. The message names the variable."""
+    """The error for missing or invalid environment variables. The message names them."""
 
 
 def hash_api_key(api_key: bytes) -> bytes:
@@ -50,44 +54,27 @@ class Settings:
     max_waiters: int = 1_000
 
     @classmethod
-    def from_env(cls, env: Mapping[str, str]) -> "Settings":
-        """Read RELAY_REDIS_URL, RELAY_API_KEYS (comma separated) and RELAY_<NAME> for each limit.
-
-        If `<variable>_FILE` is set, the value is read from the file that it names. Raise SettingsError for a missing or
-        invalid value.
-        """
-        env = {**env, **_read_files(env)}
-        keys = [key.strip() for key in env.get("RELAY_API_KEYS", "").split(",") if key.strip()]
-        if not keys or min(map(len, keys)) < MIN_API_KEY:
-            raise SettingsError(f"RELAY_API_KEYS needs at least one key, each of at least {MIN_API_KEY} characters")
-        limits = {
-            name: _positive(f"RELAY_{name.upper()}", env[f"RELAY_{name.upper()}"])
-            for name in cls.__dataclass_fields__
-            if name.startswith("max_") and f"RELAY_{name.upper()}" in env
-        }
+    def from_env(cls, variables: Mapping[str, str]) -> "Settings":
+        """Read the variables of SETTINGS. Raise SettingsError, which names all that can't be used."""
+        env = Environment(SETTINGS, variables)
+        if env.problems:
+            raise SettingsError(env.report())
+        for warning in env.warnings:
+            logging.getLogger("relay").warning(warning)
         return cls(
-            redis_url=env.get("RELAY_REDIS_URL", "redis://127.0.0.1:6379/0"),
-            api_keys=tuple(hash_api_key(key.encode()) for key in keys),
-            **limits,
+            redis_url=env("RELAY_REDIS_URL"),
+            api_keys=tuple(hash_api_key(key.encode()) for key in env("RELAY_API_KEYS")),
+            **{limit.name: env(name) for name, limit in _LIMITS.items()},
         )
 
 
-def _read_files(env: Mapping[str, str]) -> dict[str, str]:
-    """Return the variables whose values are in files, without surrounding white space."""
-    values = {}
-    for name, path in env.items():
-        if name.startswith("RELAY_") and name.endswith("_FILE") and path:
-            try:
-                values[name.removesuffix("_FILE")] = Path(path).read_text("utf-8").strip()
-            except (OSError, UnicodeDecodeError) as error:
-                raise SettingsError(f"{name} names a file that can't be read: {error}") from error
-    return values
-
-
-def _positive(name: str, text: str) -> int:
-    if not text.isascii() or not text.isdigit() or int(text) < 1:
-        raise SettingsError(f"{name} must be a positive whole number")
-    return int(text)
+_LIMITS = {f"RELAY_{each.name.upper()}": each for each in fields(Settings) if each.name.startswith("max_")}
+_SIZES = ("max_bytes", "max_message", "max_room_bytes", "max_memory", "max_body", "max_answer")
+SETTINGS = {
+    "RELAY_API_KEYS": Setting(Secrets(MIN_API_KEY), secret=True),
+    "RELAY_REDIS_URL": Setting(addresses.redis_url, "redis://127.0.0.1:6379/0", secret=True),
+    **{name: Setting(Size() if limit.name in _SIZES else Whole(), limit.default) for name, limit in _LIMITS.items()},
+}
 
 
 def full_life(kind: str) -> int:

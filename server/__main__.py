@@ -24,6 +24,8 @@ def main() -> None:
     parser.add_argument("--fd", type=int, help="an inherited socket that listens already, instead of host and port")
     parser.add_argument("--patience", type=int, default=30, help="seconds for running calls after SIGTERM")
     given = parser.parse_args()
+    if not 0 <= (given.port or 0) < 65_536:
+        parser.error("--port must be from 1 to 65535")
     # Raise the limit on open files, because each connection needs a file descriptor.
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))

@@ -3,6 +3,7 @@
 import os
 import shlex
 import sys
+from contextlib import suppress
 from difflib import get_close_matches
 from importlib import import_module
 from importlib.util import find_spec
@@ -11,10 +12,11 @@ from textwrap import fill
 from typing import NamedTuple, NoReturn
 
 import django
-from django.core.exceptions import ImproperlyConfigured
+from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility, get_commands, load_command_class
 
 from vertex.version import VERSION
+from vertex_input.environment import mistyped
 
 
 class Standalone(NamedTuple):
@@ -28,6 +30,10 @@ class Standalone(NamedTuple):
 STANDALONE = {
     "init": Standalone("deploy.init", "Write or update the directory with which containers run a vertex or a relay."),
     "image": Standalone("deploy.image", "Build the container image of this release."),
+    "verify_moves": Standalone(
+        "reshare.verify_moves", "Check a proof of moves that `vertex-client proof` has written."
+    ),
+    "backup_open": Standalone("keys.backup_open", "Open an encrypted backup of a share and seal it to a vertex."),
     "demo": Standalone("cluster.demo.__main__", "Show the whole life of a key on real vertices.", starts_servers=True),
     "cluster": Standalone("cluster.__main__", "Run vertices and a relay on this machine.", starts_servers=True),
 }
@@ -64,11 +70,25 @@ def main() -> NoReturn:
         _use_placeholders()
         if name != "help":
             name, arguments = "help", [name, *arguments]
-    try:
-        Commands([prog, name, *arguments]).execute()
-    except ImproperlyConfigured as error:
-        sys.exit(f"the settings can't be used: {error}")
+    commands = Commands([prog, name, *arguments])
+    _load_settings(commands, name)
+    commands.execute()
     sys.exit(0)
+
+
+def _load_settings(commands: "Commands", name: str) -> None:
+    """Load the settings, or exit with the message that names their problems."""
+    try:
+        with suppress(ImportError):  # Django reports it
+            settings.INSTALLED_APPS  # noqa: B018 - loads them
+    except SystemExit as unusable:
+        _use_placeholders()
+        django.setup()
+        commands.check_name(name)  # a misspelt name is the first thing to correct
+        if name != "audit_verify":
+            raise
+        print(f"the audit log was not checked: {unusable}", file=sys.stderr)
+        sys.exit(2)  # 1 would mean that the log is forged
 
 
 def _names_a_command(arguments: list[str]) -> bool:
@@ -93,8 +113,11 @@ def _run_standalone(name: str, arguments: list[str], prog: str, *, wants_help: b
 
 def _use_placeholders() -> None:
     """Replace the settings in the environment, so that a missing or invalid one can't keep the apps from loading."""
+    from vertex.variables import SETTINGS  # the standalone commands start faster without its libraries
+
+    misspelt = dict(mistyped(SETTINGS, os.environ))
     for name in list(os.environ):
-        if name.startswith(("VERTEX_", *PLACEHOLDERS)):
+        if name.removesuffix("_FILE") in SETTINGS or name in misspelt:
             del os.environ[name]
     os.environ.update(PLACEHOLDERS)
 
@@ -102,21 +125,22 @@ def _use_placeholders() -> None:
 class Commands(ManagementUtility):
     """Django's dispatcher of commands. Its help and its suggestions also know the standalone commands."""
 
-    def fetch_command(self, subcommand: str) -> BaseCommand:
-        if isinstance(self.settings_exception, ImproperlyConfigured):  # a misspelt name is the first thing to correct
-            _use_placeholders()
-            django.setup()
-        if subcommand not in get_commands() and not isinstance(self.settings_exception, ImportError):
+    def check_name(self, subcommand: str) -> None:
+        """Exit with a suggestion if there is no such command."""
+        if subcommand not in get_commands():
             guess = "".join(f" Did you mean {name}?" for name in get_close_matches(subcommand, _names(), n=1))
             sys.exit(f"Unknown command: {subcommand!r}.{guess} `{self.prog_name} help` lists the commands.")
+
+    def fetch_command(self, subcommand: str) -> BaseCommand:
         if self.settings_exception:
             raise self.settings_exception
+        self.check_name(subcommand)
         return super().fetch_command(subcommand)
 
     def main_help_text(self, commands_only: bool = False) -> str:
         if commands_only:
             return "\n".join(_names())
-        apps = {name: app for name, app in sorted(get_commands().items()) if name not in DISABLED}
+        apps = {name: app for name, app in sorted(get_commands().items()) if name not in (*DISABLED, *STANDALONE)}
         ours = {name: app for name, app in apps.items() if not app.startswith(("django", "rest_", "drf_", "unfold"))}
         summaries = {name: load_command_class(app, name).help.partition(". ")[0] for name, app in ours.items()}
         return "\n".join(

@@ -1,58 +1,69 @@
-"""Environment variables for the settings. If `X_FILE` is set, it names the file that contains the value of `X`."""
+"""The reading of a vertex's environment, and the combinations of settings that contradict each other."""
 
-from pathlib import Path
-from typing import Any
+import logging
+from collections.abc import Iterator, Mapping
 
-import environ
-from django.core.exceptions import ImproperlyConfigured
-from environ.fileaware_mapping import FileAwareMapping
-
-MIN_SECRET = 32  # minimum length of a secret, in characters
+from vertex.variables import SETTINGS
+from vertex_input.environment import LITERAL, Environment, one_line
+from vertex_input.kinds import Secret, path
 
 
-class Environment(FileAwareMapping):
-    """The environment of the process. White space around a value in a file is removed."""
-
-    def __getitem__(self, name: str) -> str:
-        try:
-            value: str = super().__getitem__(name)
-        except (OSError, UnicodeDecodeError) as error:
-            raise ImproperlyConfigured(f"{name}_FILE names a file that can't be read: {error}") from error
-        return value.strip() if self.env.get(f"{name}_FILE") else value
+class UnusableSettings(SystemExit):
+    """The end of a process whose settings can't be used. Celery and uvicorn print a traceback for other errors."""
 
 
-class Env(environ.FileAwareEnv):
-    """Typed access to the environment."""
+def read(variables: Mapping[str, str]) -> Environment:
+    """Return the settings in these environment variables, with all their problems."""
+    env = Environment(SETTINGS, variables)
+    for names, problem in _contradictions(env):
+        if not env.problems.keys() & set(names):
+            env.problems[names[0]] = problem
+    return env
 
-    ENVIRON = Environment(cache=False)
 
-    def get_value(self, var: str, *args: Any, **kwargs: Any) -> Any:
-        """Return a variable's value. Raise ImproperlyConfigured if it has the wrong type."""
-        try:
-            return super().get_value(var, *args, **kwargs)
-        except ValueError as error:
-            raise ImproperlyConfigured(f"{var} can't be used: {error}") from error
+def load(variables: Mapping[str, str]) -> Environment:
+    """Return the settings of this process. Raise UnusableSettings, which names all problems, if there is one."""
+    env = read(variables)
+    if env.problems:
+        raise UnusableSettings(env.report())
+    for warning in env.warnings:
+        logging.getLogger(__name__).warning(warning)
+    return env
 
-    def pairs(self, name: str) -> dict[str, str]:
-        """Return the pairs in a variable like `a=1,b=2`. Raise ImproperlyConfigured if a value is missing."""
-        pairs = {key: value for key, _, value in (pair.partition("=") for pair in self.list(name, default=[]))}
-        if not all(pairs.values()):
-            raise ImproperlyConfigured(f"{name} must have the form host=key,host=key")
-        return pairs
 
-    def secret(self, name: str, default: Any = environ.Env.NOTSET) -> str:
-        """Return a secret. Raise ImproperlyConfigured if it is so short that somebody could guess it."""
-        value: str = self.str(name, default=default)
-        if 0 < len(value) < MIN_SECRET:
-            raise ImproperlyConfigured(f"{name} must have at least {MIN_SECRET} characters: use `openssl rand -hex 32`")
-        return value
+def _contradictions(env: Environment) -> Iterator[tuple[tuple[str, ...], str]]:
+    """Yield each contradiction with the names of its settings."""
+    value = env.values.get
+    is_worker = bool(value("VERTEX_MASTER_KEY"))
 
-    def readable(self, name: str) -> str:
-        """Return the path in a variable, or "" if it is not set. Raise ImproperlyConfigured for an unreadable file."""
-        path: str = self.str(name, default="")
-        try:
-            if path:
-                Path(path).read_bytes()
-        except OSError as error:
-            raise ImproperlyConfigured(f"{name} names a file that can't be read: {error}") from error
-        return path
+    backup, key = names = ("VERTEX_BACKUP", "VERTEX_BACKUP_PUBLIC_KEY")
+    if value(backup) == "encrypted" and is_worker and not value(key):
+        yield names, f"{backup} is encrypted, but {key} is not set"
+    if value(backup) == "plaintext" and value(key):
+        yield names, f"{backup} is plaintext, so nothing is encrypted to {key}: write encrypted, or remove the key"
+
+    metrics, admin = names = ("VERTEX_METRICS_TOKEN", "VERTEX_ADMIN_TOKEN")
+    if value(metrics) and value(metrics) == value(admin):
+        yield names, f"{metrics} is the same as {admin}, so it could do more than read metrics: make a new one"
+
+    kind = "VERTEX_KEYSTORE_KIND"
+    for other, meant in {"VERTEX_PKCS11_MODULE": "pkcs11", "VERTEX_VAULT_URL": "vault"}.items():
+        if is_worker and value(other) and not env.is_set(kind):
+            yield (
+                (kind, other),
+                f"{other} is set, but {kind} is not: write {meant}, or files if the shares are in files",
+            )
+
+    url, client, passwords = "VERTEX_OIDC_URL", "VERTEX_OIDC_CLIENT", "VERTEX_PASSWORDS"
+    if value(url) and not value(client):
+        yield (client, url), f"{url} is set, but {client} is not"
+    if value(passwords) is False and not value(url):
+        yield (passwords, url), f"{passwords} is off, but {url} is not set, so operators could not sign in"
+
+    for number, name in enumerate(value(LITERAL, ()), 1):
+        text = SETTINGS[name].kind if name in SETTINGS else None
+        if text not in (one_line, path) and not isinstance(text, Secret):
+            yield (
+                (LITERAL,),
+                f"{LITERAL} must list settings that are secrets, names or paths, but entry {number} is none",
+            )

@@ -13,6 +13,8 @@ from urllib.parse import SplitResult, urlsplit
 import certifi
 from django.conf import settings
 
+from vertex_input.kinds import certificates
+
 T = TypeVar("T")
 _PORTS = {"https": 443, "http": 80}
 RESOLVERS = 16  # maximum number of simultaneous DNS look-ups in a process; further look-ups wait
@@ -33,8 +35,9 @@ def url_problem(url: str, *, hosts: str) -> str | None:
     if parts.scheme not in schemes or not _plain(url, parts):
         return f"it must be {' or '.join(schemes)}://host[:port]/path, without user, fragment and white space"
     allowed = getattr(settings, hosts)
-    if f"{parts.hostname}:{port}" in allowed or (port == _PORTS[parts.scheme] and parts.hostname in allowed):
-        return None
+    for host in (parts.hostname, f"[{parts.hostname}]"):
+        if f"{host}:{port}" in allowed or (port == _PORTS[parts.scheme] and host in allowed):
+            return None
     return f"this host is not on the vertex's list of hosts ({hosts})"
 
 
@@ -69,8 +72,8 @@ def run(call: Coroutine[Any, Any, T]) -> T:
 @cache
 def relay_authorities() -> str:
     """Return the certificates (PEM) of the authorities for calls to relays: the usual ones and `VERTEX_RELAY_CA`."""
-    files = [os.environ.get("SSL_CERT_FILE") or certifi.where(), settings.VERTEX_RELAY_CA]
-    return "\n".join(Path(file).read_text("ascii", "ignore") for file in files if file)
+    usual = Path(os.environ.get("SSL_CERT_FILE") or certifi.where()).read_text("ascii", "ignore")
+    return f"{usual}\n{certificates(Path(settings.VERTEX_RELAY_CA))}" if settings.VERTEX_RELAY_CA else usual
 
 
 @cache

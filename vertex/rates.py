@@ -3,8 +3,12 @@
 import re
 from dataclasses import dataclass
 
-_SECONDS = {"s": 1, "sec": 1, "min": 60, "hour": 3600, "day": 86_400}
-_RATE = re.compile(r"([1-9][0-9]{0,8})/(s|sec|min|hour|day)")
+from vertex_input import values
+from vertex_input.errors import InputError
+
+NO_LIMIT = ("", "off", "none", "unlimited")
+_RATE = re.compile(r"([1-9](?:_?[0-9]){0,8})(?: */ *| +per +)([A-Za-z]+)")
+_PERIODS = (1, 60, 3_600, 86_400)
 
 
 @dataclass(frozen=True)
@@ -16,13 +20,14 @@ class Rate:
 
 
 def rate(text: str) -> Rate | None:
-    """Parse a rate such as ``600/min`` (units s, sec, min, hour, day). Return None for an empty text: no limit.
+    """Parse a rate such as ``600/min`` or ``100 per hour``. Return None for ``off`` or an empty text: no limit.
 
-    Raise ValueError for anything else.
+    Raise InputError for anything else.
     """
-    if not text:
+    if text.lower() in NO_LIMIT:
         return None
     found = _RATE.fullmatch(text)
-    if found is None:
-        raise ValueError(f"a rate must look like 600/min, not {text}")
-    return Rate(int(found[1]), _SECONDS[found[2]])
+    # A capital M can mean a month.
+    if found is None or found[2] == "M" or values.UNITS.get(found[2].lower()) not in _PERIODS:
+        raise InputError("must be off, or a rate such as 600/min: 1 to 999999999 calls in one s, min, hour or day")
+    return Rate(int(found[1]), int(values.UNITS[found[2].lower()]))

@@ -1,128 +1,132 @@
-"""All settings of a vertex, each with its environment variable. No other module reads the environment."""
+"""All settings of a vertex. `vertex.variables` has the kind and the default of each environment variable."""
 
+import os
 from pathlib import Path
-from urllib.parse import unquote, urlsplit
+from urllib.parse import quote, urlsplit
 
-from vertex import logs, postgres
-from vertex.environment import Env
-from vertex.rates import Rate, rate
+from vertex import back_ends, environment, logs, postgres
+from vertex.rates import Rate
 from vertex.version import VERSION
 
-env = Env()
+env = environment.load(os.environ)
+# Settings whose quotes and white space are part of their values.
+VERTEX_LITERAL: list[str] = env("VERTEX_LITERAL")
 
 BASE_DIR = Path(__file__).resolve().parent.parent  # a checkout, or site-packages
 
 # --- identity and keystore ----------------------------------------------------------------------------------------
-VERTEX_NAME: str = env.str("VERTEX_NAME", default="vertex")
-VERTEX_PUBLIC_URL: str = env.str("VERTEX_PUBLIC_URL", default="")
-VERTEX_KEYSTORE: str = env.str("VERTEX_KEYSTORE", default="")
+VERTEX_NAME: str = env("VERTEX_NAME")
+VERTEX_PUBLIC_URL: str = env("VERTEX_PUBLIC_URL")
+VERTEX_KEYSTORE: str = env("VERTEX_KEYSTORE")
 # Set the master key (32 bytes, hex) for workers only, because no other process opens the keystore.
-VERTEX_MASTER_KEY: str = env.str("VERTEX_MASTER_KEY", default="")
+VERTEX_MASTER_KEY: str = env("VERTEX_MASTER_KEY")
 # A second master key during a rotation. It decrypts existing files, but encrypts no new ones.
-VERTEX_MASTER_KEY_OTHER: str = env.str("VERTEX_MASTER_KEY_OTHER", default="")
-VERTEX_KEYSTORE_KIND: str = env.str("VERTEX_KEYSTORE_KIND", default="files")
+VERTEX_MASTER_KEY_OTHER: str = env("VERTEX_MASTER_KEY_OTHER")
+VERTEX_KEYSTORE_KIND: str = env("VERTEX_KEYSTORE_KIND")
 # Set to 1 to confirm that nothing copies or snapshots the keystore's volume. Otherwise workers log a warning.
-VERTEX_KEYSTORE_UNCOPIED: bool = env.bool("VERTEX_KEYSTORE_UNCOPIED", default=False)
-VERTEX_PKCS11_MODULE: str = env.str("VERTEX_PKCS11_MODULE", default="")
-VERTEX_PKCS11_TOKEN: str = env.str("VERTEX_PKCS11_TOKEN", default="")
-VERTEX_PKCS11_PIN: str = env.str("VERTEX_PKCS11_PIN", default="")
-VERTEX_VAULT_URL: str = env.str("VERTEX_VAULT_URL", default="")
-VERTEX_VAULT_TOKEN: str = env.str("VERTEX_VAULT_TOKEN", default="")
-VERTEX_VAULT_ROLE_ID: str = env.str("VERTEX_VAULT_ROLE_ID", default="")
-VERTEX_VAULT_SECRET_ID: str = env.str("VERTEX_VAULT_SECRET_ID", default="")
-VERTEX_VAULT_NAMESPACE: str = env.str("VERTEX_VAULT_NAMESPACE", default="")
-VERTEX_VAULT_CA: str = env.str("VERTEX_VAULT_CA", default="")
-VERTEX_VAULT_TIMEOUT: float = env.float("VERTEX_VAULT_TIMEOUT", default=5.0)
-VERTEX_VAULT_TRANSIT: str = env.str("VERTEX_VAULT_TRANSIT", default="transit")
-VERTEX_VAULT_KV: str = env.str("VERTEX_VAULT_KV", default="secret")
-VERTEX_VAULT_PREFIX: str = env.str("VERTEX_VAULT_PREFIX", default=VERTEX_NAME)
-VERTEX_ADMIN_TOKEN: str = env.secret("VERTEX_ADMIN_TOKEN", default="")
+VERTEX_KEYSTORE_UNCOPIED: bool = env("VERTEX_KEYSTORE_UNCOPIED")
+VERTEX_PKCS11_MODULE: str = env("VERTEX_PKCS11_MODULE")
+VERTEX_PKCS11_TOKEN: str = env("VERTEX_PKCS11_TOKEN")
+VERTEX_PKCS11_PIN: str = env("VERTEX_PKCS11_PIN")
+VERTEX_VAULT_URL: str = env("VERTEX_VAULT_URL")
+VERTEX_VAULT_TOKEN: str = env("VERTEX_VAULT_TOKEN")
+VERTEX_VAULT_ROLE_ID: str = env("VERTEX_VAULT_ROLE_ID")
+VERTEX_VAULT_SECRET_ID: str = env("VERTEX_VAULT_SECRET_ID")
+VERTEX_VAULT_NAMESPACE: str = env("VERTEX_VAULT_NAMESPACE")
+VERTEX_VAULT_CA: str = env("VERTEX_VAULT_CA")
+VERTEX_VAULT_TIMEOUT: float = env("VERTEX_VAULT_TIMEOUT")
+VERTEX_VAULT_TRANSIT: str = env("VERTEX_VAULT_TRANSIT")
+VERTEX_VAULT_KV: str = env("VERTEX_VAULT_KV")
+VERTEX_VAULT_PREFIX: str = env("VERTEX_VAULT_PREFIX") or VERTEX_NAME
+VERTEX_ADMIN_TOKEN: str = env("VERTEX_ADMIN_TOKEN")
 # Token that can only read /metrics. The admin token and operators' tokens can read it too.
-VERTEX_METRICS_TOKEN: str = env.secret("VERTEX_METRICS_TOKEN", default="")
+VERTEX_METRICS_TOKEN: str = env("VERTEX_METRICS_TOKEN")
 
 # --- relay --------------------------------------------------------------------------------------------------------
-VERTEX_RELAY_URL: str = env.str("VERTEX_RELAY_URL", default="http://127.0.0.1:8900")
-VERTEX_RELAY_API_KEY: str = env.str("VERTEX_RELAY_API_KEY", default="")
+VERTEX_RELAY_URL: str = env("VERTEX_RELAY_URL")
+VERTEX_RELAY_API_KEY: str = env("VERTEX_RELAY_API_KEY")
 # PEM file with certificate authorities that are trusted for relays, in addition to the usual ones.
-VERTEX_RELAY_CA: str = env.readable("VERTEX_RELAY_CA")
+VERTEX_RELAY_CA: str = env("VERTEX_RELAY_CA")
 # Further relays that a request may name as `relay_address`, each with this vertex's API key there: host[:port]=key,…
-VERTEX_RELAY_ALLOWED: dict[str, str] = env.pairs("VERTEX_RELAY_ALLOWED")
+VERTEX_RELAY_ALLOWED: dict[str, str] = env("VERTEX_RELAY_ALLOWED")
 
 # --- rules and limits ---------------------------------------------------------------------------------------------
-VERTEX_TWO_PERSON: bool = env.bool("VERTEX_TWO_PERSON", default=True)
+VERTEX_TWO_PERSON: bool = env("VERTEX_TWO_PERSON")
 # Allows the export of whole private keys. Two operators must approve each export.
-VERTEX_EXPORT: bool = env.bool("VERTEX_EXPORT", default=False)
-VERTEX_MAX_PARTIES: int = env.int("VERTEX_MAX_PARTIES", default=32)
-VERTEX_MAX_PATH_DEPTH: int = env.int("VERTEX_MAX_PATH_DEPTH", default=16)
+VERTEX_EXPORT: bool = env("VERTEX_EXPORT")
+VERTEX_MAX_PARTIES: int = env("VERTEX_MAX_PARTIES")
+VERTEX_MAX_PATH_DEPTH: int = env("VERTEX_MAX_PATH_DEPTH")
 # Maximum number of requests in one batch-sign.
-VERTEX_MAX_BATCH: int = env.int("VERTEX_MAX_BATCH", default=200)
-VERTEX_MAX_BODY: int = env.int("VERTEX_MAX_BODY", default=2_097_152)
+VERTEX_MAX_BATCH: int = env("VERTEX_MAX_BATCH")
+VERTEX_MAX_BODY: int = env("VERTEX_MAX_BODY")
 # Seconds that a call waits for the other parties, and seconds that a call with `Prefer: respond-async` may take.
-VERTEX_SYNC_TIMEOUT: float = env.float("VERTEX_SYNC_TIMEOUT", default=60.0)
-VERTEX_ASYNC_TIMEOUT: float = env.float("VERTEX_ASYNC_TIMEOUT", default=86_400.0)
-VERTEX_MAX_WAITERS: int = env.int("VERTEX_MAX_WAITERS", default=144)
-# Limits on calls with one token, and on unknown tokens and sign-ins from one address (vertex.throttles). Empty: none.
-VERTEX_RATE: Rate | None = rate(env.str("VERTEX_RATE", default="6000/min"))
-VERTEX_GUESS_RATE: Rate | None = rate(env.str("VERTEX_GUESS_RATE", default="30/min"))
+VERTEX_SYNC_TIMEOUT: float = env("VERTEX_SYNC_TIMEOUT")
+VERTEX_ASYNC_TIMEOUT: float = env("VERTEX_ASYNC_TIMEOUT")
+VERTEX_MAX_WAITERS: int = env("VERTEX_MAX_WAITERS")
+# Limits on calls with one token, and on unknown tokens and sign-ins from one address (vertex.throttles).
+VERTEX_RATE: Rate | None = env("VERTEX_RATE")
+VERTEX_GUESS_RATE: Rate | None = env("VERTEX_GUESS_RATE")
 # Limit on attempts to guess an operator's password.
-VERTEX_PASSWORD_RATE: Rate | None = rate(env.str("VERTEX_PASSWORD_RATE", default="20/hour"))
+VERTEX_PASSWORD_RATE: Rate | None = env("VERTEX_PASSWORD_RATE")
 # Number of your own proxies in front of `web` that append to X-Forwarded-For.
-VERTEX_PROXIES: int = env.int("VERTEX_PROXIES", default=0)
+VERTEX_PROXIES: int = env("VERTEX_PROXIES")
 # Hosts (host[:port]) that webhooks may call. Empty: none.
-VERTEX_WEBHOOK_HOSTS: list[str] = env.list("VERTEX_WEBHOOK_HOSTS", default=[])
+VERTEX_WEBHOOK_HOSTS: list[str] = env("VERTEX_WEBHOOK_HOSTS")
 # Hosts (host[:port]) of servers that a policy's rule may ask for approval. Empty: none.
-VERTEX_RULE_HOSTS: list[str] = env.list("VERTEX_RULE_HOSTS", default=[])
-VERTEX_SWEEP: float = env.float("VERTEX_SWEEP", default=2.0)
-VERTEX_LEASE: float = env.float("VERTEX_LEASE", default=15.0)
+VERTEX_RULE_HOSTS: list[str] = env("VERTEX_RULE_HOSTS")
+VERTEX_SWEEP: float = env("VERTEX_SWEEP")
+VERTEX_LEASE: float = env("VERTEX_LEASE")
 # Maximum number of a user's keys that have no share yet, and seconds after which such a key is deleted.
-VERTEX_MAX_UNUSED_KEYS: int = env.int("VERTEX_MAX_UNUSED_KEYS", default=1_000)
-VERTEX_UNUSED_KEY_LIFE: int = env.int("VERTEX_UNUSED_KEY_LIFE", default=90 * 86_400)
+VERTEX_MAX_UNUSED_KEYS: int = env("VERTEX_MAX_UNUSED_KEYS")
+VERTEX_UNUSED_KEY_LIFE: int = env("VERTEX_UNUSED_KEY_LIFE")
 # Seconds that a rule server may take to answer.
-VERTEX_RULE_TIMEOUT: float = env.float("VERTEX_RULE_TIMEOUT", default=5.0)
+VERTEX_RULE_TIMEOUT: float = env("VERTEX_RULE_TIMEOUT")
 # Seconds for which operators' approval or rejection of an API call is valid.
-VERTEX_APPROVAL_LIFE: int = env.int("VERTEX_APPROVAL_LIFE", default=3_600)
+VERTEX_APPROVAL_LIFE: int = env("VERTEX_APPROVAL_LIFE")
 # Seconds after which a finished API call is deleted, with its answer and Idempotency-Key. Protocol sessions
 # and operators' decisions are deleted after the same time.
-VERTEX_OPERATION_LIFE: int = env.int("VERTEX_OPERATION_LIFE", default=30 * 86_400)
+VERTEX_OPERATION_LIFE: int = env("VERTEX_OPERATION_LIFE")
 # Seconds after which a finished webhook delivery is deleted.
-VERTEX_DELIVERY_LIFE: int = env.int("VERTEX_DELIVERY_LIFE", default=30 * 86_400)
-VERTEX_STORE_BY: int = env.int("VERTEX_STORE_BY", default=120)
-VERTEX_VOTE_BY: int = env.int("VERTEX_VOTE_BY", default=7 * 86_400)
+VERTEX_DELIVERY_LIFE: int = env("VERTEX_DELIVERY_LIFE")
+VERTEX_STORE_BY: int = env("VERTEX_STORE_BY")
+VERTEX_VOTE_BY: int = env("VERTEX_VOTE_BY")
 # An alarm is raised if a reshare is not complete this many seconds after its commit.
-VERTEX_COMPLETE_BY: int = env.int("VERTEX_COMPLETE_BY", default=60)
+VERTEX_COMPLETE_BY: int = env("VERTEX_COMPLETE_BY")
 # An alarm is raised if an old share is not erased this many seconds after the reshare's completion.
-VERTEX_CLEAN_BY: int = env.int("VERTEX_CLEAN_BY", default=86_400)
+VERTEX_CLEAN_BY: int = env("VERTEX_CLEAN_BY")
 
 # Backups of single shares: off, encrypted (to the X25519 key below, 32 bytes in hex), or plaintext.
-VERTEX_BACKUP: str = env.str("VERTEX_BACKUP", default="off")
-VERTEX_BACKUP_PUBLIC_KEY: str = env.str("VERTEX_BACKUP_PUBLIC_KEY", default="")
+VERTEX_BACKUP: str = env("VERTEX_BACKUP")
+VERTEX_BACKUP_PUBLIC_KEY: str = env("VERTEX_BACKUP_PUBLIC_KEY")
 
 # --- operators ----------------------------------------------------------------------------------------------------
 # Off: operators sign in with the OpenID provider only. The emergency account keeps its password.
-VERTEX_PASSWORDS: bool = env.bool("VERTEX_PASSWORDS", default=True)
+VERTEX_PASSWORDS: bool = env("VERTEX_PASSWORDS")
 # On: operators need a passkey to decide.
-VERTEX_PASSKEYS: bool = env.bool("VERTEX_PASSKEYS", default=False)
+VERTEX_PASSKEYS: bool = env("VERTEX_PASSKEYS")
 # Issuer's URL of the OpenID provider. Empty: there is none.
-VERTEX_OIDC_URL: str = env.str("VERTEX_OIDC_URL", default="")
-VERTEX_OIDC_CLIENT: str = env.str("VERTEX_OIDC_CLIENT", default="")
-VERTEX_OIDC_SECRET: str = env.str("VERTEX_OIDC_SECRET", default="")
-VERTEX_OIDC_SCOPE: str = env.str("VERTEX_OIDC_SCOPE", default="openid profile")
+VERTEX_OIDC_URL: str = env("VERTEX_OIDC_URL")
+VERTEX_OIDC_CLIENT: str = env("VERTEX_OIDC_CLIENT")
+VERTEX_OIDC_SECRET: str = env("VERTEX_OIDC_SECRET")
+VERTEX_OIDC_SCOPE: str = env("VERTEX_OIDC_SCOPE")
 # The OpenID provider's claim that contains the name for a new operator.
-VERTEX_OIDC_NAME: str = env.str("VERTEX_OIDC_NAME", default="preferred_username")
+VERTEX_OIDC_NAME: str = env("VERTEX_OIDC_NAME")
 # The OpenID provider's claim that lists an operator's groups.
-VERTEX_OIDC_GROUPS_CLAIM: str = env.str("VERTEX_OIDC_GROUPS_CLAIM", default="groups")
+VERTEX_OIDC_GROUPS_CLAIM: str = env("VERTEX_OIDC_GROUPS_CLAIM")
 # The operators' group for each group of the OpenID provider: `provider's group=operators' group`. Groups with equal
 # names need no pair.
-VERTEX_OIDC_GROUPS: list[str] = env.list("VERTEX_OIDC_GROUPS", default=[])
+VERTEX_OIDC_GROUPS: list[str] = env("VERTEX_OIDC_GROUPS")
 
 # --- Django -------------------------------------------------------------------------------------------------------
-DEBUG: bool = env.bool("VERTEX_DEBUG", default=False)
-SECRET_KEY: str = env.secret("VERTEX_SECRET_KEY")
-ALLOWED_HOSTS: list[str] = env.list("VERTEX_ALLOWED_HOSTS", default=["127.0.0.1", "localhost"])
-INSECURE_HTTP: bool = env.bool("VERTEX_INSECURE_HTTP", default=False)
+DEBUG: bool = env("VERTEX_DEBUG")
+SECRET_KEY: str = env("VERTEX_SECRET_KEY")
+ALLOWED_HOSTS: list[str] = env("VERTEX_ALLOWED_HOSTS")
+INSECURE_HTTP: bool = env("VERTEX_INSECURE_HTTP")
 SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = not INSECURE_HTTP
-SESSION_COOKIE_NAME = f"vertex_session_{VERTEX_NAME}"
-CSRF_COOKIE_NAME = f"vertex_csrf_{VERTEX_NAME}"
+# The vertex's name, with the characters that the name of a cookie can have.
+COOKIE_SUFFIX = quote(VERTEX_NAME, safe="!#$%&'*+^`|:")
+SESSION_COOKIE_NAME = f"vertex_session_{COOKIE_SUFFIX}"
+CSRF_COOKIE_NAME = f"vertex_csrf_{COOKIE_SUFFIX}"
 SESSION_COOKIE_HTTPONLY = True
 SESSION_ENGINE = "keys.accounts.sessions"
 SESSION_COOKIE_AGE = 900  # seconds, for sessions in which nobody has signed in yet
@@ -134,8 +138,8 @@ SESSION_COOKIE_SAMESITE = "Lax"
 SECURE_CONTENT_TYPE_NOSNIFF = True
 SECURE_REFERRER_POLICY = "same-origin"
 X_FRAME_OPTIONS = "DENY"
-# Browsers that have seen the console over https refuse http for a year.
-SECURE_HSTS_SECONDS = 0 if INSECURE_HTTP else 31_536_000
+# Browsers that have seen the console over https refuse http for a year. On localhost, that would hit other programs.
+SECURE_HSTS_SECONDS = 0 if INSECURE_HTTP or urlsplit(VERTEX_PUBLIC_URL).hostname == "localhost" else 31_536_000
 DATA_UPLOAD_MAX_MEMORY_SIZE = VERTEX_MAX_BODY
 APPEND_SLASH = False
 
@@ -185,17 +189,16 @@ TEMPLATES = [
 ]
 
 # --- back ends ----------------------------------------------------------------------------------------------------
-DB_POOL: int = env.int("VERTEX_DB_POOL", default=8)
-DATABASES = {"default": env.db_url("DATABASE_URL")}
+DB_POOL: int = env("VERTEX_DB_POOL")
+DATABASES = {"default": env("DATABASE_URL")}
 DATABASES["default"].update(
     ENGINE="vertex.postgres",
-    HOST=unquote(DATABASES["default"]["HOST"]),  # in the URL a socket directory is written as %2Frun%2Fpostgresql
     CONN_MAX_AGE=0,
     OPTIONS=postgres.options(DATABASES["default"].get("OPTIONS", {}), pool=DB_POOL),
 )
 # Database role of all processes except `migrate`, which grants this role its rights.
-VERTEX_APP_ROLE: str = env.str("VERTEX_APP_ROLE", default="vertex_app")
-REDIS_URL: str = env.str("REDIS_URL")
+VERTEX_APP_ROLE: str = env("VERTEX_APP_ROLE")
+REDIS_URL: str = env("REDIS_URL")
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 AUTH_USER_MODEL = "keys.Operator"
@@ -207,7 +210,7 @@ LOGIN_URL = "/console/login/"
 LOGIN_REDIRECT_URL = "/console/"
 
 # --- Celery: no results and no retries, because a periodic sweep repeats lost work ---------------------------------
-CELERY_BROKER_URL = REDIS_URL
+CELERY_BROKER_URL = back_ends.broker_url(REDIS_URL)
 CELERY_TASK_IGNORE_RESULT = True
 CELERY_TASK_ACKS_LATE = False
 CELERY_TASK_SERIALIZER = "json"
@@ -285,7 +288,7 @@ TIME_ZONE = "UTC"
 USE_TZ = True
 STATIC_URL = "/static/"
 _WRITABLE = BASE_DIR if (BASE_DIR / "manage.py").exists() else Path()  # never site-packages
-STATIC_ROOT = env.str("VERTEX_STATIC_ROOT", default=str(_WRITABLE / "staticfiles"))
+STATIC_ROOT = env("VERTEX_STATIC_ROOT") or str(_WRITABLE / "staticfiles")
 WHITENOISE_USE_FINDERS = True
 WHITENOISE_AUTOREFRESH = False
 _ICON = f"{STATIC_URL}audit/icon.svg"
@@ -300,5 +303,5 @@ UNFOLD = {
     "DASHBOARD_CALLBACK": "reshare.overview.overview",
 }
 
-LOG_LEVEL: str = env.str("VERTEX_LOG_LEVEL", default="INFO")
+LOG_LEVEL: str = env("VERTEX_LOG_LEVEL")
 LOGGING = logs.configure(LOG_LEVEL)

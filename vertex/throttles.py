@@ -21,7 +21,7 @@ from vertex.rates import Rate
 
 logger = structlog.get_logger(__name__)
 # Name of the cookie that says which operator last signed in with this browser.
-KNOWN = f"vertex_known_{settings.VERTEX_NAME}"
+KNOWN = f"vertex_known_{settings.COOKIE_SUFFIX}"
 KNOWN_FOR = 365 * 86_400
 TIMEOUT = 0.25  # maximum number of seconds to wait for Redis, because throttles must not delay calls
 # A Lua script that takes calls from a bucket and returns 0. If the bucket has too few calls, the script takes none and

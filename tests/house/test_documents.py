@@ -10,6 +10,7 @@ from django.urls import URLPattern, URLResolver, get_resolver
 
 from keys.urls import SCHEMES
 from vertex.errors import ERROR_STATUS
+from vertex.variables import SETTINGS
 
 CHECKOUT = Path(__file__).resolve().parent.parent.parent
 DOCUMENTS = sorted([*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/**/*.md"), CHECKOUT / "client" / "README.md"])
@@ -80,7 +81,7 @@ def test_protocol_steps_named_in_code_are_documented() -> None:
 
 
 def test_every_setting_is_documented() -> None:
-    read = set(re.findall(rf'env(?:\.\w+)?\("({SETTING.pattern})"', text("vertex/settings.py")))
+    read = set(SETTINGS)
     described = {name.removesuffix("_FILE") for name in SETTING.findall(text("docs/operators.md"))}
     assert len(read) > 20
     assert described == read

@@ -42,7 +42,7 @@ def test_valid_rates_are_parsed(text: str, expected: Rate | None) -> None:
     assert rate(text) == expected
 
 
-@pytest.mark.parametrize("text", ["0/min", "-1/s", "1", "1/", "/s", "1/week", "1.5/s", " 1/s", "1/s ", "1e3/s", "٣/s"])
+@pytest.mark.parametrize("text", ["0/min", "-1/s", "1", "1/", "/s", "1/week", "1.5/s", "1/M", "1e3/s", "٣/s"])
 def test_invalid_rates_are_refused(text: str) -> None:
     with pytest.raises(ValueError, match="rate"):
         rate(text)

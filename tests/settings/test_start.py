@@ -1,0 +1,154 @@
+"""Tests of the start of a vertex and a relay with settings as people write them."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+from django.http import HttpResponse
+
+from deploy.credentials import self_signed
+from tests.settings.loading import CHECKOUT, REQUIRED, load, refusal
+from vertex import outbound
+from vertex.command import main
+
+SECRET, KEY = "s3cr3t-" * 5, "0a" * 32
+
+
+def test_quoted_switch_and_times_with_units_keep_their_meaning():
+    loaded = load(
+        VERTEX_TWO_PERSON="'1'", VERTEX_SYNC_TIMEOUT="2min", VERTEX_ASYNC_TIMEOUT="24h", VERTEX_RULE_TIMEOUT="500ms"
+    )
+    assert loaded["VERTEX_TWO_PERSON"] is True
+    assert [loaded[f"VERTEX_{name}_TIMEOUT"] for name in ("SYNC", "ASYNC", "RULE")] == [120, 86_400, 0.5]
+
+
+def test_secret_that_begins_with_a_dollar_is_taken_literally():
+    loaded = load(VERTEX_PKCS11_PIN="$ecret", VERTEX_SECRET_KEY=f"${SECRET}")
+    assert (loaded["VERTEX_PKCS11_PIN"], loaded["SECRET_KEY"]) == ("$ecret", f"${SECRET}")
+
+
+def test_files_from_windows_give_the_same_settings(tmp_path):
+    saved = {"VERTEX_TWO_PERSON": "1", "VERTEX_ADMIN_TOKEN": f'"{SECRET}"', "DATABASE_URL": REQUIRED["DATABASE_URL"]}
+    for name, text in saved.items():
+        (tmp_path / name).write_text(f"{text}\r\n", "utf-8-sig")
+    loaded = load(**{f"{name}_FILE": str(tmp_path / name) for name in saved})
+    assert (loaded["VERTEX_TWO_PERSON"], loaded["VERTEX_ADMIN_TOKEN"]) == (True, SECRET)
+    assert loaded["DATABASES"]["default"]["HOST"] == "/nonexistent"
+
+
+REFUSED = {
+    "an unknown word": ({"VERTEX_PASSKEYS": "required"}, "VERTEX_PASSKEYS must be 1"),
+    "an empty guard": ({"VERTEX_TWO_PERSON": ""}, "VERTEX_TWO_PERSON is empty"),
+    "thousands": ({"VERTEX_ASYNC_TIMEOUT": "86,400"}, "VERTEX_ASYNC_TIMEOUT must be a number of seconds"),
+    "too few parties": ({"VERTEX_MAX_PARTIES": "1"}, "VERTEX_MAX_PARTIES must be from 2 to 10000"),
+    "a short token": ({"VERTEX_ADMIN_TOKEN": "x" * 31}, "VERTEX_ADMIN_TOKEN must have at least 32 characters"),
+    "a short metrics token": ({"VERTEX_METRICS_TOKEN": "a"}, "VERTEX_METRICS_TOKEN must have at least 32"),
+    "a short secret key": ({"VERTEX_SECRET_KEY": "a"}, "VERTEX_SECRET_KEY must have at least 32"),
+    "a missing file": ({"VERTEX_MASTER_KEY_FILE": "/nonexistent"}, "_KEY_FILE names a file that can't be read"),
+    "an endless file": ({"VERTEX_MASTER_KEY_FILE": "/dev/zero"}, "larger than the limit of 4,194,304 bytes"),
+    "a singular": ({"VERTEX_PASSKEY": "1"}, "'VERTEX_PASSKEY' is no setting: write VERTEX_PASSKEYS"),
+    "a marked name": ({"\ufeffVERTEX_NAME": "a"}, "'\\ufeffVERTEX_NAME' is no setting: write VERTEX_NAME"),
+    "a mistyped file": ({"VERTEX_PASSKEYS_FLIE": "/a"}, "write VERTEX_PASSKEYS_FILE"),
+    "a name that was replaced by the default": ({"VERTEX_NAME": "$HOST"}, "looks like the name of another variable"),
+    "a key that was replaced": ({"VERTEX_SECRET_KEY": f"$A{KEY}", f"A{KEY}": KEY}, "looks like the name of another"),
+    "a sentinel": ({"REDIS_URL": "sentinel://a:26379"}, "REDIS_URL names a Sentinel, which is not supported"),
+    "backups without a key": ({"VERTEX_BACKUP": "encrypted", "VERTEX_MASTER_KEY": KEY}, "_PUBLIC_KEY is not set"),
+    "plain backups with a key": ({"VERTEX_BACKUP": "plaintext", "VERTEX_BACKUP_PUBLIC_KEY": KEY}, "nothing is encr"),
+    "one token for both": ({"VERTEX_ADMIN_TOKEN": SECRET, "VERTEX_METRICS_TOKEN": SECRET}, "is the same as"),
+    "an unused HSM": ({"VERTEX_PKCS11_MODULE": "/a.so", "VERTEX_MASTER_KEY": KEY}, "VERTEX_KEYSTORE_KIND is not"),
+    "no way to sign in": ({"VERTEX_PASSWORDS": "0"}, "operators could not sign in"),
+    "a provider without a client": ({"VERTEX_OIDC_URL": "https://a.example"}, "VERTEX_OIDC_CLIENT is not"),
+    "a literal switch": ({"VERTEX_LITERAL": "VERTEX_TWO_PERSON"}, "VERTEX_LITERAL must list"),
+}
+
+
+@pytest.mark.parametrize(("variables", "message"), REFUSED.values(), ids=REFUSED)
+def test_start_is_refused_with_the_cause(variables, message):
+    assert message in refusal(**variables)
+
+
+def test_variables_of_other_programs_are_ignored():
+    links = ("VERTEX_PORT", "VERTEX_RELAY_PORT", "VERTEX_PORT_8000_TCP", "VERTEX_SERVICE_HOST", "REDIS_PORT")
+    others = ("DATABASE_URI", "VERTEX_IMAGE", "VERTEX_CLIENT_CONFIG", "VERTEX_APP_PASSWORD", "VERTEX_A_ADMIN_TOKEN")
+    assert load(**dict.fromkeys((*links, *others), "tcp://192.0.2.1:8000"))["VERTEX_TWO_PERSON"] is True
+
+
+def test_value_that_stored_data_depends_on_changes_only_by_the_operators_decision(tmp_path):
+    (tmp_path / "key").write_text(f"{SECRET}\r\n", "utf-8-sig")
+    odd = {"VERTEX_NAME": "'alpha'\r", "VERTEX_PKCS11_PIN": '"1234"', "VERTEX_KEYSTORE": "/keystore "}
+    given = odd | {"VERTEX_SECRET_KEY": "", "VERTEX_SECRET_KEY_FILE": str(tmp_path / "key")}
+    assert refusal(**given).count("name the setting in VERTEX_LITERAL") == 4
+    loaded = load(**given, VERTEX_LITERAL=",".join([*odd, "VERTEX_SECRET_KEY"]))
+    assert {name: loaded[name] for name in odd} == odd
+    assert loaded["SECRET_KEY"] == f"\ufeff{SECRET}"
+    assert load(VERTEX_NAME="", VERTEX_LITERAL="VERTEX_NAME")["VERTEX_NAME"] == ""
+
+
+def test_variable_and_its_file_must_agree_unless_the_file_has_a_secret(tmp_path, caplog):
+    for name, text in {"off": "0", "token": SECRET, "empty": ""}.items():
+        (tmp_path / name).write_text(text)
+    assert "have different values" in refusal(VERTEX_TWO_PERSON="1", VERTEX_TWO_PERSON_FILE=f"{tmp_path}/off")
+    assert "have different" in refusal(VERTEX_MASTER_KEY_OTHER=KEY, VERTEX_MASTER_KEY_OTHER_FILE=f"{tmp_path}/empty")
+    assert load(VERTEX_TWO_PERSON="0", VERTEX_TWO_PERSON_FILE=f"{tmp_path}/off")["VERTEX_TWO_PERSON"] is False
+    assert load(VERTEX_TWO_PERSON="0", VERTEX_TWO_PERSON_FILE="")["VERTEX_TWO_PERSON"] is False
+    assert load(VERTEX_ADMIN_TOKEN=KEY, VERTEX_ADMIN_TOKEN_FILE=f"{tmp_path}/token")["VERTEX_ADMIN_TOKEN"] == SECRET
+    assert "VERTEX_ADMIN_TOKEN is ignored, because VERTEX_ADMIN_TOKEN_FILE takes precedence" in caplog.text
+
+
+@pytest.mark.parametrize(("name", "suffix"), [("Acme Corp", "Acme%20Corp"), ("Zoë", "Zo%C3%AB"), ("a.b-1", "a.b-1")])
+def test_cookies_have_legal_names(name, suffix):
+    loaded, response = load(VERTEX_NAME=name), HttpResponse()
+    response.set_cookie(loaded["SESSION_COOKIE_NAME"])
+    response.set_cookie(loaded["CSRF_COOKIE_NAME"])
+    assert list(response.cookies) == [f"vertex_session_{suffix}", f"vertex_csrf_{suffix}"]
+    assert loaded["VERTEX_NAME"] == name
+
+
+def test_localhost_is_not_bound_to_https():
+    assert load(VERTEX_PUBLIC_URL="https://localhost:8441")["SECURE_HSTS_SECONDS"] == 0
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_relays_certificate_from_windows_is_trusted(tmp_path, settings, encoding):
+    certificate, _ = self_signed("relay.test", 1)
+    (tmp_path / "ca").write_text(certificate.replace("\n", "\r\n\r\n"), encoding)
+    settings.VERTEX_RELAY_CA = load(VERTEX_RELAY_CA=str(tmp_path / "ca"))["VERTEX_RELAY_CA"]
+    assert outbound.relay_authorities.__wrapped__().endswith(certificate)
+
+
+def test_listed_host_is_allowed_in_any_spelling(settings):
+    settings.VERTEX_RULE_HOSTS = load(VERTEX_RULE_HOSTS="A.example, [::1]:8443")["VERTEX_RULE_HOSTS"]
+    urls = ("https://a.example/", "https://[::1]:8443/", "https://[::1]/", "https://a.example:8443/")
+    assert [outbound.url_problem(url, hosts="VERTEX_RULE_HOSTS") is None for url in urls] == [True, True, False, False]
+
+
+@pytest.mark.parametrize(
+    ("command", "code"),
+    [
+        ("manage.py doctor", 1),
+        ("-m vertex audit_verify", 2),
+        ("-m server web", 1),
+        ("-m celery -A vertex worker", 1),
+        ("-m server relay", 3),
+    ],
+)
+def test_process_ends_with_all_bad_variables_and_no_traceback(command, code):
+    of_relay = {"RELAY_API_KEYS": "s3cr3t", "RELAY_REDIS_URL": "redis://:s3cr3t/1@h", "RELAY_MAX_BODY": "2M"}
+    of_vertex = {"VERTEX_TWO_PERSON": "enabled", "DATABASE_URL": "postgresql://u:s3cr3t/1@h/v", "VERTEX_RATE": "1/M"}
+    env = of_relay | of_vertex | {name: value for name, value in os.environ.items() if name.startswith("PYTHON")}
+    ended = subprocess.run([sys.executable, *command.split()], cwd=CHECKOUT, env=env, capture_output=True, text=True)
+    assert ended.returncode == code
+    assert [name for name in (of_relay if "relay" in command else of_vertex) if name not in ended.stderr] == []
+    assert "Traceback" not in ended.stderr
+    assert "s3cr3t" not in ended.stderr + ended.stdout
+
+
+@pytest.mark.parametrize("command", ["verify_moves", "backup_open"])
+def test_offline_command_needs_no_settings(command, monkeypatch, capsys):
+    monkeypatch.setenv("VERTEX_TWO_PERSON", "enabled")
+    monkeypatch.setattr("vertex.command._load_settings", lambda *_: pytest.fail("the settings were loaded"))
+    monkeypatch.setattr(sys, "argv", ["vertex", command, "--unknown"])
+    with pytest.raises(SystemExit, match="2"):
+        main()
+    assert f"usage: vertex {command}" in capsys.readouterr().err
