@@ -60,7 +60,7 @@ def test_command_describes_itself_without_settings(installed: Installed, line: s
     [
         ("vertex docter", "Unknown command: 'docter'. Did you mean doctor?"),
         ("vertex help clutser", "Unknown command: 'clutser'. Did you mean cluster?"),
-        ("vertex doctor", "the settings can't be used: Set the VERTEX_SECRET_KEY environment variable"),
+        ("vertex doctor", "VERTEX_SECRET_KEY is not set"),
         ("vertex createsuperuser", "createsuperuser is disabled: use vertex ensure_operators instead"),
         ("vertex demo", "`vertex demo` needs the extra `demo`"),
         ("vertex cluster", "pip install 'vertex-mpc[demo]'"),
