@@ -1,4 +1,4 @@
-"""Tests of what the client needs to reach a vertex: its options, its tokens and the vertex's certificate."""
+"""Tests of the access to a vertex: the options, the tokens and the certificate."""
 
 import asyncio
 import ssl

@@ -11,7 +11,8 @@ from vertex_client import AsyncQuorum, Key, QuorumError, Share, VertexError
 from vertex_client.answers import EcdsaSignature, KeyShare, Problem
 from vertex_client.decoding import read
 from vertex_client.quorum import members, together
-from vertex_client.quorum.keys import current_generation, group_by_generation
+from vertex_client.quorum.finding import current_generation
+from vertex_client.quorum.keys import group_by_generation
 
 from tests.client.vertices import Cluster, key_share, ok, party, refusal, reshare
 

@@ -9,10 +9,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from vertex_client import AsyncQuorum, Quorum, QuorumError, Vertex
+from vertex_client import AsyncQuorum, Quorum, QuorumError, Vertex, read_wallet_key
 from vertex_client.config import load
 
 from cluster.cluster import CHECKOUT, Cluster
+from tests.client import wallet_keys as known
 
 README = CHECKOUT / "client" / "README.md"
 CLIENT = CHECKOUT / "client" / "src"
@@ -47,12 +48,15 @@ def test_commands_of_the_readme_work(folder: Path) -> None:
     output = run(folder, "sh", "-e", stdin=walk)
     assert len(re.findall(r"^der 30[0-9a-f]+$", output, re.MULTILINE)) == 2
     progress, _, keys = output.rpartition("der ")
-    assert re.search(r"^reshare [0-9a-f]{64}  (complete|clean)  confirmed [23] of 2, erased [23] of 2$", progress, re.M)
+    enough = r"(2 of 2|3 \(2 needed\))"
+    assert re.search(
+        rf"^reshare [0-9a-f]{{64}}  (complete|clean)  confirmed {enough}, erased {enough}$", progress, re.M
+    )
     assert re.search(r"^ e  joining +✓ +· +· +[✓–] +$", progress, re.MULTILINE)
     *_, before, after = keys.rstrip().splitlines()
     assert before.split()[1] == after.split()[1]
-    assert re.search(r"2 of 3 +1 +a \w+, b \w+, c \w+$", before.rstrip())
-    assert re.search(r"3 of 4 +2 +a active, b active, d active, e active$", after.rstrip())
+    assert re.search(r"2 of 3 +1 +a \w+, b \w+, c \w+ +Treasury$", before.rstrip())
+    assert re.search(r"3 of 4 +2 +a active, b active, d active, e active +Treasury$", after.rstrip())
     tokens = list((folder / ".cluster").glob("client-*.token"))
     assert len(tokens) == 6
     assert {token.stat().st_mode & 0o777 for token in tokens} == {0o600}
@@ -108,3 +112,21 @@ def test_watch_ends_when_the_reshare_is_aborted(folder: Path) -> None:
         *_, last = quorum.watch(moved.rid, timeout=60)
         assert (last.state, last.complete, last.ended) == ("aborted", False, True)
         assert quorum.reload(moved.old).usable == ("a", "b", "c")
+
+
+def test_imported_keys_have_the_wallets_addresses_and_children(folder: Path) -> None:
+    words = ["import", "-t", "2", "a,b", "--scheme", "ecdsa", "--expect", known.CHILD_ETHEREUM]
+    run(folder, "vertex-client", "--cluster", ".cluster", *words, stdin=f"{known.XPRV}\r\n")
+    with Quorum(load(cluster=folder / ".cluster")) as quorum:
+        wallet = quorum.find(known.ACCOUNT_PUBLIC)
+        assert quorum.derive(wallet, "m/0/0") == known.CHILD_PUBLIC
+        with pytest.raises(QuorumError, match="bad_request_params"):
+            quorum.derive(wallet, "12")
+        quorum.import_key(read_wallet_key(known.ACCOUNT_HEX, "ecdsa"), 2, ["a", "b"], again=True)
+        with pytest.raises(ValueError, match=f"{known.ACCOUNT_PUBLIC}:{wallet.gid[:8]}"):
+            quorum.find(known.ACCOUNT_PUBLIC)
+        assert quorum.find(f"{known.ACCOUNT_PUBLIC}:{wallet.gid[:8]}") == wallet
+        solana = quorum.import_key(read_wallet_key(known.SOLANA_PAIR), 2, ["b", "c"], expected=known.SOLANA)
+        assert solana.public_key == known.SOLANA_PUBLIC
+        taproot = quorum.import_key(read_wallet_key(known.TPRV, "bip340"), 2, ["a", "c"])
+        assert quorum.derive(taproot, [0, 0]) == known.CHILD_PUBLIC[2:]

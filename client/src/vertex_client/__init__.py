@@ -1,16 +1,18 @@
 """A client of Vertex. `Vertex` and `AsyncVertex` call one vertex, `Quorum` and `AsyncQuorum` several."""
 
 from vertex_client.compat.names import add_earlier_names as _add_earlier_names
-from vertex_client.errors import BadAnswer, QuorumError, Unreachable, VertexError
+from vertex_client.errors import BadAnswer, MoveRejected, QuorumError, Unreachable, VertexError
 from vertex_client.quorum import AsyncQuorum, Key, Progress, Quorum, Reshared, Share
 from vertex_client.routes.signing import ToSign
 from vertex_client.vertex import AsyncVertex, Vertex
+from vertex_client.wallets import WalletKey, read_wallet_key
 
 __all__ = [
     "AsyncQuorum",
     "AsyncVertex",
     "BadAnswer",
     "Key",
+    "MoveRejected",
     "Progress",
     "Quorum",
     "QuorumError",
@@ -20,6 +22,8 @@ __all__ = [
     "Unreachable",
     "Vertex",
     "VertexError",
+    "WalletKey",
+    "read_wallet_key",
 ]
 
 _add_earlier_names()

@@ -1,4 +1,4 @@
-"""What the client needs to reach one vertex: its URL, the tokens, and the options of the connection."""
+"""The access to one vertex: its URL, the tokens, and the options of the connection."""
 
 import ipaddress
 import math

@@ -4,7 +4,8 @@ Values often come from the environment, so text is read like a setting: "false" 
 value's name for its InputError, which is a ValueError.
 """
 
-from collections.abc import Callable
+import string
+from collections.abc import Callable, Collection, Iterable, Mapping
 from numbers import Real
 from os import PathLike
 from pathlib import Path
@@ -16,6 +17,7 @@ from vertex_input.errors import InputError
 T = TypeVar("T")
 
 MAX_DIGITS = 18
+MAX_SHOWN = 24  # characters of a wrong value that an error repeats; private keys and tokens are longer
 
 
 def switch(name: str, given: object) -> bool:
@@ -28,6 +30,11 @@ def seconds(name: str, given: object) -> float:
     if isinstance(given, Real) and not isinstance(given, bool) and float(given) >= 0:
         return float(given)
     return _read(name, values.duration, given)
+
+
+def wait(name: str, given: float | str) -> float:
+    """Return the seconds to wait, like `seconds`. A negative number is a deadline that has passed."""
+    return 0.0 if isinstance(given, Real) and float(given) < 0 else seconds(name, given)
 
 
 def count(name: str, given: object) -> int:
@@ -44,6 +51,68 @@ def file(name: str, given: object) -> Path:
         raise InputError(f"{name} must be the name of a file")
     path = Path(given.strip() if isinstance(given, str) else given)
     return path.expanduser() if path.parts[:1] == ("~",) else path
+
+
+def listed(name: str, given: Iterable[T]) -> list[T]:
+    """Return the items of a list. Refuse text, whose items would be its letters, and a mapping."""
+    if isinstance(given, str | bytes | bytearray | Mapping):
+        raise InputError(f"{name} must be a list, even of one item: write [...]")
+    return list(given)
+
+
+def names(given: Iterable[str], known: Collection[str]) -> list[str]:
+    """Return the names of vertices in a list, or in a text such as `a,b` or `a b`.
+
+    A `known` name is never split. The text `ab` names `a` and `b` if these are known, like any sequence of names.
+    """
+    if not isinstance(given, str):
+        return [name for item in given for name in _split(item, known)]
+    if len(given) > 1 and all(letter in known for letter in given):
+        if given in known:
+            raise InputError(f"{given} could name one vertex or several: write a list")
+        return list(given)
+    return _split(given, known)
+
+
+def _split(text: str, known: Collection[str]) -> list[str]:
+    if text in known or not isinstance(text, str):
+        return [text]
+    parts = [part.strip() for part in text.split(",")]
+    return [name for part in parts for name in ([part] if part in known else values.items(part))]
+
+
+def digits(text: str) -> str:
+    """Return hex digits as vertices write them: in lower case, without `0x`, quotes and white space around them."""
+    return values.unquoted(text).lower().removeprefix("0x")
+
+
+def from_hex(name: str, text: str) -> bytes:
+    """Return the bytes in hex digits. White space may stand between bytes."""
+    start = text.lower().index("0x") + 2 if text.strip().lower().startswith("0x") else 0
+    for place, character in enumerate(text[start:], start + 1):
+        if character not in string.hexdigits + string.whitespace:
+            raise InputError(f"{name} has a character that is no hex digit at position {place}")
+    try:
+        return bytes.fromhex(text[start:])
+    except ValueError:
+        raise InputError(f"{name} has an odd number of digits: write two for each byte") from None
+
+
+def to_hex(name: str, given: bytes) -> str:
+    """Return bytes in hex. Refuse text, which could be the message itself or its hex digits."""
+    if isinstance(given, str) or not hasattr(given, "hex"):
+        raise InputError(f"{name} must be bytes: convert text with .encode() or bytes.fromhex()")
+    return given.hex()
+
+
+def shown(text: str) -> str:
+    """Return a wrong value for an error message. Of a long one return only the start, because it may be a secret."""
+    return printable(text if len(text) <= MAX_SHOWN else f"{text[:10]}…")
+
+
+def printable(text: str) -> str:
+    """Return the text with a question mark for each character that could control a terminal."""
+    return "".join(character if character.isprintable() else "?" for character in text)
 
 
 def _read(name: str, reader: Callable[[str], T], given: object) -> T:

@@ -90,8 +90,8 @@ class Route(Generic[P, T]):
 
 
 def path(*parts: str) -> str:
-    """Return the URL path made of these parts. A slash inside a part is quoted, so that the part is not split."""
-    return "/" + "/".join(quote(part, safe="") for part in parts)
+    """Return the URL path made of these parts, trimmed. A slash inside a part is quoted, so that it is not split."""
+    return "/" + "/".join(quote(part.strip() if isinstance(part, str) else part, safe="") for part in parts)
 
 
 def without_none(**fields: Any) -> dict[str, Any]:

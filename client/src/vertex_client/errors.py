@@ -7,6 +7,7 @@ UNREACHABLE = "unreachable"
 BAD_ANSWER = "bad_answer"
 NOT_WAITED_FOR = "not_waited_for"
 DISAGREEMENT = "disagreement"
+UNTRUSTED = "the vertex's certificate is not trusted"  # in the `err_msg` of such an Unreachable
 
 
 class VertexError(Exception):
@@ -44,10 +45,6 @@ class Unreachable(VertexError):
         super().__init__(UNREACHABLE, err_msg)
 
 
-class Untrusted(Unreachable):
-    """A call that was not sent, because the client does not trust the vertex's certificate."""
-
-
 class BadAnswer(VertexError):
     """An answer that does not have the form of docs/api.md."""
 
@@ -70,3 +67,11 @@ class QuorumError(Exception):
     def err_types(self) -> dict[str, str]:
         """The `err_type` of each failure, by the vertex's name."""
         return {name: error.err_type for name, error in self.failures.items()}
+
+
+class Unanswered(QuorumError, ValueError):
+    """A key or a share that was not found, perhaps because the vertices in `failures` did not list their shares."""
+
+
+class MoveRejected(ValueError):
+    """A move that a vertex's operators have rejected or paused."""

@@ -13,14 +13,12 @@ from typing import Any, TypeVar
 
 import httpx
 
-from vertex_client.access import CONNECT_TIMEOUT as CONNECT_TIMEOUT  # programs import these four from here
-from vertex_client.access import RETRIES as RETRIES
-from vertex_client.access import TIMEOUT as TIMEOUT
-from vertex_client.access import Access as Access
+from vertex_client import access as _access
 from vertex_client.calls import Call
-from vertex_client.errors import BadAnswer, Unreachable, Untrusted, VertexError
+from vertex_client.errors import UNTRUSTED, BadAnswer, Unreachable, VertexError
 
 T = TypeVar("T")
+Access = _access.Access  # programs import it from here
 
 FIRST_PAUSE = 0.2  # seconds before a call is repeated for the first time; each further pause is twice as long
 LONGEST_PAUSE = 30.0  # seconds; a longer Retry-After is shortened to this
@@ -54,7 +52,7 @@ def exchange(access: Access, call: Call[T]) -> Exchange[T]:
     if isinstance(outcome, httpx.TransportError):
         where = f"{call.method} {call.path} at {access.url}"
         if fault := _certificate_fault(outcome):
-            raise Untrusted(f"{where}: {_distrust(access, fault)}") from outcome
+            raise Unreachable(f"{where}: {_distrust(access, fault)}") from outcome
         raise Unreachable(f"{where}: {_cause(outcome)}") from outcome
     return _answer(access, call, outcome)
 
@@ -74,7 +72,7 @@ def _distrust(access: Access, fault: str) -> str:
         advice = "set ca_file to a file with this certificate, or with that of its authority"
     else:
         advice = f"ca_file ({access.ca_file}) must contain this certificate, or that of its authority"
-    return f"the vertex's certificate is not trusted ({fault}): {advice}"
+    return f"{UNTRUSTED} ({fault}): {advice}"
 
 
 def _cause(error: httpx.TransportError) -> str:

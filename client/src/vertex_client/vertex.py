@@ -9,6 +9,7 @@ from typing import Any, Self, TypedDict, TypeVar, Unpack
 
 import httpx
 
+from vertex_client import arguments
 from vertex_client.access import TIMEOUT, Access
 from vertex_client.answers import Begun, Operation, Page
 from vertex_client.calls import Asynchronous, Blocking, Call
@@ -119,6 +120,7 @@ class Vertex(_Client, Blocking):
 
         Raises VertexError if the operation failed, and TimeoutError after `timeout` seconds.
         """
+        timeout = arguments.wait("timeout", timeout)
         deadline = time.monotonic() + timeout
         while not _ended(operation := self.operation(operation_id)):
             if time.monotonic() > deadline:
@@ -196,6 +198,7 @@ class AsyncVertex(_Client, Asynchronous):
 
         Raises VertexError if the operation failed, and TimeoutError after `timeout` seconds.
         """
+        timeout = arguments.wait("timeout", timeout)
         deadline = time.monotonic() + timeout
         while not _ended(operation := await self.operation(operation_id)):
             if time.monotonic() > deadline:

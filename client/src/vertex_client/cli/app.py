@@ -1,7 +1,7 @@
 """The commands of `vertex-client` and their common options.
 
 Exit codes: 0 done, 1 a vertex refused or could not be reached, 2 wrong usage or configuration, 3 a reshare failed or
-was aborted, 4 time-out.
+was aborted, 4 time-out, 5 operators rejected or paused a move.
 """
 
 from collections.abc import Callable
@@ -11,8 +11,10 @@ from typing import Annotated
 import typer
 
 from vertex_client.cli import keys, reshares
+from vertex_client.cli.importing import import_key
 from vertex_client.cli.session import NameLists, session_of
 from vertex_client.cli.users import users_create
+from vertex_client.version import VERSION
 
 app = typer.Typer(
     help="Generate keys between vertices, sign with them, and move them to other vertices.",
@@ -25,6 +27,7 @@ app.add_typer(users, name="users")
 COMMANDS: tuple[Callable[..., None], ...] = (
     keys.keys,
     keys.keygen,
+    keys.rename,
     keys.sign,
     reshares.refresh,
     reshares.reshare,
@@ -37,7 +40,14 @@ COMMANDS: tuple[Callable[..., None], ...] = (
 )
 for command in COMMANDS:
     app.command(cls=NameLists)(command)
-users.command("create")(users_create)
+app.command("import", cls=NameLists)(import_key)
+users.command("create", cls=NameLists)(users_create)
+
+
+def _print_version(asked: bool) -> None:
+    if asked:
+        typer.echo(f"vertex-client {VERSION}")
+        raise typer.Exit
 
 
 @app.callback()
@@ -48,6 +58,9 @@ def options(
         Path | None, typer.Option(help="Use the test cluster of `vertex cluster` in this folder, .cluster")
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print answers and failures as JSON")] = False,
+    version: Annotated[
+        bool, typer.Option("--version", help="Print the version", callback=_print_version, is_eager=True)
+    ] = False,
 ) -> None:
     """Store the options that all commands share."""
     context.obj = session_of(config, cluster, json)

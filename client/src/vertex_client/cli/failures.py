@@ -13,8 +13,9 @@ from vertex_client.errors import (
     DISAGREEMENT,
     NOT_WAITED_FOR,
     UNREACHABLE,
+    UNTRUSTED,
+    MoveRejected,
     QuorumError,
-    Untrusted,
     VertexError,
 )
 
@@ -22,6 +23,7 @@ FAILED = 1  # a vertex refused the call, or could not be reached
 USAGE = 2
 ENDED = 3  # a reshare failed or was aborted
 TIMEOUT = 4
+REJECTED = 5  # operators have rejected or paused a move
 
 # What to do after each type of error.
 NEXT_STEPS = {
@@ -65,7 +67,18 @@ def report_failures(as_json: bool) -> Iterator[None]:
     console = Console(stderr=True, soft_wrap=True, highlight=False, markup=False)
     try:
         yield
-    except (ConfigError, ValueError) as error:
+    except MoveRejected as error:
+        console.print(str(error))
+        raise typer.Exit(REJECTED) from error
+    except UnicodeEncodeError as error:
+        console.print("an argument is not UTF-8, or the terminal can't show the output: set both to UTF-8")
+        raise typer.Exit(USAGE) from error
+    except (ConfigError, ValueError, ImportError, QuorumError) as error:
+        if isinstance(error, QuorumError) and error.failures:
+            if not as_json:
+                console.print(f"{error.what} failed")
+            print_failures(console, error.failures, as_json)
+            raise typer.Exit(FAILED) from error
         console.print(str(error))
         raise typer.Exit(USAGE) from error
     except TimeoutError as error:
@@ -73,15 +86,10 @@ def report_failures(as_json: bool) -> Iterator[None]:
         console.print("→ the reshare goes on: vertex-client status RID --watch, or vertex-client confirm RID VERTEX …")
         raise typer.Exit(TIMEOUT) from error
     except OSError as error:  # a file that can't be read or written
-        console.print(str(error))
+        console.print(f"{error.filename}: {error.strerror}" if error.filename else error.strerror or str(error))
         raise typer.Exit(USAGE) from error
     except VertexError as error:
         print_failures(console, {"": error}, as_json)
-        raise typer.Exit(FAILED) from error
-    except QuorumError as error:
-        if not as_json:
-            console.print(f"{error.what} failed")
-        print_failures(console, error.failures, as_json)
         raise typer.Exit(FAILED) from error
 
 
@@ -92,7 +100,7 @@ def print_failures(console: Console, failures: Mapping[str, VertexError], as_jso
         return
     for name, error in failures.items():
         console.print(f"{name}: {error}" if name else str(error))
-    unadvised = [error for error in failures.values() if not isinstance(error, Untrusted)]
+    unadvised = [error for error in failures.values() if UNTRUSTED not in error.err_msg]
     err_types = dict.fromkeys(error.err_type for error in unadvised if error.err_type in NEXT_STEPS)
     if len(err_types) > 1:
         err_types.pop("executor_result", None)  # caused by another party's error, whose advice is enough

@@ -9,7 +9,7 @@ from rich.console import Console
 
 from vertex_client.answers import Reshare
 from vertex_client.cli.failures import ENDED, FAILED, print_failures
-from vertex_client.cli.session import PublicKey, Reason, Rid, Seconds, Session, Watch, split_names
+from vertex_client.cli.session import NAMES, AnyRid, PublicKey, Reason, Rid, Seconds, Session, Watch, split_names
 from vertex_client.cli.show import as_json, follow_progress, move_text, progress_data, progress_table
 from vertex_client.quorum import MoveProgress, Progress, Quorum, Reshared
 from vertex_client.quorum.together import Answers
@@ -22,15 +22,17 @@ def refresh(context: typer.Context, public_key: PublicKey, watch: Watch = True, 
     """Make new shares for the same quorum. Every party takes part, and the old shares are erased."""
     session: Session = context.obj
     with session.quorum() as quorum:
-        _follow(session, quorum, quorum.refresh(quorum.find(public_key)), watch, timeout)
+        _follow(session, quorum, quorum.refresh(quorum.find(public_key)), watch, timeout, refresh=True)
 
 
 def reshare(
     context: typer.Context,
     public_key: PublicKey,
-    to: Annotated[str, typer.Option(help="The vertices of the new quorum: a b d, or a,b,d")],
+    to: Annotated[str, typer.Option(help="The vertices of the new quorum: a b d, or a,b,d", metavar=NAMES)],
     threshold: Annotated[int, typer.Option("--threshold", "-t", help="How many vertices must sign afterwards")],
-    absent: Annotated[str | None, typer.Option(help="Leaving vertices that take no part: b c, or b,c")] = None,
+    absent: Annotated[
+        str | None, typer.Option(help="Leaving vertices that take no part: b c, or b,c", metavar=NAMES)
+    ] = None,
     deletions: Annotated[
         int | None, typer.Option(help="How many old shares must be erased, by default n − t + 1")
     ] = None,
@@ -40,13 +42,16 @@ def reshare(
     """Move a key to other vertices. The new shares can sign once enough old ones are erased."""
     session: Session = context.obj
     with session.quorum() as quorum:
+        key = quorum.find(public_key)
         moved = quorum.reshare(
-            quorum.find(public_key),
-            split_names(to) or [],
+            key,
+            split_names(quorum, to),
             threshold,
-            absent=split_names(absent) or (),
+            absent=split_names(quorum, absent) if absent else (),
             deletions_required=deletions,
         )
+        if not set(key.unanswered) <= set(split_names(quorum, absent) if absent else ()):
+            session.warn_of_missing_parties(key)
         _follow(session, quorum, moved, watch, timeout)
 
 
@@ -61,6 +66,7 @@ def move(
     """Move many keys from one vertex to another. Operators decide once at each vertex. Repeat it to continue."""
     session: Session = context.obj
     with session.quorum() as quorum:
+        leaving, joining = _one_name(quorum, "--from", leaving), _one_name(quorum, "--to", joining)
         keys = quorum.keys_at(leaving, public_keys or (), absent=absent)
         if not keys:
             raise ValueError(f"{leaving} has no keys that can sign")
@@ -79,14 +85,14 @@ def proof(
     """Write the decisions and receipts of all moves to a file, for auditors."""
     session: Session = context.obj
     with session.quorum() as quorum:
-        lines = [as_json(entry) + "\n" for entry in quorum.proof(at)]
-        with file.open("x") as out:
+        lines = [as_json(entry) + "\n" for entry in quorum.proof(_one_name(quorum, "--at", at))]
+        with file.open("x", encoding="utf-8") as out:
             out.writelines(lines)
 
 
 def status(
     context: typer.Context,
-    rid: Annotated[str | None, typer.Argument(help="The reshare's rid, by default all open reshares")] = None,
+    rid: AnyRid = None,
     watch: Watch = False,
     timeout: Seconds = None,
 ) -> None:
@@ -96,7 +102,10 @@ def status(
         if rid is not None and watch:
             _watch(session, quorum, rid, timeout)
             return
-        for name in [rid] if rid is not None else quorum.unfinished_reshares():
+        rids = [rid] if rid is not None else quorum.unfinished_reshares()
+        if not rids and not session.json:
+            session.line("no reshare is open")
+        for name in rids:
             _print(session, quorum.progress(name))
 
 
@@ -113,6 +122,7 @@ def confirm(
     """Confirm the deletion of old shares (admin). This can't be undone."""
     session: Session = context.obj
     with session.quorum() as quorum:
+        at = split_names(quorum, at)
         _ask(session, quorum, rid, f"Delete the old shares of {', '.join(at)} for good?", yes)
         answered = quorum.confirm(rid, at, reason=reason, exports_destroyed=exports_destroyed or None)
         _report_votes(session, quorum, rid, answered)
@@ -128,6 +138,7 @@ def abort(
     """Vote against a reshare (admin). If it is aborted, the old shares stay."""
     session: Session = context.obj
     with session.quorum() as quorum:
+        at = split_names(quorum, at)
         _ask(session, quorum, rid, f"Let {', '.join(at)} vote against this reshare?", yes)
         answered = quorum.abort(rid, at, reason=reason)
         _report_votes(session, quorum, rid, answered)
@@ -141,6 +152,13 @@ def carry(context: typer.Context, rid: Rid) -> None:
         session.line(as_json(new) if session.json else "\n".join(f"{name}: {count} new" for name, count in new.items()))
 
 
+def _one_name(quorum: Quorum, option: str, typed: str) -> str:
+    first, *others = split_names(quorum, typed)
+    if others:
+        raise ValueError(f"{option} takes one vertex: repeat the command for each")
+    return first
+
+
 def _print(session: Session, progress: Progress) -> None:
     if session.json:
         session.line(as_json(progress_data(progress)))
@@ -148,15 +166,19 @@ def _print(session: Session, progress: Progress) -> None:
         session.console.print(progress_table(progress))
 
 
-def _follow(session: Session, quorum: Quorum, moved: Reshared, watch: bool, timeout: float | None) -> None:
+def _follow(
+    session: Session, quorum: Quorum, moved: Reshared, watch: bool, timeout: float | None, *, refresh: bool = False
+) -> None:
     if watch:
-        _watch(session, quorum, moved.rid, timeout)
+        _watch(session, quorum, moved.rid, timeout, refresh=refresh)
     else:
         session.line(as_json(moved) if session.json else moved.rid)
 
 
-def _watch(session: Session, quorum: Quorum, rid: str, timeout: float | None) -> None:
-    last = follow_progress(session.console, quorum.watch(rid, timeout=timeout), json_lines=session.json)
+def _watch(session: Session, quorum: Quorum, rid: str, timeout: float | None, *, refresh: bool = False) -> None:
+    last = follow_progress(
+        session.console, quorum.watch(rid, timeout=timeout), json_lines=session.json, refresh=refresh
+    )
     if last is None or not last.complete:
         raise typer.Exit(ENDED)
 
@@ -184,5 +206,7 @@ def _report_votes(session: Session, quorum: Quorum, rid: str, answered: Answers[
             session.line(f"{', '.join(missing)}: not cast yet; another operator may have to approve it in the console")
     _print(session, now)
     if answered.failures:
-        print_failures(Console(stderr=True, soft_wrap=True), answered.failures, session.json)
+        print_failures(
+            Console(stderr=True, soft_wrap=True, highlight=False, markup=False), answered.failures, session.json
+        )
         raise typer.Exit(FAILED)

@@ -1,9 +1,11 @@
 """Options and arguments that several commands share."""
 
 import os
-from collections.abc import Iterator
+import re
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -11,28 +13,47 @@ import typer
 from rich.console import Console
 from typer.core import TyperCommand
 
+from vertex_client import arguments
 from vertex_client.cli.failures import report_failures
 from vertex_client.config import load
-from vertex_client.quorum import Quorum
+from vertex_client.quorum import Key, Quorum
 
-NAME_LISTS = ("--by", "--to", "--absent")
+NAMES = "NAMES"  # the metavar of an option that takes several names
+SHORTEST_KEY = 16  # characters of a word after several names that is a public key, and no further name
 
 
 class NameLists(TyperCommand):
-    """A command whose options `--by`, `--to` and `--absent` take names separated by commas or by spaces."""
+    """A command whose options with the metavar NAMES take several words."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Parse the arguments. `KEY --by a b` has the same effect as `KEY --by a,b`.
-
-        This doesn't work for `--by a b KEY`, because KEY could be a third name."""
-        joined: list[str] = []
-        for arg in args:
-            follows_name = len(joined) > 2 and joined[-2] in NAME_LISTS
-            if follows_name and not joined[0].startswith("-") and not arg.startswith("-"):
-                joined[-1] += f",{arg}"
+        """Parse the arguments. `--by a b` has the same effect as `--by a,b`."""
+        options: dict[str, Any] = {
+            name: param for param in self.params if param.param_type_name == "option" for name in param.opts
+        }
+        groups: list[list[str]] = []  # each is an argument, or an option with its values
+        lists: list[list[str]] = []
+        words = iter(args)
+        for word in words:
+            name, equals, value = word.partition("=")
+            if word == "--":
+                groups += [[word], *([each] for each in words)]
+            elif name in options and not options[name].is_flag:
+                if not options[name].multiple and any(group[0] in options[name].opts for group in groups):
+                    ctx.fail(f"{name} is given twice: give it once")
+                groups.append([name, value] if equals else [name, *islice(words, 1)])
+                lists += groups[-1:] if options[name].metavar == NAMES else []
+            elif lists and groups[-1] is lists[-1] and not word.startswith("-"):
+                groups[-1].append(word)
             else:
-                joined.append(arg)
-        return super().parse_args(ctx, joined)
+                groups.append([word])
+        required = any(param.required and param.param_type_name == "argument" for param in self.params)
+        if required and all(group[0].startswith("-") for group in groups):  # the argument follows a list
+            for group in reversed(lists):
+                if len(group) == 3 or (len(group) > 3 and len(group[-1]) >= SHORTEST_KEY):
+                    groups.insert(0, [group.pop()])
+                    break
+        joined = [[group[0], ",".join(group[1:])] if len(group) > 2 else group for group in groups]
+        return super().parse_args(ctx, [word for group in joined for word in group])
 
 
 @dataclass
@@ -54,14 +75,40 @@ class Session:
         """Print one line to standard output, without wrapping or colours."""
         self.console.print(text, soft_wrap=True, markup=False, highlight=False)
 
+    def warn_of_missing_parties(self, key: Key) -> None:
+        """Print the vertices that did not answer, if one of them may be a party of the key."""
+        if len(key.shares) < len(key.parties) and not self.json:
+            for name, error in key.failures.items():
+                typer.echo(f"{name} is left out, and any share there stays as it is: {error}", err=True)
+
+
+def _seconds(text: str) -> float:
+    try:
+        return arguments.wait("it", float(text) if re.fullmatch(r"inf|[+-]?\.?\d+\.?\d*(e[+-]?\d+)?", text) else text)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
+
+
+def _rid(text: str) -> str:
+    if not re.fullmatch(r"[\w-]+", rid := arguments.digits(text), re.ASCII):
+        raise typer.BadParameter("it must be hex digits: `vertex-client status` lists the open reshares")
+    return rid
+
 
 At = Annotated[list[str] | None, typer.Argument(help="Names of vertices, by default all")]
 PublicKey = Annotated[str, typer.Argument(help="The public key, or its first digits")]
-Rid = Annotated[str, typer.Argument(help="The reshare's rid")]
-By = Annotated[str | None, typer.Option(help="The vertices that sign: a b, or a,b")]
+Rid = Annotated[str, typer.Argument(help="The reshare's rid", parser=_rid, metavar="RID")]
+AnyRid = Annotated[
+    str | None, typer.Argument(help="The reshare's rid, by default all open reshares", parser=_rid, metavar="[RID]")
+]
+Threshold = Annotated[int, typer.Option("--threshold", "-t", help="How many vertices must sign")]
+KeyName = Annotated[str | None, typer.Option(help="A name for the key, shown in lists and consoles")]
+By = Annotated[str | None, typer.Option(help="The vertices that sign: a b, or a,b", metavar=NAMES)]
 Reason = Annotated[str | None, typer.Option(help="The reason, for the event log")]
 Watch = Annotated[bool, typer.Option(help="Show the progress until the reshare is complete")]
-Seconds = Annotated[float | None, typer.Option(help="Stop watching after so many seconds")]
+Seconds = Annotated[
+    float | None, typer.Option(help="Stop watching after this time: 90, or 2min", parser=_seconds, metavar="TIME")
+]
 
 
 def session_of(config: Path | None, cluster: Path | None, json: bool) -> Session:
@@ -69,6 +116,17 @@ def session_of(config: Path | None, cluster: Path | None, json: bool) -> Session
     return Session(config, cluster, json, Console(width=None if os.isatty(1) else 160))
 
 
-def split_names(listed: str | None) -> list[str] | None:
-    """Split `a,b,c` into its names."""
-    return None if listed is None else [name.strip() for name in listed.split(",") if name.strip()]
+def split_names(quorum: Quorum, words: Sequence[str] | str) -> list[str]:
+    """Return the names in words such as `a,b` and `a b`. Raises ValueError if there are none."""
+    found = arguments.names([words] if isinstance(words, str) else words, quorum.vertices)
+    if not found:
+        raise ValueError(f"a list of vertices is empty: name some of {', '.join(quorum.vertices)}")
+    return found
+
+
+def one_of(what: str, typed: str, names: Collection[str]) -> str:
+    """Return the one of `names` that was typed, in any case and with or without hyphens. Raises ValueError."""
+    name = re.sub(r"[-_]", "", typed.strip().lower())
+    if name not in names:
+        raise ValueError(f"there is no {what} {arguments.shown(typed)}. Use one of {', '.join(names)}")
+    return name

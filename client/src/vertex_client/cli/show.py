@@ -11,6 +11,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from vertex_client.arguments import printable
 from vertex_client.quorum import Key, MoveProgress, PartyProgress, Progress
 
 NO_SUCH_STEP = Text("·", style="dim")
@@ -28,11 +29,12 @@ def _plain(value: Any) -> Any:
 
 def keys_table(keys: Iterable[Key]) -> Table:
     """Return a table with a line for each generation of a key."""
-    table = Table("scheme", "public key", "quorum", "generation", "shares", box=None, header_style="dim")
+    table = Table("scheme", "public key", "quorum", "generation", "shares", "name", box=None, header_style="dim")
     for key in keys:
         states = ", ".join(f"{share.vertex} {share.state}" for share in key.shares)
         quorum = f"{key.threshold} of {len(key.parties) or len(key.shares)}"
-        table.add_row(key.scheme, Text(key.public_key, overflow="fold"), quorum, str(key.generation), states)
+        public_key, name = Text(key.public_key, overflow="fold"), Text(printable(key.name), overflow="fold")
+        table.add_row(key.scheme, public_key, quorum, str(key.generation), Text(states), name)
     return table
 
 
@@ -52,28 +54,36 @@ def progress_data(progress: Progress) -> dict[str, Any]:
     }
 
 
-def progress_table(progress: Progress) -> Group:
+def progress_table(progress: Progress, *, refresh: bool = False) -> Group:
     """Return a table with each party's steps, and a line that names the missing step."""
     table = Table("", "", "stored", "voted", "erased", "knows", box=None, header_style="dim")
     for party in progress.parties:
         voted = _voted(party)
         cells = [_mark(party.stored), voted, _mark(party.deleted), _mark(party.knows)]
         table.add_row(Text(party.name, style="bold"), Text(party.role, style="dim"), *cells)
-    return Group(_headline(progress), table, *_more(progress))
+    return Group(_headline(progress), table, *_more(progress, refresh))
 
 
 def _headline(progress: Progress) -> Text:
-    needed = "?" if progress.deletions_required is None else progress.deletions_required
+    needed = progress.deletions_required
     line = Text.assemble("reshare ", (progress.rid, "dim"), "  ")
     line.append(progress.state, style=STYLES.get(progress.state, "bold yellow"))
-    line.append(f"  confirmed {progress.confirmed} of {needed}, erased {progress.deleted} of {needed}")
+    line.append(f"  confirmed {_count(progress.confirmed, needed)}, erased {_count(progress.deleted, needed)}")
     return line
 
 
-def _more(progress: Progress) -> Iterator[Text]:
+def _count(done: int, needed: int | None) -> str:
+    if needed is None:
+        return f"{done} of ?"
+    return f"{done} of {needed}" if done <= needed else f"{done} ({needed} needed)"
+
+
+def _more(progress: Progress, refresh: bool) -> Iterator[Text]:
     for name, error in progress.failures.items():
         yield Text(f"{name}: {error}", style="red")
-    if progress.waiting_for:
+    if refresh and progress.state == "voting" and progress.waiting_for:
+        yield Text("waits for the vertices, which confirm a refresh themselves unless the key's policy forbids it")
+    elif progress.waiting_for:
         yield Text(f"waits for {progress.waiting_for}", style="yellow")
 
 
@@ -97,7 +107,9 @@ def move_text(progress: MoveProgress) -> str:
     return "\n".join([counts, *(f"{key}: {reason}" for key, reason in progress.failures.items())])
 
 
-def follow_progress(console: Console, steps: Iterable[Progress], *, json_lines: bool) -> Progress | None:
+def follow_progress(
+    console: Console, steps: Iterable[Progress], *, json_lines: bool, refresh: bool = False
+) -> Progress | None:
     """Print a reshare's progress after each change, as a table or as a line of JSON. Return the last progress."""
     last: Progress | None = None
     if json_lines:
@@ -106,8 +118,8 @@ def follow_progress(console: Console, steps: Iterable[Progress], *, json_lines: 
     elif console.is_terminal:
         with Live(console=console, auto_refresh=False) as live:
             for last in steps:
-                live.update(progress_table(last), refresh=True)
+                live.update(progress_table(last, refresh=refresh), refresh=True)
     else:
         for last in steps:
-            console.print(progress_table(last))
+            console.print(progress_table(last, refresh=refresh))
     return last

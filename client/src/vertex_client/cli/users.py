@@ -7,7 +7,8 @@ from typing import Annotated
 
 import typer
 
-from vertex_client.cli.session import Session
+from vertex_client.arguments import shown
+from vertex_client.cli.session import NAMES, Session, split_names
 from vertex_client.config import ConfigError, token_files, write_private
 
 
@@ -18,12 +19,15 @@ def users_create(
         Path | None,
         typer.Option(help="A folder for the API keys, as VERTEX.token. By default each goes to its token_file"),
     ] = None,
-    at: Annotated[list[str] | None, typer.Option(help="Only at these vertices: a b, or a,b")] = None,
+    at: Annotated[list[str] | None, typer.Option(help="Only at these vertices: a b, or a,b", metavar=NAMES)] = None,
 ) -> None:
     """Create a user at each vertex. The API keys are written to new files, not to the terminal."""
     session: Session = context.obj
     with session.quorum(new_tokens=True) as quorum:
-        files = _new_files(session, tokens, at or list(quorum.vertices))
+        vertices = split_names(quorum, at) if at else list(quorum.vertices)
+        if unknown := [each for each in vertices if each not in quorum.vertices]:
+            raise ValueError(f"there is no vertex {shown(unknown[0])}; there are {', '.join(quorum.vertices)}")
+        files = _new_files(session, tokens, vertices)
         made = quorum.create_users(name, list(files))
         for vertex, user in made.answers.items():
             write_private(files[vertex], user.api_key or "")

@@ -1,11 +1,13 @@
 """Errors that had another type in an earlier release."""
 
-from vertex_client.errors import QuorumError
+from collections.abc import Mapping
+
+from vertex_client.errors import QuorumError, VertexError
 
 
 class TooFewSigners(QuorumError, ValueError):
-    """A key with fewer usable shares than its threshold. No vertex was called, so `failures` is empty."""
+    """A key with fewer usable shares than its threshold. `failures` are the vertices that did not list their shares."""
 
-    def __init__(self, message: str) -> None:
-        super().__init__("sign", {})
-        self.args = (message,)
+    def __init__(self, message: str, failures: Mapping[str, VertexError] | None = None) -> None:
+        super().__init__("sign", failures or {})
+        self.args = ("; ".join([message, *(f"{name}: {error}" for name, error in self.failures.items())]),)

@@ -4,8 +4,8 @@ import inspect
 from collections.abc import Sequence
 from typing import Any, TypeVar
 
-from vertex_client import answers, calls, decoding, exchange
-from vertex_client.quorum import Progress, Quorum, changing, keys, members, together
+from vertex_client import access, answers, calls, decoding, exchange
+from vertex_client.quorum import Progress, Quorum, changing, finding, keys, members, move_requests, moving, together
 from vertex_client.routes import reshares
 from vertex_client.routes.keys import KeyRoutes
 from vertex_client.vertex import AsyncVertex, Vertex
@@ -40,6 +40,15 @@ RENAMED: tuple[tuple[Any, str, str], ...] = (
     (together, "together", "call_all"),
 )
 
+# The earlier module, today's module, and the name.
+MOVED: tuple[tuple[Any, Any, str], ...] = (
+    (exchange, access, "CONNECT_TIMEOUT"),
+    (exchange, access, "RETRIES"),
+    (exchange, access, "TIMEOUT"),
+    (keys, finding, "current_generation"),
+    (moving, move_requests, "IN_ONE_REQUEST"),
+)
+
 
 async def _ask(
     self: members.Members, at: Sequence[str] | None, ask: members.VertexCall[T], *, one_protocol: bool = False
@@ -56,6 +65,8 @@ async def _room(self: members.Members, names: Sequence[str], size: int) -> str:
 
 def add_earlier_names() -> None:
     """Add the earlier names to their modules and classes."""
+    for earlier_module, module, name in MOVED:
+        setattr(earlier_module, name, getattr(module, name))
     for owner, earlier, name in RENAMED:
         setattr(owner, earlier, inspect.getattr_static(owner, name))
     for earlier, method in (("ask", _ask), ("room", _room)):

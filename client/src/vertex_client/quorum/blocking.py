@@ -96,6 +96,8 @@ class Quorum:
 
     create = _waits(AsyncQuorum.create)
     keygen = _waits(AsyncQuorum.keygen)
+    import_key = _waits(AsyncQuorum.import_key)
+    rename = _waits(AsyncQuorum.rename)
     create_users = _waits(AsyncQuorum.create_users)
     keys = _waits(AsyncQuorum.keys)
     find = _waits(AsyncQuorum.find)

@@ -3,12 +3,14 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator, Collection, Coroutine, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from itertools import count
 from typing import Any
 
+from vertex_client import arguments
 from vertex_client.answers import KeyId, NewKey, Received, Reshare, ReshareLine
-from vertex_client.errors import VertexError
+from vertex_client.errors import Unanswered, VertexError
 from vertex_client.quorum.keys import Key, Reshared, Share
 from vertex_client.quorum.members import Members, new_room
 from vertex_client.quorum.progress import ENDED, Progress
@@ -25,6 +27,8 @@ class Changing(Members):
 
     async def refresh(self, key: Key) -> Reshared:
         """Start to replace all shares of a key by new shares for the same quorum. Every party takes part."""
+        if key.unanswered and len(key.shares) < len(key.parties):
+            raise Unanswered("finding all parties of the refresh", key.failures)
         room = new_room(len(key.names))
 
         def call(name: str, vertex: AsyncVertex) -> Coroutine[Any, Any, KeyId]:
@@ -48,6 +52,11 @@ class Changing(Members):
         All other vertices leave the quorum. They must take part in the reshare too, except those in `absent`.
 
         Raises QuorumError if operators must approve the reshare first. Repeat the call after their approval."""
+        to, absent = arguments.names(to, self.vertices), arguments.names(absent, self.vertices)
+        if twice := [name for name in to if to.count(name) > 1]:
+            raise ValueError(f"the new quorum names {arguments.shown(twice[0])} twice: name each vertex once")
+        if failed := {name: error for name, error in key.failures.items() if name in to}:
+            raise Unanswered("finding the shares of the new quorum", failed)
         shares = await self._store_shares(key, to, threshold, absent, deletions_required)
         return await self._reshared(key, shares, threshold)
 
@@ -102,7 +111,11 @@ class Changing(Members):
             for attempt in count():
                 again = f"join {key.gid or key.public_key} {attempt}"
                 made = await vertex.send(replace(AsyncVertex.create(key.scheme), idempotency_key=again))
-                if (await vertex.key(made.key_id)).state == "created":
+                if (found := await vertex.key(made.key_id)).state == "created":
+                    # `create` gets no name, because a repeat with another name would be refused.
+                    if key.name and key.name != found.name:
+                        with suppress(VertexError):  # a name that this vertex refuses must not stop the key
+                            await vertex.rename_key(made.key_id, key.name)
                     return made
             raise AssertionError("this can't happen, because count() never ends")
 
@@ -121,7 +134,7 @@ class Changing(Members):
 
         A vertex refuses the confirmation until it knows that all new shares are stored. So the client repeats the call
         for up to `patience` seconds."""
-        deadline = time.monotonic() + patience
+        deadline = time.monotonic() + arguments.wait("patience", patience)
 
         async def call(_: str, vertex: AsyncVertex) -> Reshare:
             while True:
@@ -166,7 +179,8 @@ class Changing(Members):
 
         If `clean` is True, continue until every old share is erased. Raises TimeoutError after `timeout` seconds.
         """
-        deadline = None if timeout is None else time.monotonic() + timeout
+        deadline = None if timeout is None else time.monotonic() + arguments.wait("timeout", timeout)
+        poll, clean = arguments.wait("poll", poll), arguments.switch("clean", clean)
         last: Progress | None = None
         new: set[str] = set()
         while True:
@@ -200,7 +214,7 @@ class Changing(Members):
     async def _reshared(self, old: Key, shares: Sequence[Share], threshold: int) -> Reshared:
         """Ask the vertices for the reshare's id, and return it with the old and the new key."""
         parties = tuple(share.keygen_id for share in shares)
-        new = Key(old.scheme, old.public_key, threshold, tuple(shares), parties)
+        new = Key(old.scheme, old.public_key, threshold, tuple(shares), parties, name=old.name)
 
         async def call(name: str, vertex: AsyncVertex) -> str:
             rids = [

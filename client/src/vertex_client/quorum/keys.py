@@ -1,11 +1,13 @@
 """Descriptions of keys, each combined from what several vertices report about their shares."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self
 
-from vertex_client.answers import KeyShare, Scheme
+from vertex_client import arguments
+from vertex_client.answers import KeyShare, Problem, Scheme
+from vertex_client.errors import Unanswered, VertexError
 
 USABLE = frozenset({"active", "retiring"})
 
@@ -28,6 +30,9 @@ class Key:
 
     * `parties`: the keygen ids of all parties, even of those at other vertices.
     * `other_states`: the states of shares of other generations, by vertex. Only `find` sets them.
+    * `unanswered`: the errors of the vertices that did not list their shares. Only `find` sets them.
+    * `name`: the name that most of its vertices have for the key, or empty.
+    * `origin`: the `gid` of the oldest listed generation that this one comes from.
     """
 
     scheme: Scheme
@@ -38,6 +43,14 @@ class Key:
     gid: str | None = None
     generation: int = 0
     other_states: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
+    unanswered: Mapping[str, Problem] = field(default_factory=dict, repr=False, compare=False)
+    name: str = field(default="", compare=False)
+    origin: str | None = field(default=None, repr=False, compare=False)
+
+    @property
+    def failures(self) -> dict[str, VertexError]:
+        """The errors of the vertices that did not list their shares, and may hold one."""
+        return {name: VertexError(each.err_type, each.err_msg) for name, each in self.unanswered.items()}
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -59,10 +72,12 @@ class Key:
         for share in self.shares:
             if share.vertex == vertex:
                 return share
+        if vertex in self.unanswered:
+            raise Unanswered(f"finding the share at {vertex}", {vertex: self.failures[vertex]})
         if state := self.other_states.get(vertex):
             until = "; it can sign once its reshare is complete" if state == "quarantined" else ""
             raise ValueError(f"the share at {vertex} is {state}{until}. These can sign: {', '.join(self.usable)}")
-        raise ValueError(f"{vertex} holds no share of this key. These do: {', '.join(self.names)}")
+        raise ValueError(f"{arguments.shown(vertex)} holds no share of this key. These do: {', '.join(self.names)}")
 
     def only(self, vertices: Collection[str]) -> Self:
         """Return the key with only the shares at these vertices. Raises ValueError if a vertex has none."""
@@ -86,10 +101,16 @@ def group_by_generation(found: Mapping[str, Iterable[KeyShare]]) -> list[Key]:
             if share.public_key is not None and share.gid is not None:
                 together[share.public_key, share.gid].append((vertex, share))
     made = {group: min(share.created_at for _, share in members) for group, members in together.items()}
-    return [_key(together[group]) for group in sorted(together, key=lambda group: made[group])]
+    # A share names its predecessor at the same vertex. Follow these links from the first generation onwards.
+    gids = {(vertex, share.key_id): gid for (_, gid), members in together.items() for vertex, share in members}
+    origins: dict[str, str] = {}
+    for (_, gid), members in sorted(together.items(), key=lambda each: each[1][0][1].generation):
+        before = (gids.get((vertex, share.old_key_id or ""), "") for vertex, share in members)
+        origins[gid] = next((origins[each] for each in before if each in origins), gid)
+    return [_key(together[group], origins[group[1]]) for group in sorted(together, key=lambda group: made[group])]
 
 
-def _key(members: list[tuple[str, KeyShare]]) -> Key:
+def _key(members: list[tuple[str, KeyShare]], origin: str) -> Key:
     _, one = members[0]
     return Key(
         scheme=one.scheme,  # type: ignore[arg-type]  # any text that the vertex sent
@@ -99,20 +120,12 @@ def _key(members: list[tuple[str, KeyShare]]) -> Key:
         parties=one.parties,
         gid=one.gid,
         generation=one.generation,
+        name=common_name(each for _, each in members),
+        origin=origin,
     )
 
 
-def current_generation(keys: Iterable[Key], public_key: str) -> Key:
-    """Find a key by the first digits of its public key. Return its newest generation that can sign.
-
-    If no generation can sign, return the newest. Raises ValueError if no public key begins with `public_key`, or if
-    several do.
-    """
-    wanted = public_key.lower().removeprefix("0x")
-    matching = [key for key in keys if key.public_key.startswith(wanted)]
-    different = {key.public_key for key in matching}
-    if len(different) != 1:
-        advice = "give more digits" if different else "see `vertex-client keys`"
-        raise ValueError(f"{len(different) or 'no'} public keys begin with {public_key}: {advice}")
-    found = max(matching, key=lambda key: (bool(key.usable), key.generation))
-    return replace(found, other_states={name: state for key in matching for name, state in key.states.items()})
+def common_name(shares: Iterable[KeyShare]) -> str:
+    """Return the name that most of a key's shares have, or empty text."""
+    names = Counter(share.name for share in shares if share.name)
+    return max(names, key=names.__getitem__, default="")

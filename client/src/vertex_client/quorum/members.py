@@ -6,10 +6,13 @@ from dataclasses import replace
 from typing import Any, Self, TypedDict, TypeVar
 from uuid import uuid4
 
-from vertex_client.answers import KeyShare, NewApiKey, NewKey, Scheme
-from vertex_client.errors import DISAGREEMENT, QuorumError, VertexError
-from vertex_client.quorum.keys import Key, Share, current_generation, group_by_generation
+from vertex_client import arguments
+from vertex_client.answers import KeyShare, NewApiKey, NewKey, Problem, Scheme
+from vertex_client.errors import DISAGREEMENT, QuorumError, Unanswered, VertexError
+from vertex_client.quorum.finding import NoSuchKey, current_generations, only_import
+from vertex_client.quorum.keys import Key, Share, common_name, group_by_generation
 from vertex_client.quorum.together import Answers, call_all
+from vertex_client.routes.signing import Path
 from vertex_client.vertex import AsyncVertex
 
 T = TypeVar("T")
@@ -37,14 +40,14 @@ class Members:
     def vertex(self, name: str) -> AsyncVertex:
         """Return the client of a vertex. Raises ValueError if there is none with this name."""
         if name not in self.vertices:
-            raise ValueError(f"there is no vertex {name}; there are {', '.join(self.vertices)}")
+            raise ValueError(f"there is no vertex {arguments.shown(str(name))}; there are {', '.join(self.vertices)}")
         return self.vertices[name]
 
     async def call_each(
         self, at: Sequence[str] | None, call: VertexCall[T], *, one_protocol: bool = False
     ) -> Answers[T]:
         """Call these vertices in parallel, by default all. `call_all` explains `one_protocol`."""
-        names = list(self.vertices) if at is None else list(dict.fromkeys(at))
+        names = list(self.vertices) if at is None else list(dict.fromkeys(arguments.names(at, self.vertices)))
         asked = {name: self.vertex(name) for name in names}
         return await call_all({name: call(name, vertex) for name, vertex in asked.items()}, one_protocol=one_protocol)
 
@@ -54,21 +57,27 @@ class Members:
 
         return await self.call_each(None, call)
 
-    async def create(self, scheme: Scheme, at: Sequence[str] | None = None) -> dict[str, NewKey]:
+    async def create(
+        self, scheme: Scheme, at: Sequence[str] | None = None, *, name: str | None = None
+    ) -> dict[str, NewKey]:
         """Create the ids for a new key's shares at these vertices, by default at all. `keygen` generates the key."""
-        made = await self.call_each(at, lambda name, vertex: vertex.create(scheme))
+        made = await self.call_each(at, lambda _, vertex: vertex.create(scheme, name=name))
         return made.all(f"create {scheme}")
 
-    async def keygen(self, scheme: Scheme, threshold: int, at: Sequence[str] | None = None) -> Key:
+    async def keygen(
+        self, scheme: Scheme, threshold: int, at: Sequence[str] | None = None, *, name: str | None = None
+    ) -> Key:
         """Generate a key that these vertices share, by default all. Returns once the shares are active."""
-        made = await self.create(scheme, at)
+        made = await self.create(scheme, at, name=name)
+        if not made:
+            raise ValueError("`at` names no vertex: name those that get a share, or pass None for all")
         ids = [each.keygen_id for each in made.values()]
         room = new_room(len(made))
 
-        def call(name: str, vertex: AsyncVertex) -> Coroutine[Any, Any, None]:
+        def call(party: str, vertex: AsyncVertex) -> Coroutine[Any, Any, None]:
             return vertex.keygen(
                 scheme,
-                made[name].key_id,
+                made[party].key_id,
                 num_parties=len(ids),
                 threshold=threshold,
                 keygen_ids=ids,
@@ -76,8 +85,13 @@ class Members:
             )
 
         (await self.call_each(list(made), call, one_protocol=True)).all("keygen")
-        shares = tuple(Share(name, each.key_id, each.keygen_id) for name, each in made.items())
+        shares = tuple(Share(party, each.key_id, each.keygen_id) for party, each in made.items())
         return await self.reload(Key(scheme, "", threshold, shares))
+
+    async def rename(self, key: Key, name: str) -> Key:
+        """Give a key another name at all its vertices, and return it."""
+        renamed = await self.call_each(key.names, lambda at, vertex: vertex.rename_key(key.at(at).key_id, name))
+        return replace(key, name=common_name(renamed.all("rename").values()))
 
     async def create_users(self, name: str, at: Sequence[str] | None = None) -> Answers[NewApiKey]:
         """Create a user with an API key at each of these vertices, by default at all (admin)."""
@@ -97,12 +111,38 @@ class Members:
         """Find a key by the first digits of its public key. Return its newest generation that can sign.
 
         If no generation can sign, return the newest. Vertices that don't answer are skipped. Raises ValueError if no
-        public key begins with `public_key`, or if several do.
+        public key begins with `public_key`, or if several do. It also does so for imports of one private key with
+        different chain codes, and lists the names (`PUBLIC_KEY:GID`) by which `find` tells them apart.
         """
         listed = await self._listed()
         if not listed.answers:
             listed.all("keys")
-        return current_generation(group_by_generation(listed.answers), public_key)
+        try:
+            imports = current_generations(group_by_generation(listed.answers), public_key)
+        except NoSuchKey as error:
+            if listed.failures:
+                raise Unanswered(f"finding the key {arguments.shown(public_key)}", listed.failures) from error
+            raise
+        children = [await self._first_child(key) for key in imports] if len(imports) > 1 else []
+        if None not in children and len(set(children)) == 1:  # with one chain code, each import signs the same
+            imports = [max(imports, key=lambda key: (bool(key.usable), key.generation))]
+        unanswered = {name: Problem(error.err_type, error.err_msg) for name, error in listed.failures.items()}
+        return replace(only_import(imports, children), unanswered=unanswered)
+
+    async def _first_child(self, key: Key) -> str | None:
+        """Return the public key at m/0, which depends on the chain code, or None if no vertex derives it."""
+        return next(iter((await self._derived(key, [0])).answers.values()), None)
+
+    async def _derived(self, key: Key, derivation_path: Path, tweak: bytes | None = None) -> Answers[str]:
+        async def call(name: str, vertex: AsyncVertex) -> str:
+            key_id = key.at(name).key_id
+            if key.scheme == "ecdsa":
+                return (await vertex.derive_ecdsa(key_id, derivation_path)).compressed
+            if key.scheme == "ed25519":
+                return (await vertex.derive_ed25519(key_id, derivation_path)).pubkey
+            return (await vertex.derive_bip340(key_id, derivation_path, tweak)).pubkey
+
+        return await self.call_each(key.names, call)
 
     async def reload(self, key: Key) -> Key:
         """Return the key with the present states of its shares.
@@ -124,6 +164,7 @@ class Members:
             parties=one.parties,
             gid=one.gid,
             generation=one.generation,
+            name=common_name(shares.values()),
         )
 
     async def close(self) -> None:

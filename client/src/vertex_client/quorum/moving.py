@@ -8,11 +8,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, TypeVar
 
+from vertex_client import arguments
 from vertex_client.answers import Move, MovedKey, NewKey
-from vertex_client.errors import NOT_WAITED_FOR, QuorumError
+from vertex_client.errors import NOT_WAITED_FOR, MoveRejected, QuorumError
 from vertex_client.quorum.changing import POLL, Changing
-from vertex_client.quorum.keys import Key, current_generation, group_by_generation
-from vertex_client.quorum.move_requests import IN_ONE_REQUEST as IN_ONE_REQUEST
+from vertex_client.quorum.finding import held_by
+from vertex_client.quorum.keys import Key, group_by_generation
 from vertex_client.quorum.move_requests import MoveRequests
 from vertex_client.quorum.together import Answers
 from vertex_client.routes.reshares import WantedKey
@@ -84,6 +85,7 @@ class Moving(Changing):
 
         An absent vertex need not answer. Its keys are then those with a party that no other vertex has.
         """
+        absent = arguments.switch("absent", absent)
         if leaving not in self.vertices and not (absent and public_keys):
             advice = ". Name the keys that it held" if absent else ""
             raise ValueError(f"there is no vertex {leaving}; there are {', '.join(self.vertices)}{advice}")
@@ -91,13 +93,7 @@ class Moving(Changing):
         gone = absent and leaving not in listed.answers
         failures = {name: error for name, error in listed.failures.items() if not (gone and name == leaving)}
         generations = group_by_generation(Answers(listed.answers, failures).all("keys"))
-        names = public_keys or sorted({key.public_key for key in generations})
-        found = {key.public_key: key for key in (current_generation(generations, name) for name in names)}
-        return [
-            key
-            for key in found.values()
-            if public_keys or leaving in key.usable or (gone and len(key.parties) > len(key.shares))
-        ]
+        return held_by(generations, leaving, public_keys, gone=gone)
 
     async def move(
         self, keys: Sequence[Key], leaving: str, joining: str, *, absent: bool = False, timeout: float | None = None
@@ -113,7 +109,8 @@ class Moving(Changing):
         A key that can't move is among the `failures`, and stops no other. Raises TimeoutError after `timeout` seconds.
         What has begun then goes on.
         """
-        deadline = time.monotonic() + timeout if timeout is not None else float("inf")
+        deadline = time.monotonic() + arguments.wait("timeout", timeout) if timeout is not None else float("inf")
+        absent = arguments.switch("absent", absent)
         away = (leaving,) if absent else ()
         known = {key.public_key: key for key in await self._latest(joining)}
         failures: dict[str, str] = {}
@@ -256,11 +253,11 @@ class Moving(Changing):
         return [(await self.vertex(name).party_list(ids[name])).party_list for name in names if ids[name]]
 
     async def _approved(self, name: str, ids: Sequence[str]) -> bool:
-        """Return whether a vertex's operators have approved these moves. Raises ValueError if they rejected one."""
+        """Return whether a vertex's operators have approved these moves. Raises MoveRejected if they rejected one."""
         lines = [line async for line in self.vertex(name).each(AsyncVertex.moves(limit=1000)) if line.move_id in ids]
         states = {line.state for line in lines}
         if {"rejected", "paused"} & states:
-            raise ValueError(f"the operators of {name} have rejected or paused this move")
+            raise MoveRejected(f"the operators of {name} have rejected or paused this move")
         return states <= {"approved"}
 
     async def _reshare_all(self, plans: Sequence[_Plan], away: Sequence[str], failures: dict[str, str]) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Coroutine, Sequence
 from typing import Any
 
+from vertex_client import arguments
 from vertex_client.answers import Problem, Signature
 from vertex_client.compat.errors import TooFewSigners
 from vertex_client.errors import DISAGREEMENT
@@ -27,7 +28,7 @@ class Signing(Members):
         extra_data: bytes | None = None,
     ) -> Signature:
         """Sign a message. `by` names the vertices that sign, by default as many as the key needs."""
-        signers = _signers(key, by)
+        signers = self._signers(key, by)
         common = _common_fields(key, len(signers), hash_algo, derivation_path, tweak, extra_data)
 
         def call(name: str, vertex: AsyncVertex) -> Coroutine[Any, Any, Signature]:
@@ -47,7 +48,8 @@ class Signing(Members):
         extra_data: bytes | None = None,
     ) -> tuple[Signature | Problem, ...]:
         """Sign several messages in one room. Returns a signature or an error for each."""
-        signers = _signers(key, by)
+        messages = arguments.listed("messages", messages)
+        signers = self._signers(key, by)
         common = _common_fields(key, len(signers), hash_algo, derivation_path, tweak, extra_data)
 
         def call(name: str, vertex: AsyncVertex) -> Coroutine[Any, Any, tuple[Signature | Problem, ...]]:
@@ -58,25 +60,26 @@ class Signing(Members):
 
     async def derive(self, key: Key, derivation_path: Path, *, tweak: bytes | None = None) -> str:
         """Return the derived public key at a path, in hex. Raises QuorumError if the vertices' answers differ."""
+        _check_tweak(key, tweak)
+        return require_agreement((await self._derived(key, derivation_path, tweak)).all("derive"), "public keys")
 
-        async def call(name: str, vertex: AsyncVertex) -> str:
-            key_id = key.at(name).key_id
-            if key.scheme == "ecdsa":
-                return (await vertex.derive_ecdsa(key_id, derivation_path)).compressed
-            if key.scheme == "ed25519":
-                return (await vertex.derive_ed25519(key_id, derivation_path)).pubkey
-            return (await vertex.derive_bip340(key_id, derivation_path, tweak)).pubkey
+    def _signers(self, key: Key, by: Sequence[str] | None) -> Sequence[str]:
+        """Return the names of the vertices that sign: those in `by`, or by default as many as the key needs."""
+        if by is not None:
+            if not (named := arguments.names(by, self.vertices)):
+                raise ValueError("`by` names no vertex: name those that sign, or pass None")
+            return key.only(dict.fromkeys(named)).names
+        if len(key.usable) < key.threshold:
+            states = ", ".join(f"{name} is {state}" for name, state in key.states.items())
+            raise TooFewSigners(
+                f"{key.threshold} vertices must sign, but only {len(key.usable)} can: {states}", key.failures
+            )
+        return key.usable[: key.threshold]
 
-        return require_agreement((await self.call_each(key.names, call)).all("derive"), "public keys")
 
-
-def _signers(key: Key, by: Sequence[str] | None) -> Sequence[str]:
-    """Return the names of the vertices that sign: those in `by`, or by default as many as the key needs."""
-    if by is not None:
-        return key.only(dict.fromkeys(by)).names
-    if len(key.usable) < key.threshold:
-        raise TooFewSigners(f"{key.threshold} vertices must sign, but only {len(key.usable)} can: {key.states}")
-    return key.usable[: key.threshold]
+def _check_tweak(key: Key, tweak: bytes | None) -> None:
+    if tweak is not None and key.scheme != "bip340":
+        raise ValueError(f"tweak is only for bip340, and this key is {key.scheme}: leave it out")
 
 
 def _common_fields(
@@ -88,6 +91,9 @@ def _common_fields(
     extra_data: bytes | None,
 ) -> dict[str, Any]:
     """Return the fields that all signers send, with a new room. Only ECDSA has a `hash_algo`."""
+    _check_tweak(key, tweak)
+    if key.scheme != "ecdsa" and hash_algo not in ("sha256", "none", None):  # the first is the default
+        raise ValueError(f"hash_algo is only for ecdsa, and {key.scheme} signs the message itself: leave it out")
     return {
         **new_room(signers),
         "hash_algo": hash_algo if key.scheme == "ecdsa" else None,

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from vertex_client import arguments
 from vertex_client.answers import ExportId, KeyShare, NewKey, Operation, Page, Receipts, Received, Room, Scheme
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read, read_nothing
@@ -45,7 +46,7 @@ class KeyRoutes:
             key_id=key_id,
             num_parties=num_parties,
             threshold=threshold,
-            keygen_ids=list(keygen_ids),
+            keygen_ids=arguments.listed("keygen_ids", keygen_ids),
             room_uuid=room_uuid,
             room_size=room_size,
             relay_address=relay_address,

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Literal
 
+from vertex_client import arguments
 from vertex_client.answers import Agreed, Backup, PrivateKey, Restored, Scheme
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read, read_nothing
@@ -46,21 +47,24 @@ class MovingRoutes:
         room_size: int | None = None,
         key_format: Literal["seed", "scalar"] | None = None,
         chain_code: str | None = None,
+        expected_pubkey: str | None = None,
         relay_address: str | None = None,
     ) -> Call[None]:
         """Split a private key (32 bytes, hex) into shares for all parties.
 
-        `key_format` is for Ed25519 only, by default `seed`. `chain_code` (32 bytes, hex) is random by default."""
+        `key_format` is for Ed25519 only, by default `seed`. `chain_code` (32 bytes, hex) is random by default.
+        The call fails if the public key is not `expected_pubkey`."""
         body = without_none(
             key_id=key_id,
             private_key=private_key,
             num_parties=num_parties,
             threshold=threshold,
-            keygen_ids=list(keygen_ids),
+            keygen_ids=arguments.listed("keygen_ids", keygen_ids),
             room_uuid=room_uuid,
             room_size=room_size,
             key_format=key_format,
             chain_code=chain_code,
+            expected_pubkey=expected_pubkey,
             relay_address=relay_address,
         )
         return Call("POST", path(scheme, "import", "key-importer"), read_nothing, body, creates=True)
@@ -85,7 +89,7 @@ class MovingRoutes:
             key_id=key_id,
             num_parties=num_parties,
             threshold=threshold,
-            keygen_ids=list(keygen_ids),
+            keygen_ids=arguments.listed("keygen_ids", keygen_ids),
             room_uuid=room_uuid,
             room_size=room_size,
             importer_keygen_id=importer_keygen_id,

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Literal, NotRequired, TypedDict, Unpack
 
+from vertex_client import arguments
 from vertex_client.answers import (
     KeyId,
     Move,
@@ -45,7 +46,7 @@ class WantedKey(TypedDict):
 
 
 def _take_part(scheme: Scheme, role: str, key_id: str, keygen_ids: Sequence[str], **fields: Any) -> Call[KeyId]:
-    body = without_none(key_id=key_id, keygen_ids=list(keygen_ids), **fields)
+    body = without_none(key_id=key_id, keygen_ids=arguments.listed("keygen_ids", keygen_ids), **fields)
     return Call("POST", path(scheme, "reshare", role), read(KeyId), body, creates=True)
 
 
@@ -159,12 +160,14 @@ class ReshareRoutes:
     @Route
     def party_list(self, key_ids: Sequence[str]) -> Call[PartyList]:
         """Return the vertex's signed list of its parties of these keys, for the other vertices of a move."""
-        return Call("POST", "/party-list", read(PartyList), {"key_ids": list(key_ids)}, creates=True)
+        return Call(
+            "POST", "/party-list", read(PartyList), {"key_ids": arguments.listed("key_ids", key_ids)}, creates=True
+        )
 
     @Route
     def ask_move(self, keys: Sequence[WantedKey], party_lists: Sequence[str] = ()) -> Call[Move]:
         """Ask the vertex's operators to let many keys move, in one decision. Then reshare each key as usual."""
-        body = {"keys": list(keys), "party_lists": list(party_lists)}
+        body = {"keys": arguments.listed("keys", keys), "party_lists": arguments.listed("party_lists", party_lists)}
         return Call("POST", "/moves", read(Move), body, creates=True)
 
     @Route

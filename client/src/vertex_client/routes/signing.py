@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal, TypeVar
 
+from vertex_client import arguments
 from vertex_client.answers import (
     EcdsaPublicKey,
     EcdsaSignature,
@@ -19,7 +20,7 @@ from vertex_client.errors import BadAnswer
 S = TypeVar("S")
 HashAlgo = Literal["sha256", "keccak256", "sha256d", "none"]
 HASH_ALGOS: tuple[HashAlgo, ...] = ("sha256", "keccak256", "sha256d", "none")
-Path = Sequence[int]  # the steps of a non-hardened derivation path, such as [0, 1] for m/0/1
+Path = Sequence[int] | str  # a non-hardened derivation path: [0, 1] or "m/0/1"
 
 
 @dataclass(frozen=True)
@@ -43,15 +44,22 @@ class ToSign:
         """Return the request's body."""
         return without_none(
             key_id=self.key_id,
-            msg=self.msg.hex(),
+            msg=arguments.to_hex("msg", self.msg),
             room_uuid=self.room_uuid,
             room_size=self.room_size,
             hash_algo=self.hash_algo,
-            derivation_path=None if self.derivation_path is None else list(self.derivation_path),
-            tweak=None if self.tweak is None else self.tweak.hex(),
-            extra_data=None if self.extra_data is None else self.extra_data.hex(),
+            derivation_path=None if self.derivation_path is None else _steps(self.derivation_path),
+            tweak=None if self.tweak is None else arguments.to_hex("tweak", self.tweak),
+            extra_data=None if self.extra_data is None else arguments.to_hex("extra_data", self.extra_data),
             relay_address=self.relay_address,
         )
+
+
+def _steps(derivation_path: Path) -> str | list[int]:
+    """Return a path for a request. Text stays text, because the vertex reads it and explains what is wrong with it."""
+    if isinstance(derivation_path, str):
+        return derivation_path.strip()
+    return arguments.listed("derivation_path", derivation_path)
 
 
 def signature_of(scheme: Scheme) -> type[EcdsaSignature] | type[SchnorrSignature]:
@@ -116,19 +124,21 @@ class SigningRoutes:
     @Route
     def derive_ecdsa(self, key_id: str, derivation_path: Path) -> Call[EcdsaPublicKey]:
         """Derive the public key at a non-hardened BIP32 path."""
-        body = {"key_id": key_id, "derivation_path": list(derivation_path)}
+        body = {"key_id": key_id, "derivation_path": _steps(derivation_path)}
         return Call("POST", "/ecdsa/derive-pubkey", read(EcdsaPublicKey), body, idempotent=True)
 
     @Route
     def derive_ed25519(self, key_id: str, derivation_path: Path) -> Call[SchnorrPublicKey]:
         """Derive the public key at a non-hardened path by Vertex's own method. Ed25519 has no standard one."""
-        body = {"key_id": key_id, "derivation_path": list(derivation_path)}
+        body = {"key_id": key_id, "derivation_path": _steps(derivation_path)}
         return Call("POST", "/ed25519/derive-pubkey", read(SchnorrPublicKey), body, idempotent=True)
 
     @Route
     def derive_bip340(self, key_id: str, derivation_path: Path, tweak: bytes | None = None) -> Call[SchnorrPublicKey]:
         """Derive the x-only public key at a path, or its taproot output key if there is a `tweak` (b"" or 32 bytes)."""
         body = without_none(
-            key_id=key_id, derivation_path=list(derivation_path), tweak=None if tweak is None else tweak.hex()
+            key_id=key_id,
+            derivation_path=_steps(derivation_path),
+            tweak=None if tweak is None else arguments.to_hex("tweak", tweak),
         )
         return Call("POST", "/bip340/derive-tweak-pubkey", read(SchnorrPublicKey), body, idempotent=True)

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from vertex_client import arguments
 from vertex_client.answers import Delivery, DeliveryId, NewWebhook, Page, Webhook
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read, read_nothing
@@ -13,7 +14,7 @@ class WebhookRoutes:
     @Route
     def create_webhook(self, url: str, events: Sequence[str] = ()) -> Call[NewWebhook]:
         """Create an endpoint. Its secret is shown only once. If `events` is empty, the endpoint receives all events."""
-        body = {"url": url, "events": list(events)}
+        body = {"url": url, "events": arguments.listed("events", events)}
         return Call("POST", "/webhooks", read(NewWebhook), body, creates=True)
 
     @Route

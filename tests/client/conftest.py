@@ -1,0 +1,21 @@
+"""Fixtures of the client's tests."""
+
+import pytest
+from typer.testing import CliRunner
+from vertex_client import Vertex
+from vertex_client.cli import session
+from vertex_client.cli.app import app
+
+
+@pytest.fixture
+def run(monkeypatch):
+    """Return a function that runs `vertex-client` with vertices in memory."""
+
+    def run(cluster, *words, **how):
+        clients = {name: memory.client(retries=0) for name, memory in cluster.memories.items()}
+        twins = {clients[name]: memory.async_client(retries=0) for name, memory in cluster.memories.items()}
+        monkeypatch.setattr(Vertex, "asynchronous", lambda vertex: twins[vertex])
+        monkeypatch.setattr(session, "load", lambda *_: clients)
+        return CliRunner().invoke(app, list(words), catch_exceptions=False, **how)
+
+    return run
