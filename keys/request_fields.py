@@ -1,6 +1,7 @@
 """Serializer fields of requests. None of them converts a value of another JSON type."""
 
 import re
+import unicodedata
 from typing import Any, ClassVar
 from uuid import UUID
 
@@ -9,14 +10,29 @@ from drf_spectacular.drainage import set_override
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
-from keys.request_names import MAX_UNKNOWN, RequestSerializer
-from mpc.derive import parse_path
+from keys.request_names import MAX_UNKNOWN, RequestSerializer, Unsupported
+from mpc.derive import MAX_PATH, parse_path
 from vertex.errors import MAX_ERRORS
 
 MAX_NAME = 200
 KEYGEN_ID = "^vtx1[0-9a-f]{72}$"
 MAX_PAGE = 1000
 _UUID = re.compile(r"[0-9a-fA-F]{8}(-?)[0-9a-fA-F]{4}\1[0-9a-fA-F]{4}\1[0-9a-fA-F]{4}\1[0-9a-fA-F]{12}")
+_NOT_HEX, _NOT_IN_UUID = re.compile("[^0-9a-fA-F]"), re.compile("[^0-9a-fA-F-]")
+
+
+def character_at(found: re.Match[str], offset: int = 0) -> str:
+    """Return the place and the Unicode name of a character that was found, because it may be invisible."""
+    name = f"U+{ord(found[0]):04X} {unicodedata.name(found[0], '')}".strip()
+    return f"Character {offset + found.start() + 1} ({name})"
+
+
+def stray_in_uuid(text: str) -> str | None:
+    """Return a sentence about the first wrong character if the text is a UUID with further characters."""
+    found = _NOT_IN_UUID.search(text) if len(text) <= MAX_NAME else None
+    if found and _UUID.fullmatch(_NOT_IN_UUID.sub("", text)):
+        return f"{character_at(found)} doesn't belong into a UUID."
+    return None
 
 
 class StrictCharField(serializers.CharField):
@@ -52,14 +68,29 @@ class UrlField(StrictCharField):
 class StrictIntegerField(serializers.IntegerField):
     """A field that accepts only a JSON integer."""
 
+    default_error_messages: ClassVar[Any] = {"invalid": "It must be a whole number, without quotes."}
+
     def to_internal_value(self, data: Any) -> int:
         if type(data) is not int:
             self.fail("invalid")
         return int(super().to_internal_value(data))
 
 
+class QueryIntegerField(serializers.IntegerField):
+    """A whole number in a query. `3.000` is refused, because it means 3 to some people and 3000 to others."""
+
+    default_error_messages: ClassVar[Any] = {"invalid": "It must be a whole number, written only with digits."}
+
+    def to_internal_value(self, data: Any) -> int:
+        if not re.fullmatch(r"[+-]?[0-9]+(\.00?)?", str(data).strip()):
+            self.fail("invalid")
+        return int(super().to_internal_value(data))
+
+
 class StrictBooleanField(serializers.BooleanField):
     """A field that accepts only a JSON boolean."""
+
+    default_error_messages: ClassVar[Any] = {"invalid": "It must be true or false, without quotes."}
 
     def to_internal_value(self, data: Any) -> bool:
         if type(data) is not bool:
@@ -136,27 +167,38 @@ class StrictDictField(serializers.DictField):
 
 
 class StrictUUIDField(serializers.UUIDField):
-    """A UUID as a JSON string, with or without hyphens."""
+    """A UUID as a JSON string, with or without hyphens. White space around it is ignored."""
 
     def to_internal_value(self, data: Any) -> UUID:
-        if not isinstance(data, str) or not _UUID.fullmatch(data):
+        if not isinstance(data, str):
             self.fail("invalid", value="")
-        return UUID(data)
+        if _UUID.fullmatch(text := data.strip()):
+            return UUID(text)
+        if stray := stray_in_uuid(text):
+            raise serializers.ValidationError(stray)
+        return self.other_text()
+
+    def other_text(self) -> UUID:
+        """Refuse text that is not like a UUID."""
+        self.fail("invalid", value="")
 
 
 class KeyIdField(StrictUUIDField):
-    """A key's id as a JSON string. Text that is not a UUID is answered like the id of an unknown key."""
+    """A key's id as a JSON string. Text that is not like a UUID is answered like the id of an unknown key."""
 
-    def to_internal_value(self, data: Any) -> UUID:
-        if isinstance(data, str) and not _UUID.fullmatch(data):
-            return UUID(int=0)
-        return super().to_internal_value(data)
+    def other_text(self) -> UUID:
+        return UUID(int=0)
 
 
 class HexField(serializers.Field[bytes, Any, str, Any]):
-    """Bytes in hex, with or without `0x`; at most `max_bytes` if that is given."""
+    """Bytes in hex, with or without `0x`; at most `max_bytes` if that is given. White space around them is ignored."""
 
-    default_error_messages = {"hex": "Not a hex string.", "long": "Too long."}
+    default_error_messages = {
+        "hex": "It must be a string of hex digits.",
+        "digit": "{character} is not a hex digit.",
+        "odd": "The number of hex digits is odd. Each byte needs two.",
+        "long": "It may have at most {max_bytes:,} bytes.",
+    }
 
     def __init__(self, *, max_bytes: int | None = None, **kwargs: Any) -> None:
         self.max_bytes = max_bytes
@@ -169,14 +211,17 @@ class HexField(serializers.Field[bytes, Any, str, Any]):
         return schema if self.max_bytes is None else schema | {"maxLength": 2 + 2 * self.max_bytes}
 
     def to_internal_value(self, text: Any) -> bytes:
-        if not isinstance(text, str):
+        if not isinstance(text, str) or text.isspace():
             self.fail("hex")
+        text = text.strip()
         digits = text[2:] if text[:2] in ("0x", "0X") else text
         # Check each digit, because bytes.fromhex would skip white space.
-        if len(digits) % 2 or digits.strip("0123456789abcdefABCDEF"):
-            self.fail("hex")
+        if found := _NOT_HEX.search(digits):
+            self.fail("digit", character=character_at(found, len(text) - len(digits)))
+        if len(digits) % 2:
+            self.fail("odd")
         if self.max_bytes is not None and len(digits) > 2 * self.max_bytes:
-            self.fail("long")
+            self.fail("long", max_bytes=self.max_bytes)
         return bytes.fromhex(digits)
 
     def to_representation(self, value: bytes) -> str:
@@ -201,20 +246,23 @@ _INDEX = {"type": "integer", "minimum": 0, "maximum": 2**31 - 1}
 class PathField(serializers.Field[tuple[int, ...], Any, list[int], Any]):
     """A non-hardened derivation path, written as `[0, 1]`, `["0", "1"]` or `"m/0/1"`."""
 
-    default_error_messages = {"invalid": "Not a derivation path.", "depth": "The path is too deep."}
+    default_error_messages = {
+        "invalid": 'Write a derivation path as [0, 1] or as "m/0/1".',
+        "depth": "A derivation path may have at most {most} steps.",
+    }
 
     def to_internal_value(self, data: Any) -> tuple[int, ...]:
+        if not isinstance(data, (str, list)):
+            self.fail("invalid")
+        most = min(settings.VERTEX_MAX_PATH_DEPTH, MAX_PATH)
+        if (data.count("/") if isinstance(data, str) else len(data)) > most:
+            self.fail("depth", most=most)
         if isinstance(data, list) and any(type(step) not in (int, str) for step in data):
             self.fail("invalid")
-        if not isinstance(data, (str, list)) or len(data) > 1000:
-            self.fail("invalid")
         try:
-            path = parse_path(data)
+            return parse_path(data.strip() if isinstance(data, str) else data)
         except ValueError as error:
             raise serializers.ValidationError(str(error)) from error
-        if len(path) > settings.VERTEX_MAX_PATH_DEPTH:
-            self.fail("depth")
-        return path
 
     def to_representation(self, value: tuple[int, ...]) -> list[int]:
         return list(value)
@@ -239,6 +287,17 @@ class TweakField(HexField):
         return root
 
 
-class PageSerializer(RequestSerializer):
-    after = serializers.UUIDField(required=False)
-    limit = serializers.IntegerField(required=False, default=100, min_value=1, max_value=MAX_PAGE)
+class Paged(RequestSerializer):
+    """The query of a list that is read in pages."""
+
+    harmless = ("dry_run",)
+    unsupported = {
+        "offset": Unsupported("Pages have no offsets. Send `after`, or follow `next` of the answer.", ("0",)),
+        "page": Unsupported("Pages have no numbers. Send `after`, or follow `next` of the answer.", ("0", "1")),
+    }
+
+    limit = QueryIntegerField(required=False, default=100, min_value=1, max_value=MAX_PAGE)
+
+
+class PageSerializer(Paged):
+    after = StrictUUIDField(required=False)

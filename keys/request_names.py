@@ -7,6 +7,7 @@ synonym of a known field, if it stands at the wrong level, or if only another ro
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import islice
 from typing import Any, ClassVar
 
 from rest_framework import serializers
@@ -15,6 +16,7 @@ from keys.request_synonyms import FREE_FORM, SYNONYMS
 from vertex_input.names import letters, near_miss
 
 MAX_UNKNOWN = 100  # unknown fields in one object
+MAX_ITEMS = 1000  # items that are compared with a field beside their list; longer lists are refused anyway
 WRAPPER_DEPTH = 3  # levels of an unknown object in which known fields are searched
 _EMPTY: tuple[Any, ...] = (None, "", [], {})
 
@@ -98,10 +100,10 @@ class RequestSerializer(serializers.Serializer[Any]):
         """
         if name in self.harmless:
             return None
-        for names in (self.known, *self._inner.values()):
-            if meant := names.meant(name):
-                return f"Send `{meant}` in {place}." if self._is_lost(meant, value, data, name) else None
-        return self._unsupported_fault(name, value)
+        if meant := self.known.meant(name):
+            held = {meant: value} if meant in data and str(data[meant]) == str(value) else data  # a query has only text
+            return f"Send `{meant}` in {place}." if self._is_lost(meant, value, held, name) else None
+        return self._unsupported_fault(name, value) or self._level_fault(name, value, data)
 
     def _fault(self, name: str, data: Mapping[str, Any]) -> str | None:
         value = data[name]
@@ -110,7 +112,8 @@ class RequestSerializer(serializers.Serializer[Any]):
         if meant := self.known.meant(name):
             lost = self.closed or self._is_lost(meant, value, data, name)
             return f"Unknown field. Its name is `{meant}`." if lost else None
-        fault = self._unsupported_fault(name, value) or self._level_fault(name, data) or self._wrapper_fault(name, data)
+        fault = self._unsupported_fault(name, value) or self._level_fault(name, value, data)
+        fault = fault or self._wrapper_fault(name, data)
         if fault is None and self.closed:
             return f"Unknown field. The fields are: {', '.join(self.fields)}."
         return fault
@@ -124,35 +127,42 @@ class RequestSerializer(serializers.Serializer[Any]):
             return True
         return bool(data[meant] != value and (not self.fields[meant].required or self.known.spelt(name)))
 
+    def _is_lost_inside(self, field: str, meant: str, value: Any, data: Mapping[str, Any], name: str = "") -> bool:
+        """Return whether a value for the field `meant` of the objects in `field` would be lost."""
+        held, child = data.get(field), self._children.get(field)
+        items = held[:MAX_ITEMS] if isinstance(held, list) and held else [held]
+        for item in items if value is not None else ():
+            if not isinstance(item, dict):
+                return True
+            if child._is_lost(meant, value, item, name) if child else item.get(meant) != value:
+                return True
+        return False
+
     def _unsupported_fault(self, name: str, value: Any) -> str | None:
         meant = self._unsupported_names.meant(name)
         return self._unsupported[meant].message if meant and self._unsupported[meant].refuses(value) else None
 
-    def _level_fault(self, name: str, data: Mapping[str, Any]) -> str | None:
-        value = data[name]
-        if value is None:
-            return None
+    def _level_fault(self, name: str, value: Any, data: Mapping[str, Any]) -> str | None:
         for field, names in self._inner.items():
             if meant := names.meant(name):
-                held = data.get(field)
-                items = held if isinstance(held, list) and held else [held]
-                if all(isinstance(item, dict) and item.get(meant) == value for item in items):
-                    return None
-                return f"Send `{meant}` inside {'each item of ' if isinstance(held, list) else ''}`{field}`."
+                return self._inward(meant, field) if self._is_lost_inside(field, meant, value, data, name) else None
         for child in self._children.values():
             if fault := child._unsupported_fault(name, value):
                 return fault
-        if self._outer is not None and (meant := self._outer.known.spelt(name)):
+        if value is not None and self._outer is not None and (meant := self._outer.known.spelt(name)):
             return f"Send `{meant}` one level further out."
         return None
 
+    def _inward(self, meant: str, field: str) -> str:
+        return f"Send `{meant}` inside {'each item of ' if hasattr(self.fields[field], 'min_length') else ''}`{field}`."
+
     def _wrapper_fault(self, name: str, data: Mapping[str, Any]) -> str | None:
-        for given, value in _wrapped(name, data[name], WRAPPER_DEPTH):
+        for given, value in islice(_wrapped(name, data[name], WRAPPER_DEPTH), MAX_UNKNOWN):
             if (meant := self.known.plain(given)) and self._is_lost(meant, value, data):
                 return f"Unknown field, which contains `{meant}`. Send `{meant}` without this wrapper."
             for field, names in self._inner.items():
-                if (meant := names.plain(given)) and not self.fields[field].required:
-                    return f"Unknown field, which contains `{meant}`. Send `{meant}` inside `{field}`."
+                if (meant := names.plain(given)) and self._is_lost_inside(field, meant, value, data):
+                    return f"Unknown field, which contains `{meant}`. {self._inward(meant, field)}"
             if (meant := self._unsupported_names.plain(given)) and self._unsupported[meant].refuses(value):
                 return f"Unknown field, which contains `{meant}`. {self._unsupported[meant].message}"
         return None

@@ -36,6 +36,7 @@ def reshares_seen_by(principal: TokenPrincipal) -> QuerySet[Reshare]:
 def reshare_of(rows: QuerySet[Reshare], name: str) -> Reshare:
     """Return the reshare that a `reshare_id` or a `rid` (hex) names. Raise ApiError `not_found` if there is none."""
     row: Reshare | None = None
+    name = name.lower().removeprefix("0x")
     try:
         row = rows.filter(rid=bytes.fromhex(name)).first() if len(name) == 64 else rows.filter(id=UUID(name)).first()
     except ValueError:

@@ -3,7 +3,7 @@
 from typing import Any, get_args
 
 from django.conf import settings
-from drf_spectacular.utils import extend_schema_field
+from drf_spectacular.utils import extend_schema_field, extend_schema_serializer
 from rest_framework import serializers
 
 from keys.models import Scheme
@@ -18,9 +18,9 @@ from keys.request_fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.request_names import RequestSerializer
+from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers.answer_fields import Hex, KeygenId
-from keys.serializers.rooms import IdListField, IdListMixin, QuorumField, RoomSerializer
+from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, IdListField, IdListMixin, QuorumField, RoomSerializer
 from keys.services.party_lists import MAX_PARTIES
 from reshare.engine.alarms import Alarm
 from reshare.models import Move, Reshare
@@ -34,27 +34,42 @@ class DeletionsField(StrictIntegerField):
     """The number of deletions that complete a reshare. The service checks its range (`bad_n_and_t_params`)."""
 
 
-class ReshareSerializer(IdListMixin, RoomSerializer):
-    """A request of a party that stays or leaves. `keygen_ids` are those of the new quorum."""
+class ReshareSerializer(ExpectedKeyMixin, IdListMixin, RoomSerializer):
+    """A request of a party of a reshare. `keygen_ids` are those of the new quorum.
+
+    The old quorum must have the given threshold and public key."""
+
+    unsupported = {"policy_id": NO_POLICY}
 
     new_threshold = QuorumField()
     deletions_required = DeletionsField(required=False, allow_null=True)
+    old_threshold = QuorumField(required=False, allow_null=True)
 
 
 class JoiningSerializer(ReshareSerializer):
-    """A request of a party that joins. The old quorum must have the given threshold and public key."""
-
-    old_threshold = QuorumField(required=False, allow_null=True)
-    expected_pubkey = HexField(required=False, allow_null=True)
-
-    def validate_expected_pubkey(self, value: bytes | None) -> bytes | None:
-        if value is not None and len(value) not in (32, 33):
-            raise serializers.ValidationError("Must have 32 bytes, or 33 if it is a compressed key.")
-        return value
+    """A request of a party that joins. It needs `expected_pubkey` if no party of the old quorum stays."""
 
 
-class RefreshSerializer(RoomSerializer):
+_THRESHOLDS, _PARTIES = ("threshold", "new_threshold"), ("keygen_ids", "others_keygen_ids")
+
+
+@extend_schema_serializer(exclude_fields=(*_THRESHOLDS, *_PARTIES))
+class RefreshSerializer(ExpectedKeyMixin, RoomSerializer):
     """A reshare to the same quorum."""
+
+    harmless = ("keygen_id", "old_threshold")
+    unsupported = {"deletions_required": Unsupported("A refresh takes no number of deletions. A reshare does.")}
+
+    # Programs repeat the fields of a keygen or a reshare. The call is refused if they describe another quorum.
+    threshold = QuorumField(required=False, allow_null=True)
+    new_threshold = QuorumField(required=False, allow_null=True)
+    keygen_ids = IdListField(required=False, allow_null=True)
+    others_keygen_ids = IdListField(required=False, allow_null=True)
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        thresholds = [each for name in _THRESHOLDS if (each := attrs.pop(name, None)) is not None]
+        parties = [each for name in _PARTIES if (each := attrs.pop(name, None)) is not None]
+        return attrs | {"kept_thresholds": thresholds, "kept_parties": parties}
 
 
 class VoteSerializer(RequestSerializer):
@@ -188,6 +203,9 @@ class ReceivedPolicySerializer(RequestSerializer):
 
 class MovedKeySerializer(RequestSerializer):
     """A key to move, and its new quorum. A vertex that joins the quorum describes the old one too."""
+
+    harmless = ("name", "keygen_id")
+    unsupported = {"deletions_required": Unsupported("Send it with the reshare of each key, not with the move.")}
 
     key_id = KeyIdField()
     keygen_ids = IdListField()

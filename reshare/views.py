@@ -15,6 +15,7 @@ from keys.request_fields import PageSerializer
 from keys.serializers.answers import KeyIdAnswer, ReceiptsAnswer, ReceivedAnswer
 from keys.serializers.calls import ReceiptsSerializer
 from keys.serializers.people import DecisionSerializer
+from keys.services.expected_key import after_comparison
 from keys.shares.permissions import possible_errors
 from keys.views.base import (
     ApiView,
@@ -65,7 +66,8 @@ class Existing(ProtocolCall):
 
         The old share signs until it is erased.
         """
-        return self.perform(request, "reshare", start_reshare.existing_request, valid(ReshareSerializer, request.data))
+        fields = valid(ReshareSerializer, request.data)
+        return self.perform(request, "reshare", after_comparison(start_reshare.existing_request), fields)
 
 
 class Joining(ProtocolCall):
@@ -86,7 +88,8 @@ class Departing(ProtocolCall):
 
         The party deals this share and votes on its deletion.
         """
-        return self.perform(request, "leave", start_reshare.departing_request, valid(ReshareSerializer, request.data))
+        fields = valid(ReshareSerializer, request.data)
+        return self.perform(request, "leave", after_comparison(start_reshare.departing_request), fields)
 
 
 class Refresh(ProtocolCall):
@@ -95,7 +98,8 @@ class Refresh(ProtocolCall):
     @protocol_call(RefreshSerializer, KeyIdAnswer, *_OF_A_QUORUM)
     def post(self, request: Request) -> Response:
         """Refresh the shares of a key. The quorum and the public key stay the same."""
-        return self.perform(request, "refresh", start_reshare.refresh_request, valid(RefreshSerializer, request.data))
+        fields = valid(RefreshSerializer, request.data)
+        return self.perform(request, "refresh", after_comparison(start_reshare.refresh_request), fields)
 
 
 class Delete(UserView):
@@ -214,7 +218,7 @@ class Receipts(ApiView):
         try:
             row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
         except ApiError:
-            if len(name) == 64 and all(digit in "0123456789abcdef" for digit in name):
+            if len(name) == 64 and all(digit in "0123456789abcdef" for digit in name.lower()):
                 return bytes.fromhex(name)
             raise
         if row.rid is None:

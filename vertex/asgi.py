@@ -11,6 +11,7 @@ from wsgiref.util import FileWrapper
 
 from django.conf import settings
 
+from vertex.requests import DROPPED_HEADERS
 from vertex.wsgi import application as django
 
 Scope = MutableMapping[str, Any]
@@ -73,6 +74,8 @@ def _environ(scope: Scope) -> dict[str, Any]:
             key = key if key in ("CONTENT_LENGTH", "CONTENT_TYPE") else f"HTTP_{key}"
             text = value.decode("latin-1")
             environ[key] = f"{environ[key]},{text}" if key in environ else text
+        else:
+            environ.setdefault(DROPPED_HEADERS, []).append(name.decode("latin-1"))
     return environ
 
 

@@ -158,7 +158,7 @@ def as_api_error(exc: Exception) -> ApiError:
         case exceptions.UnsupportedMediaType():
             return ApiError(
                 "bad_request_params",
-                "the body must be application/json",
+                "the body must be JSON, with the header Content-Type: application/json",
                 http_status=status.HTTP_415_UNSUPPORTED_MEDIA_TYPE,
             )
         case exceptions.Throttled():
@@ -213,9 +213,11 @@ def _sentences(detail: Any, path: str = "") -> Iterator[str]:
 
 
 def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
-    """Answer a request for an unknown path (Django's handler404). Send browsers from `/` to the console."""
+    """Answer a request for an unknown path (Django's handler404). Redirect `/` and `/console` to the console."""
     if request.path == "/" and "text/html" in request.headers.get("Accept", ""):
         return HttpResponseRedirect(CONSOLE)
+    if f"{request.path}/" == CONSOLE:
+        return HttpResponseRedirect(request.get_full_path(force_append_slash=True))
     if request.path.startswith(CONSOLE):
         return defaults.page_not_found(request, exception)
     return json_error(ApiError("not_found", "this path does not exist"))

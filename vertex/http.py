@@ -1,6 +1,8 @@
 """Parser and renderer for JSON. The parser is strict. Answers are always JSON, whatever `Accept` asks for."""
 
 import json
+import re
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -11,11 +13,25 @@ from rest_framework.parsers import BaseParser
 from rest_framework.renderers import BaseRenderer
 from rest_framework.request import Request
 
+from vertex_input import files
+from vertex_input.errors import InputError
+
 MAX_DEPTH = 32  # levels of nested objects and lists
+_TOO_DEEP = f"the body has more than {MAX_DEPTH} nested levels"
+_NUL = re.compile(rb"(?<!\\)(\\\\)*\\u0000")  # the escape of NUL, but not a backslash and then "u0000"
+# The text at which JSON becomes invalid, and the likely cause.
+_CAUSES = {
+    "[“”„‘’«»]": "replace the curly quotes with straight ones",
+    "'": "use double quotes, not single ones",
+    "//|/[*]|#": "remove the comment",
+    "True|False|None": "write true, false and null in lower case",
+    r"[^\x00-\x7f]": "remove the character there, which may be invisible",
+    r"\Z": "the body ends too early",
+}
 
 
 class StrictJSONParser(BaseParser):
-    """A parser for one JSON object in UTF-8 with at most `MAX_DEPTH` levels.
+    """A parser for one JSON object with at most `MAX_DEPTH` levels, in UTF-8 or with a byte-order mark.
 
     It refuses NaN, NUL characters, lone surrogates, numbers out of range and duplicate names.
     """
@@ -26,13 +42,15 @@ class StrictJSONParser(BaseParser):
         self, stream: Any, media_type: str | None = None, parser_context: Mapping[str, Any] | None = None
     ) -> dict[str, Any]:
         raw = stream.read()
-        # PostgreSQL can't store NUL characters in text.
-        if b"\\u0000" in raw:
-            raise ParseError("the body must not contain NUL characters")
         try:
             data = msgspec.json.decode(raw)
-        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-            raise ParseError("the body is not valid JSON") from error
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+            raw, data = _parse_saved(raw)
+        # PostgreSQL can't store NUL characters in text.
+        if b"\\u0000" in raw and _NUL.search(raw):
+            raise ParseError("the body must not contain NUL characters")
+        if isinstance(data, str):
+            raise ParseError("the body must be a JSON object, but is a string: perhaps it was encoded twice")
         if not isinstance(data, dict):
             raise ParseError("the body must be a JSON object")
         _check_depth(data, MAX_DEPTH)
@@ -40,9 +58,42 @@ class StrictJSONParser(BaseParser):
         return data
 
 
+def _parse_saved(raw: bytes) -> tuple[bytes, Any]:
+    """Return the UTF-8 and the value of a body that an editor has saved. Raise ParseError with the cause of a fault."""
+    try:
+        text = files.decode(raw, "the body")
+    except InputError as error:
+        raise ParseError(str(error)) from None
+    try:
+        return text.encode(), msgspec.json.decode(text)
+    except (msgspec.MsgspecError, RecursionError):
+        raise ParseError(_fault(text)) from None
+
+
+def _fault(text: str) -> str:
+    """Return the place and the likely cause of invalid JSON, without any of its text, which may have a secret."""
+    try:
+        json.loads(text, parse_int=len)
+    except RecursionError:
+        return _TOO_DEEP
+    except json.JSONDecodeError as error:
+        return f"the body is not valid JSON at line {error.lineno}, column {error.colno}: {_cause(error)}"
+    return "the body is not valid JSON: it has NaN, Infinity, a number out of range or half of a surrogate pair"
+
+
+def _cause(error: json.JSONDecodeError) -> str:
+    before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
+    if re.match(r",\s*[]}]", rest) or (before.endswith(",") and rest[:1] in ("]", "}")):
+        return "remove the comma after the last item"
+    if error.msg.startswith("Invalid control character"):
+        return "a string has a line break or a tab, or lacks its closing quote"
+    said = error.msg.removesuffix(" starting at").lower()
+    return next((cause for pattern, cause in _CAUSES.items() if re.match(pattern, rest)), said)
+
+
 def _check_depth(value: Any, levels: int) -> None:
     if not levels:
-        raise ParseError(f"the body has more than {MAX_DEPTH} nested levels")
+        raise ParseError(_TOO_DEEP)
     for inner in value.values() if isinstance(value, dict) else value:
         if isinstance(inner, dict | list):
             _check_depth(inner, levels - 1)
@@ -51,7 +102,8 @@ def _check_depth(value: Any, levels: int) -> None:
 def _refuse_duplicate_names(pairs: list[tuple[str, Any]]) -> None:
     """Raise ParseError for a duplicate name, because a policy might read its first value and the signer its last."""
     if len({name for name, _ in pairs}) != len(pairs):
-        raise ParseError("the body contains a field twice")
+        [(name, _)] = Counter(name for name, _ in pairs).most_common(1)
+        raise ParseError(f"the body contains a field twice: {name[:60]}")
 
 
 class JSONRenderer(BaseRenderer):

@@ -65,6 +65,8 @@ def _report(request: HttpRequest, status: int, seconds: float) -> None:
     # Don't read `request.user` of the console, because that queries the database, which may be down.
     user = vars(request).get("_cached_user" if request.path_info.startswith(CONSOLE) else "user")
     level = logging.INFO if status < 400 else logging.WARNING if status < 500 else logging.ERROR
+    if level == logging.INFO and request.path_info in PROBES:
+        level = logging.DEBUG  # a proxy probes several times a second
     line = f"{request.method} {request.path}"
     log.log(level, "request_finished", code=status, request=line, user_id=getattr(user, "pk", None))
     _DURATIONS.labels(f"/{request.resolver_match.route}" if request.resolver_match else "", status).observe(seconds)

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 
 import structlog
 
+DROPPED_HEADERS = "vertex.dropped_headers"  # key in the WSGI environment: the names of headers with an underscore
 _NAME = "request_id"  # `ContractMiddleware` binds the id under this name during a request
 
 

@@ -19,11 +19,14 @@ from keys.request_fields import (
     StrictUUIDField,
     TweakField,
 )
-from keys.request_names import RequestSerializer
-from keys.serializers.rooms import IdListMixin, QuorumField, RoomSerializer, RoomSizeField
+from keys.request_names import RequestSerializer, Unsupported
+from keys.serializers.rooms import NO_POLICY, NOT_COMPARED, IdListMixin, QuorumField, RoomSerializer, RoomSizeField
 from vertex.errors import ApiError
 
 MAX_MESSAGE = 65_536  # maximum length of a message for Ed25519 and BIP340, in bytes; ECDSA signs a hash
+NO_TWEAK = Unsupported("Only BIP340 keys take a tweak. Leave it out, or use a key of the routes /bip340.", ("0x",))
+NO_HASH = Unsupported("Ed25519 and BIP340 sign `msg` itself. Leave this out, and hash first if needed.", ("none",))
+IMPORTER_ONLY = Unsupported("Only the party that has the private key sends this, to import/key-importer.")
 
 
 class RenameSerializer(RequestSerializer):
@@ -31,15 +34,26 @@ class RenameSerializer(RequestSerializer):
 
 
 class NewKeySerializer(RequestSerializer):
+    unsupported = {"policy_id": NO_POLICY}
+
     name = NameField(required=False, max_length=MAX_NAME, help_text="By default the scheme and the date.")
 
 
 class KeygenSerializer(IdListMixin, RoomSerializer):
+    unsupported = {
+        "policy_id": NO_POLICY,
+        "private_key": IMPORTER_ONLY,
+        "chain_code": IMPORTER_ONLY,
+        "importer_keygen_id": Unsupported("This route makes a new key. Use import/import-key-share-recipient."),
+    }
+
     num_parties = QuorumField()
     threshold = QuorumField()
 
 
 class SignSerializer(RoomSerializer):
+    unsupported = {"tweak": NO_TWEAK, "hash_algo": NO_HASH}
+
     msg = HexField()
     derivation_path = PathField(required=False, allow_null=True)
     # Data for rule servers, deleted when the call ends.
@@ -117,6 +131,8 @@ class Bip340BatchSerializer(BatchSerializer):
 
 
 class DeriveSerializer(RequestSerializer):
+    unsupported = {"tweak": NO_TWEAK, "expected_pubkey": NOT_COMPARED}
+
     key_id = KeyIdField()
     derivation_path = PathField()
 

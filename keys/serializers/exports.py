@@ -5,17 +5,33 @@ from typing import Any
 from rest_framework import serializers
 
 from keys.request_fields import MAX_NAME, HexField, StrictCharField, StrictChoiceField
-from keys.request_names import RequestSerializer
+from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers.calls import KeygenSerializer
-from keys.serializers.rooms import RoomSerializer
+from keys.serializers.private_keys import PrivateKeyField
+from keys.serializers.rooms import ExpectedKeyMixin, RoomSerializer
 
 
-class ExportSerializer(RoomSerializer):
+class ExportSerializer(ExpectedKeyMixin, RoomSerializer):
+    unsupported = {
+        "derivation_path": Unsupported("An export gives the root key, never a child key. Leave the path out.", ("m",)),
+        "tweak": Unsupported("An export gives the key without a tweak. Leave it out."),
+    }
+
     export_to = StrictCharField(max_length=MAX_NAME, help_text="The recipient's export id.")
 
 
-class ImporterSerializer(KeygenSerializer):
-    private_key = HexField(max_bytes=32)
+class ImportSerializer(ExpectedKeyMixin, KeygenSerializer):
+    """The fields of all parties of an import."""
+
+    importer_keygen_id = StrictCharField(max_length=MAX_NAME, required=False, allow_null=True)
+
+
+class ImporterSerializer(ImportSerializer):
+    unsupported = {
+        "derivation_path": Unsupported("The key is imported as it is. Derive the child in the wallet first.", ("m",))
+    }
+
+    private_key = PrivateKeyField()
     key_format = StrictChoiceField(
         choices=["seed", "scalar"], required=False, default="seed", help_text="The form of an Ed25519 `private_key`."
     )
@@ -27,9 +43,8 @@ class ImporterSerializer(KeygenSerializer):
         return given
 
 
-class RecipientSerializer(KeygenSerializer):
-    importer_keygen_id = StrictCharField(max_length=MAX_NAME, required=False, allow_null=True)
-    expected_pubkey = HexField(max_bytes=33, required=False, allow_null=True)
+class RecipientSerializer(ImportSerializer):
+    pass
 
 
 class ExportAnswer(serializers.Serializer[Any]):

@@ -6,19 +6,27 @@ from rest_framework import serializers
 
 from keys.request_fields import (
     MAX_NAME,
-    MAX_PAGE,
     HexField,
     NameField,
+    Paged,
+    QueryIntegerField,
     StrictCharField,
     StrictIntegerField,
     StrictUUIDField,
 )
-from keys.request_names import RequestSerializer
+from keys.request_names import RequestSerializer, Unsupported
 
 MAX_LIFE = 10 * 366 * 86_400  # the longest life of an API key with an expiry date, in seconds
+NO_SCOPE = Unsupported("A user's API key has no scope. Restrict the user with a default policy instead.")
 
 
 class CreateUserSerializer(RequestSerializer):
+    unsupported = {
+        "expires_in": Unsupported("The first API key doesn't expire. Make one that does with generate-api-key."),
+        "policy_id": Unsupported("This route sets no policy. Call /admin/policies/set-default-user-policy."),
+        "scope": NO_SCOPE,
+    }
+
     name = NameField(required=False, max_length=MAX_NAME)
     label = StrictCharField(  # type: ignore[assignment]  # a field of that name, not the serializer's
         required=False, max_length=MAX_NAME, help_text="The same as `name`."
@@ -35,6 +43,8 @@ class UserSerializer(RequestSerializer):
 
 
 class OwnKeySerializer(RequestSerializer):
+    unsupported = {"scope": NO_SCOPE}
+
     expires_in = StrictIntegerField(
         required=False,
         min_value=1,
@@ -44,7 +54,9 @@ class OwnKeySerializer(RequestSerializer):
 
 
 class GenerateKeySerializer(UserSerializer):
-    expires_in = serializers.IntegerField(
+    unsupported = {"scope": NO_SCOPE}
+
+    expires_in = QueryIntegerField(
         required=False,
         min_value=1,
         max_value=MAX_LIFE,
@@ -52,9 +64,8 @@ class GenerateKeySerializer(UserSerializer):
     )
 
 
-class ApiKeysSerializer(UserSerializer):
+class ApiKeysSerializer(Paged, UserSerializer):
     after = StrictCharField(required=False, max_length=16)
-    limit = serializers.IntegerField(required=False, default=100, min_value=1, max_value=MAX_PAGE)
 
 
 class RevokeSerializer(RequestSerializer):
@@ -62,9 +73,10 @@ class RevokeSerializer(RequestSerializer):
     user_id = StrictUUIDField(required=False)
 
 
-class EventsSerializer(RequestSerializer):
-    after = serializers.IntegerField(required=False, default=0, min_value=0, max_value=2**62)
-    limit = serializers.IntegerField(required=False, default=100, min_value=1, max_value=MAX_PAGE)
+class EventsSerializer(Paged):
+    synonyms = {"action": "event event_type"}
+
+    after = QueryIntegerField(required=False, default=0, min_value=0, max_value=2**62)
     action = serializers.CharField(required=False, default="", max_length=64)
     subject = serializers.CharField(required=False, default="", max_length=200)
 

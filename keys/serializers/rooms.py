@@ -9,13 +9,17 @@ from rest_framework import serializers
 from keys.request_fields import (
     KEYGEN_ID,
     MAX_NAME,
+    HexField,
     KeyIdField,
     StrictCharField,
     StrictIntegerField,
     StrictListField,
     StrictUUIDField,
 )
-from keys.request_names import RequestSerializer
+from keys.request_names import RequestSerializer, Unsupported
+
+NOT_COMPARED = Unsupported("This route doesn't compare the public key. GET /keys/{key_id} shows it.")
+NO_POLICY = Unsupported("This route attaches no policy. An operator calls /admin/policies/attach-policy-to-key.")
 
 
 @extend_schema_field({"type": "integer", "minimum": 2, "maximum": settings.VERTEX_MAX_PARTIES})
@@ -78,7 +82,22 @@ class RoomSizeField(StrictIntegerField):
 class RoomSerializer(RequestSerializer):
     """The fields of every call that runs a protocol."""
 
+    unsupported = {"expected_pubkey": NOT_COMPARED}
+
     key_id = KeyIdField()
     room_uuid = StrictUUIDField()
     room_size = RoomSizeField(required=False, allow_null=True, help_text="Makes the room if there is none.")
     relay_address = StrictCharField(required=False, allow_null=True, max_length=MAX_NAME)
+
+
+class ExpectedKeyMixin(RequestSerializer):
+    """The public key that a call is about. The call is refused if the key is another one."""
+
+    synonyms = {"expected_pubkey": "public_key pubkey"}
+
+    expected_pubkey = HexField(required=False, allow_null=True)
+
+    def validate_expected_pubkey(self, value: bytes | None) -> bytes | None:
+        if value is not None and len(value) not in (32, 33):
+            raise serializers.ValidationError("It must have 32 bytes, or 33 if it is a compressed key.")
+        return value

@@ -6,11 +6,16 @@ from rest_framework import serializers
 
 from keys.models import WebhookDelivery
 from keys.request_fields import StrictChoiceField, StrictListField, UrlField
-from keys.request_names import RequestSerializer
+from keys.request_names import RequestSerializer, Unsupported
 from keys.webhooks.events import EVENTS, TEST
 
 
 class WebhookSerializer(RequestSerializer):
+    unsupported = {
+        "secret": Unsupported("The vertex makes the secret, and shows it in the answer."),
+        "key_id": Unsupported("An endpoint gets the events of all keys of its user. Filter them at the endpoint."),
+    }
+
     url = UrlField(max_length=500)
     events = StrictListField(
         child=StrictChoiceField(choices=EVENTS),

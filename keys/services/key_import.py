@@ -3,18 +3,21 @@
 The importer keeps the private key, sealed to the workers' key pair, until its own share is stored.
 """
 
+import os
+from contextlib import suppress
 from datetime import timedelta
 from typing import Any, ClassVar
 from uuid import UUID
 
 from keys.calls.sealed_secrets import open_in_worker, seal_to_workers
 from keys.models import ProtocolSession
+from keys.selectors import key_of
 from keys.services.keygen import KeygenHandler, generation_open
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.shares.identities import identity_open
 from mpc.errors import Malformed
-from mpc.identity import decode_keygen_id
+from mpc.identity import decode_keygen_id, encode_keygen_id
 from mpc.importing import ExpectedImport, ImportedKey, KeyFormat, import_key, scalar_of
 from mpc.keygen import KeygenResult
 from mpc.protocol import Protocol, Rng
@@ -23,6 +26,39 @@ from mpc.secret import Secret
 from vertex.errors import ApiError
 
 _PURPOSE, _SCALAR = "import", 32
+
+
+def importer_request(
+    *, private_key: bytes, key_format: KeyFormat, chain_code: bytes | None = None, **call: Any
+) -> None:
+    """Join the room for an import as the party that has the private key (32 bytes).
+
+    Raise ApiError before anything starts if the key is invalid, or if `expected_pubkey` or `importer_keygen_id` differ.
+    """
+    scheme = call["scheme"]
+    key = parse_private_key(scheme, private_key, key_format)
+    if (expected := call.pop("expected_pubkey", None)) is not None and not _has_public_key(scheme, key, expected):
+        hint = _other_format(scheme, private_key, key_format, expected)
+        raise ApiError("bad_request_params", f"expected_pubkey is not the public key of private_key{hint}")
+    if (importer := call.pop("importer_keygen_id", None)) is not None:
+        own = key_of(user=call["user"], key_id=call["key_id"], scheme=scheme).identity.public
+        if importer != encode_keygen_id(bytes(own)):
+            raise ApiError("bad_request_params", "importer_keygen_id must be the keygen id of this key_id")
+    import_request(dealt=ImportedKey(key, Secret(chain_code or os.urandom(32))), **call)
+
+
+def _has_public_key(scheme: str, scalar: Secret, expected: bytes) -> bool:
+    group = scheme_of(scheme).group
+    return scheme_of(scheme).matches_key(group.base_mul(group.decode_scalar(scalar.reveal())).to_bytes(), expected)
+
+
+def _other_format(scheme: str, private_key: bytes, used: KeyFormat, expected: bytes) -> str:
+    """Return a hint if the private key has the expected public key in the other `key_format`, else an empty string."""
+    other: KeyFormat = "scalar" if used == "seed" else "seed"
+    with suppress(Malformed):
+        if _has_public_key(scheme, scalar_of(scheme, private_key, other), expected):
+            return f' as a {used}, but as a {other}: send key_format "{other}"'
+    return ""
 
 
 def import_request(

@@ -85,6 +85,8 @@ def require(key: KeyShare, action: Action) -> str:
     entry = TABLE[table_row(key)][action]
     if entry == OK and key.exported_at and action in _ENDED_BY_EXPORT:
         raise ApiError(_SUPERSEDED, "this key was exported whole, so its shares must not be used any more")
+    if entry == _KEYGEN and key.state == State.DISCARDED:
+        raise ApiError(entry, "this key id was discarded by a failed attempt or a deletion: create a new one")
     if entry in ERROR_STATUS:
         raise ApiError(entry, _MESSAGES[entry])
     if action == "derive" and key.public_key is None:

@@ -5,11 +5,11 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from django.utils import timezone
 from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from keys import clock
 from keys.accounts.tokens import principal_in
 from keys.calls import operations
 from keys.models import ApiKey, ApiUser, KeyShare
@@ -80,7 +80,7 @@ def make_api_key(request: Request, action: str, user_id: UUID, life: int | None)
     """
 
     def make() -> tuple[dict[str, Any], dict[str, Any]]:
-        ends = timezone.now() + timedelta(seconds=life) if life is not None else None
+        ends = clock.now() + timedelta(seconds=life) if life is not None else None
         asks = principal_in(request)
         key, token = users.api_key_create(
             user_id=user_id, actor=asks.actor, caller=asks.token_id or "", expires_at=ends

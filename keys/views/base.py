@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 from uuid import UUID
 
 from django.db.models import Model, QuerySet
+from django.http import HttpRequest, HttpResponseBase
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.serializers import Serializer
@@ -17,11 +18,12 @@ from keys.accounts.tokens import principal_in, user_in
 from keys.calls import operations
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation
-from keys.request_fields import PageSerializer
+from keys.request_fields import PageSerializer, stray_in_uuid
 from keys.selectors import READERS, page_after
 from keys.sessions.rooms import Room
 from keys.sessions.services import report_refusal, session_cancel
 from keys.views.refusals import RecordingView
+from keys.views.request_check import check_request
 from vertex.auth import IsAdmin, IsUser
 from vertex.errors import ApiError
 
@@ -32,6 +34,15 @@ class ApiView(RecordingView):
     """A view of the API. It doesn't answer HEAD, because some GETs create something."""
 
     http_method_names = ["get", "post", "delete"]
+
+    def dispatch(self, request: HttpRequest, *args: Any, **kwargs: str) -> HttpResponseBase:
+        """Ignore white space around the ids in the path."""
+        return super().dispatch(request, *args, **{name: text.strip() for name, text in kwargs.items()})
+
+    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
+        """Check the permissions, and then the parts of the request that the view doesn't read."""
+        super().initial(request, *args, **kwargs)
+        check_request(self, request)
 
 
 class AdminView(ApiView):
@@ -119,7 +130,8 @@ def parse_key_id(text: str) -> UUID:
     try:
         return UUID(text)
     except ValueError as error:
-        raise ApiError("key_id_not_exists", "there is no such key") from error
+        stray = stray_in_uuid(text)
+        raise ApiError("key_id_not_exists", f"key_id: {stray}" if stray else "there is no such key") from error
 
 
 def paged(

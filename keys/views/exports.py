@@ -1,6 +1,5 @@
 """Export of whole keys to one party, import of private keys, and backups of shares."""
 
-import os
 from datetime import datetime
 
 from drf_spectacular.utils import extend_schema
@@ -19,12 +18,11 @@ from keys.serializers.exports import (
     RecipientSerializer,
 )
 from keys.services.backup import backup_request
+from keys.services.expected_key import after_comparison
 from keys.services.key_export import export_request
-from keys.services.key_import import import_request, parse_private_key
+from keys.services.key_import import import_request, importer_request
 from keys.shares.permissions import possible_errors
 from keys.views.base import ProtocolCall, UserView, parse_key_id, valid
-from mpc.importing import ImportedKey
-from mpc.secret import Secret
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, protocol_call, refuses
 
 _IMPORT_REFUSALS = (
@@ -51,7 +49,7 @@ class ExportFull(ProtocolCall):
         """Export the whole private key to one party. `export_to` names it. The key is never used for MPC again."""
         fields, answer_key = valid(ExportSerializer, request.data), AnswerKey()
         fields["answer_to"] = answer_key.public
-        return self.perform(request, "export", export_request, fields, answer_key=answer_key)
+        return self.perform(request, "export", after_comparison(export_request), fields, answer_key=answer_key)
 
 
 class KeyImporter(ProtocolCall):
@@ -60,10 +58,7 @@ class KeyImporter(ProtocolCall):
     @protocol_call(ImporterSerializer, Empty, *_IMPORT_REFUSALS)
     def post(self, request: Request) -> Response:
         """Import a private key and deal shares of it to all parties. The call is answered once the key is `active`."""
-        fields = valid(ImporterSerializer, request.data)
-        key = parse_private_key(self.scheme, fields.pop("private_key"), fields.pop("key_format"))
-        fields["dealt"] = ImportedKey(key, Secret(fields.pop("chain_code", None) or os.urandom(32)))
-        return self.perform(request, "import", import_request, fields)
+        return self.perform(request, "import", importer_request, valid(ImporterSerializer, request.data))
 
 
 class KeyShareRecipient(ProtocolCall):

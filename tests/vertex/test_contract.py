@@ -71,7 +71,6 @@ def test_paths_work_with_and_without_a_trailing_slash(alice: Api, path: str) -> 
         b'{"room_size": 2, "x": "\\ud800 and on"}',
         b'{"room_size": 2, "x": "\xff"}',
         b'{"room_size": 2} trailing',
-        b"\xef\xbb\xbf{}",
         b"[" * 100_000,
         b'{"a":' * 50_000 + b"1" + b"}" * 50_000,
         b'{"room_size": 3, "room_size": 2}',

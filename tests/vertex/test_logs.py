@@ -50,3 +50,10 @@ def test_refused_call_is_logged_without_its_token(db: None, written: io.StringIO
     assert "hunter2" not in written.getvalue()
     [denied] = [line for line in lines(written) if line["event"] == "access_denied"]
     assert (denied["path"], denied["request_id"], denied["level"]) == ("/keys", "my-id", "warning")
+
+
+def test_only_probes_that_fail_are_logged(db: None, written: io.StringIO) -> None:
+    for route in ("GET /health/live", "GET /metrics", "GET /version"):
+        Api(None).call(route)
+    logged = [line["request"] for line in lines(written) if line["event"] == "request_finished"]
+    assert logged == ["GET /metrics", "GET /version"]
