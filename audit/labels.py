@@ -1,4 +1,4 @@
-"""HTML for the console's pages: coloured badges for states, shortened identifiers, and lists of facts."""
+"""HTML for the console's pages: coloured badges for states, identifiers, and lists of facts."""
 
 from collections.abc import Iterator, Mapping
 from types import MappingProxyType
@@ -45,8 +45,16 @@ def badge(text: str, tone: str = "") -> SafeString:
     return format_html('<span class="vx-badge vx-{}">{}</span>', tone or TONES.get(text, "gone"), text)
 
 
+def whole(value: str) -> SafeString:
+    """Return an identifier as HTML, on several lines if necessary. A click copies it."""
+    return format_html('<code class="vx-id vx-whole" data-copy="{0}">{0}</code>', value)
+
+
 def short(value: str) -> SafeString:
-    """Return an identifier as HTML, shortened if it is long. Hovering shows the full text, and a click copies it."""
+    """Return an identifier as HTML, shortened if it is long. Hovering shows the full text, and a click copies it.
+
+    Never use this for a value that a person must compare, because a forged value can have the same two ends.
+    """
     if len(value) <= _HEAD + _TAIL + 3:
         return format_html('<code class="vx-id">{}</code>', value)
     return format_html(
@@ -66,10 +74,10 @@ def named(value: str, names: Mapping[str, str]) -> SafeString | str:
 
 
 def name_and_id(value: str, names: Mapping[str, str]) -> SafeString:
-    """Return HTML with an object's name, if it has one, and its shortened id."""
+    """Return HTML with an object's name, if it has one, and its whole id."""
     if not names or value not in names:  # `names` is "" if the template has no such variable
-        return short(value)
-    return format_html('<b class="vx-name">{}</b> {}', names[value], short(value))
+        return whole(value)
+    return format_html('<b class="vx-name">{}</b> {}', names[value], whole(value))
 
 
 def facts(
@@ -77,15 +85,15 @@ def facts(
 ) -> Iterator[tuple[str, SafeString | str]]:
     """Yield a label and a value for each fact in a statement. A nested fact gets a label like ``old: threshold``.
 
-    A value that is an id in `names` is shown with its name.
+    A value that is an id in `names` is shown with its name. No value is shortened.
     """
     for name, value in statement.items():
         label = f"{prefix}{name.replace('_', ' ')}"
-        if isinstance(value, Mapping):
+        if isinstance(value, Mapping) and value:
             yield from facts(value, f"{label}: ", names)
         elif isinstance(value, list) and any(isinstance(each, Mapping) for each in value):
             for number, each in enumerate(value, 1):
-                yield from facts(each, f"{label} {number}: ", names)
+                yield from facts({f"{name} {number}": each}, prefix, names)
         elif isinstance(value, list):
             yield label, format_html_join(" ", "{}", ((_fact(each, names),) for each in value)) or "none"
         else:
@@ -93,7 +101,7 @@ def facts(
 
 
 def _fact(value: Any, names: Mapping[str, str]) -> SafeString | str:
-    if value is None or value == "":
+    if value in (None, "", {}):
         return "none"
     if isinstance(value, bool):
         return "yes" if value else "no"

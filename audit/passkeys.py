@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
+from ipaddress import ip_address
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -125,6 +126,20 @@ def _parsed(answer: str) -> Any:
     if len(answer) > MAX_ANSWER:
         raise Refused(f"the browser's answer has more than {MAX_ANSWER:,} characters")
     return json.loads(answer)
+
+
+def is_signed_by(proof: Mapping[str, Any], known: Collection[bytes]) -> bool:
+    """Return whether a signature that the event log has stored names one of the `known` passkeys."""
+    return any(websafe_encode(AttestedCredentialData(each).credential_id) == proof["credential"] for each in known)
+
+
+def is_at_ip_address(url: str) -> bool:
+    """Return whether the URL's host is an IP address. Browsers use passkeys only for host names."""
+    try:
+        ip_address(urlsplit(url).hostname or "")
+    except ValueError:
+        return False
+    return True
 
 
 def _server(origin: str) -> Fido2Server:

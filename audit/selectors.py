@@ -7,6 +7,7 @@ from django.db.models import Count, Q, QuerySet
 
 from audit import chain
 from audit.models import AuditHead, Deletion, Event, Segment
+from audit.searching import cleaned, spellings
 from vertex.postgres.rows import execute, fetch
 
 
@@ -50,13 +51,15 @@ def current_head() -> AuditHead | None:
 
 
 def events(*, after: int = 0, limit: int = 100, action: str = "", subject: str = "") -> list[Event]:
-    """Return at most `limit` events whose `seq` is above `after`, in order."""
+    """Return at most `limit` events whose `seq` is above `after`, in order.
+
+    `action` and `subject` may be spelled as people paste them. Each spelling has its own query, as in `last_events`.
+    """
     found = Event.objects.filter(seq__gt=after).order_by("seq")
     if action:
-        found = found.filter(action=action)
-    if subject:
-        found = found.filter(subject=subject)
-    return list(found[:limit])
+        found = found.filter(action=cleaned(action).lower())
+    queries = [found.filter(subject=each) for each in spellings(subject)] if subject else [found]
+    return sorted((event for query in queries for event in query[:limit]), key=lambda event: event.seq)[:limit]
 
 
 def last_events(*, subjects: Collection[str], limit: int) -> list[Event]:

@@ -3,6 +3,8 @@
 from django.contrib import admin
 from django.contrib.auth.models import Group
 
+from audit.console import summaries
+from keys.console.payments import payment_summary
 from keys.console.people import ApiKeyAdmin, ApiUserAdmin, OperatorAdmin
 from keys.console.policies import PolicyAdmin, RuleAdmin
 from keys.console.sessions import ProtocolSessionAdmin
@@ -22,6 +24,8 @@ __all__ = [
     "WebhookDeliveryAdmin",
     "WebhookEndpointAdmin",
 ]
+
+summaries.register(payment_summary)
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

@@ -1,6 +1,7 @@
 """Console pages about reshares: progress, open decisions, and a form for receipts of other vertices."""
 
 from typing import Any
+from uuid import UUID
 
 from django import forms
 from django.contrib import admin, messages
@@ -14,6 +15,7 @@ from django.utils.safestring import SafeString
 from unfold.decorators import display
 from unfold.widgets import UnfoldAdminTextareaWidget
 
+from audit import searching
 from audit.console import GrowingAdmin
 from audit.console.decision_form import actor_of
 from audit.console.decisions import links
@@ -29,6 +31,7 @@ from reshare.move_admin import MoveAdmin
 from reshare.orders.decisions import CHOICES, suspended
 from reshare.services.receive_receipts import bundle_of, receive
 from vertex.errors import ApiError
+from vertex_input.values import items
 
 __all__ = ["MoveAdmin", "ReshareAdmin"]  # Django imports only this module to find the console's pages
 _TONES = {
@@ -65,16 +68,34 @@ class ReceiptsForm(forms.Form):
     )
 
     def clean_bundle(self) -> Bundle:
-        lines = self.cleaned_data["bundle"].split()
-        if len(lines) > MAX_RECEIPTS + 1:
-            raise forms.ValidationError(f"At most {MAX_RECEIPTS} receipts at a time.")
-        try:
-            preimage, *receipts = [b"" if line == "-" else bytes.fromhex(line) for line in lines]
-        except ValueError as error:
-            raise forms.ValidationError(
-                "Copy the receipts as the other vertex shows them: in hex, one per line."
-            ) from error
+        lines = items(searching.cleaned(self.cleaned_data["bundle"]))
+        if not 0 < len(lines) <= MAX_RECEIPTS + 1:
+            raise forms.ValidationError(f"Paste the text of another vertex, with at most {MAX_RECEIPTS} receipts.")
+        preimage, *receipts = [_bytes_in(line, number) for number, line in enumerate(lines, 1)]
         return Bundle(receipts, preimage or None)
+
+
+def _bytes_in(line: str, number: int) -> bytes:
+    try:
+        return b"" if line == "-" else bytes.fromhex(line.lower().removeprefix("0x"))
+    except ValueError as error:
+        text = f"Entry {number} is not hex. Copy the receipts as the other vertex shows them: in hex, one per line."
+        raise forms.ValidationError(text) from error
+
+
+def _rows_of_attempt(rid: bytes) -> dict[str, list[UUID]]:
+    """Return the ids of an attempt's reshares, keys, sessions and moves, for the searches of their lists."""
+    columns = {
+        "reshare.Reshare": ("id",),
+        "reshare.Move": ("moved__move",),
+        "keys.KeyShare": ("old_share", "new_share"),
+        "keys.ProtocolSession": ("session",),
+    }
+    rows = list(Reshare.objects.filter(rid=rid).values(*(name for names in columns.values() for name in names)))
+    return {label: [row[name] for row in rows for name in names if row[name]] for label, names in columns.items()}
+
+
+searching.register(_rows_of_attempt)
 
 
 def as_text(bundle: Bundle) -> str:
@@ -90,8 +111,8 @@ class ReshareAdmin(GrowingAdmin):
     empty_text = "A reshare gives a key new parties or a new threshold. API users begin it at each of the parties."
     list_display = ["title", "key", "state_badge", "alarm_badges", "role", "created_at"]
     list_filter = ["state", "role"]
-    search_fields = ["id", "old_share", "new_share"]
-    search_help_text = "Id of a reshare or a key"
+    search_fields = ["id", "old_share", "new_share", "gid", "new_gid"]
+    search_help_text = "Id or rid of a reshare, or id of a key"
     list_select_related = ["old_share", "new_share"]
     ordering = ["-created_at"]
 

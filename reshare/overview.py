@@ -1,6 +1,6 @@
 """The console's first page: what needs a decision, what is late, whether the vertex is well, and how much it signs."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
@@ -13,13 +13,16 @@ from django.utils import timezone
 from django.utils.html import format_html
 from django.utils.text import capfirst
 
-from audit.console.decisions import decision_url
+from audit.console.decision_form import actor_of
+from audit.console.decisions import agreement_on, current_question, decision_url
+from audit.console.missing import missing, next_step
+from audit.console.summaries import summary_of
 from audit.drawings import Chart, bar_chart
 from audit.models import Decision, Deletion
 from audit.names import names_of
 from audit.sentences import actor_name
 from audit.services.decisions import DECISION_KINDS
-from audit.services.people import APPROVE, PROPOSE
+from audit.services.people import PROPOSE
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from reshare.models import Reshare
 from reshare.selectors import progress
@@ -34,7 +37,11 @@ PARTS = {
     "database": ("Database", "does not answer"),
     "redis": ("Redis", "does not answer"),
     "relay": ("Relay", "does not answer: no protocol can run"),
-    "reconciled": ("Keystore", "is not yet compared with the database: wait, or look at the log of a worker"),
+    "reconciled": (
+        "Reconciliation",
+        "the keystore is not yet compared with the database: wait, or read a worker's log",
+    ),
+    "keystore": ("Keystore", "fails at a worker: run vertex doctor there"),
     "worker": ("Workers", "none is running: nothing is signed"),
     "listen": ("Listener", "is not running: start vertex listen"),
 }
@@ -56,6 +63,8 @@ class Item:
     since: datetime
     url: str
     mine: bool = True  # false if the signed-in operator has proposed this already, or may not decide it
+    warnings: Sequence[str] = ()
+    missing: str = ""  # a sentence about the people whose answer is still needed
 
 
 def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
@@ -89,18 +98,27 @@ def _decisions(request: HttpRequest) -> Iterator[Item]:
 def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[Item]:
     """Yield the open proposals, and the calls of API users that wait for an operator."""
     names = names_of(each for proposal in proposals for each in (proposal.subject, proposal.asked_by))
-    me = f"operator:{request.user.get_username()}"
     for each in proposals:
         kind = DECISION_KINDS.get(each.kind)
         if kind is None:
             continue
-        mine = each.proposed_by != me
-        may = request.user.has_perm(APPROVE if kind.people == 1 or each.proposed_by else PROPOSE)
+        question, closed = current_question(kind, each.subject, each.arguments)
+        agreement = agreement_on(kind, question, each)
+        step, _ = next_step(agreement, actor_of(request))
         who, verb = (each.proposed_by, "proposed this") if each.proposed_by else (each.asked_by, "asks for this")
-        asked = format_html("{} {}{}", actor_name(who, names), verb, "" if may else ". An approver must decide")
-        detail = asked if mine else "You proposed this. Another operator must approve it"
+        detail = format_html("{} {}", "You" if who == actor_of(request) else actor_name(who, names), verb)
         url = _deletion_url(each.subject) if each.kind == "deletion" else decision_url(each.kind, each.subject)
-        yield Item(kind.title, names.get(each.subject, ""), detail, each.created_at, url, mine and may)
+        summary = summary_of(each.statement)
+        yield Item(
+            title=summary.heading if summary else kind.title,
+            about=names.get(each.subject, ""),
+            detail=detail,
+            since=agreement.proposed_at or each.created_at,
+            url=url,
+            mine=step is not None,
+            warnings=summary.warnings if summary else (),
+            missing=missing(agreement) if question else f"It can only be rejected: {closed}.",
+        )
 
 
 def _old_shares(proposed: Collection[str], may_propose: bool) -> Iterator[Item]:

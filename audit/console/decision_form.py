@@ -25,11 +25,18 @@ MAX_WRONG = 5
 _WRONG = "vertex_wrong_answers"
 
 
+class _Lines(forms.CharField):
+    """A text of several lines. A browser counts a line break as one character, but sends two."""
+
+    def to_python(self, value: Any) -> str:
+        return str(super().to_python(value)).replace("\r\n", "\n")
+
+
 class DecisionForm(forms.Form):
     """The operator's answer. The checkbox `acknowledged` appears only if there is a condition to confirm."""
 
     statement_hash = forms.RegexField(r"\A[0-9a-f]{64}\Z", widget=forms.HiddenInput)
-    reason = forms.CharField(max_length=1000, widget=UnfoldAdminTextareaWidget(attrs={"rows": 3}))
+    reason = _Lines(max_length=1000, widget=UnfoldAdminTextareaWidget(attrs={"rows": 3}))
     password = forms.CharField(
         max_length=4096,
         strip=False,

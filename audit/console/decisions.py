@@ -1,6 +1,6 @@
 """The console page on which operators confirm or reject a change, and the list of all decisions."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from django.contrib import admin, messages
@@ -10,18 +10,23 @@ from django.db.models import Model
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path, reverse
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit.console import KnownValuesFilter, ReadOnlyAdmin, names_on
-from audit.console.decision_form import DecisionForm
+from audit.console.decision_form import DecisionForm, actor_of
+from audit.console.missing import missing, next_step
+from audit.console.summaries import summary_of
 from audit.labels import badge, facts
 from audit.models import Decision
 from audit.names import names_of
+from audit.searching import stored_id
 from audit.sentences import actor_name
+from audit.services.agreement import Agreement, Step
 from audit.services.decisions import (
     DECISION_KINDS,
+    DecisionKind,
     Question,
     decide,
     open_proposal,
@@ -34,6 +39,23 @@ from vertex.errors import ApiError
 State = Decision.State
 
 
+def current_question(kind: DecisionKind, subject: str, arguments: Mapping[str, Any]) -> tuple[Question | None, str]:
+    """Return the current facts of a decision, or None and the reason why there is nothing to confirm."""
+    try:
+        with transaction.atomic():
+            return kind.question(subject, arguments), ""
+    except ApiError as error:
+        return None, error.message
+
+
+def agreement_on(kind: DecisionKind, question: Question | None, proposal: Decision | None) -> Agreement:
+    """Return the answers so far. A proposal about other facts than the current ones doesn't count."""
+    if question is None:
+        return Agreement(kind.people, (), proposal)
+    same = proposal is not None and statement_hash(question.statement) == bytes(proposal.statement_hash)
+    return Agreement(kind.people, question.involved, proposal if same else None)
+
+
 class DecisionPage:
     """The content of a decision's page for one HTTP request: the facts, the form, and the operator's answer."""
 
@@ -42,18 +64,11 @@ class DecisionPage:
         self.decision_kind = DECISION_KINDS[kind]
         self.proposal = open_proposal(kind=kind, subject=subject)
         self.arguments = self.proposal.arguments if self.proposal is not None else {}
-        self.question, self.closed = self._question()
-        now = statement_hash(self.question.statement) if self.question is not None else None
-        self.changed = self.proposal is not None and now not in (None, bytes(self.proposal.statement_hash))
+        self.question, self.closed = current_question(self.decision_kind, subject, self.arguments)
+        self.agreement = agreement_on(self.decision_kind, self.question, self.proposal)
+        self.changed = self.proposal is not None and self.agreement.proposal is None
         self.form = DecisionForm(request, kind=kind, subject=subject, question=self.question)
         self.may_decide = request.user.has_perm(APPROVE if self.decision_kind.people == 1 else PROPOSE)
-
-    def _question(self) -> tuple[Question | None, str]:
-        try:
-            with transaction.atomic():
-                return self.decision_kind.question(self.subject, self.arguments), ""
-        except ApiError as error:
-            return None, error.message
 
     def handle_post(self) -> HttpResponse | None:
         """Carry out the operator's answer, and return a redirect. Return None for a GET or an invalid answer."""
@@ -81,7 +96,13 @@ class DecisionPage:
 
     def context(self) -> dict[str, Any]:
         """Return the variables for the template `audit/parts/decision.html`."""
+        step, refusal = next_step(self.agreement, actor_of(self.request)) if self.question else (None, "")
         return {
+            "agreement": self.agreement,
+            "missing": missing(self.agreement) if self.question else "",
+            "may_confirm": step is not None,
+            "takes_over": step is Step.PROPOSE and self.agreement.first is not None,
+            "refusal": refusal,
             "decision_kind": self.decision_kind,
             "proposal": self.proposal,
             "changed": self.changed,
@@ -91,7 +112,6 @@ class DecisionPage:
             "questions": self.form.questions() if self.may_decide else {},
             "may_reject": self.proposal is not None or self.decision_kind.may_reject(self.subject),
             "may_decide": self.may_decide,
-            "may_approve": self.request.user.has_perm(APPROVE),
         }
 
 
@@ -108,11 +128,18 @@ class DecisionAdmin(ReadOnlyAdmin):
     list_display = ["title", "about", "state_badge", "asked", "proposed", "decided", "created_at"]
     list_filter = ["state", ("kind", KnownValuesFilter)]
     known_values = {"kind": DECISION_KINDS}
-    search_fields = ["subject", "asked_by", "proposed_by", "decided_by"]
+    search_fields = [
+        *("id", "subject", "asked_by", "proposed_by", "decided_by"),
+        *("statement__key_id", "statement__rid", "statement__transaction__to"),
+    ]
+    search_help_text = "Id, operator or recipient"
     ordering = ["-created_at"]
 
     @display(description="decision", ordering="kind")
-    def title(self, decision: Decision) -> str:
+    def title(self, decision: Decision) -> SafeString | str:
+        if (summary := summary_of(decision.statement)) is not None:
+            warnings = format_html_join("", '<small class="vx-warning">{}</small>', zip(summary.warnings))
+            return format_html('<span class="vx-summary">{}{}</span>', summary.heading, warnings)
         return DECISION_KINDS[decision.kind].title if decision.kind in DECISION_KINDS else decision.kind
 
     def ids_in(self, decision: Decision) -> Iterable[str]:
@@ -148,6 +175,8 @@ class DecisionAdmin(ReadOnlyAdmin):
             raise PermissionDenied
         if kind not in DECISION_KINDS or "\0" in subject:
             raise Http404
+        if (stored := stored_id(subject)) not in (None, subject):  # another spelling would get a proposal of its own
+            return HttpResponseRedirect(decision_url(kind, str(stored)))
         try:
             page = DecisionPage(request, kind=kind, subject=subject)
         except (ValueError, ObjectDoesNotExist) as error:  # `subject` is not an id, or no row has this id
@@ -173,6 +202,8 @@ class DecisionAdmin(ReadOnlyAdmin):
         mentioned = (*self.ids_in(decision), *(str(each) for each in statement.values())) if decision else ()
         names = names_of([*mentioned, page.subject if page else ""])
         decision_kind = page.decision_kind if page else DECISION_KINDS[decision.kind] if decision else None
+        summary = summary_of(statement)
+        others = {name: value for name, value in statement.items() if summary is None or name != summary.replaces}
         context = {
             **self.admin_site.each_context(request),
             "title": "Decision",
@@ -180,7 +211,8 @@ class DecisionAdmin(ReadOnlyAdmin):
             "media": self.media,
             "decision_kind": decision_kind,
             "past": decision if decision is not None and decision.state != State.PROPOSED else None,
-            "facts": list(facts(statement, names=names)),
+            "summary": summary,
+            "facts": [*(summary.facts if summary else ()), *facts(others, names=names)],
             "names": names,
             "about": names.get(page.subject if page else decision.subject if decision else "", ""),
             **(page.context() if page else {}),
@@ -193,13 +225,11 @@ def links(subjects: dict[str, str]) -> list[dict[str, Any]]:
     found = []
     for kind, subject in subjects.items():
         decision_kind = DECISION_KINDS[kind]
-        try:
-            with transaction.atomic():
-                decision_kind.question(subject, {})
-        except ApiError:
+        question, _ = current_question(decision_kind, subject, {})
+        if question is None:
             continue
-        proposal = open_proposal(kind=kind, subject=subject)
+        agreement = agreement_on(decision_kind, question, open_proposal(kind=kind, subject=subject))
         link = format_html('<a class="vx-button" href="{}">{}</a>', decision_url(kind, subject), decision_kind.title)
-        proposed_by = proposal.proposed_by if proposal is not None else None
-        found.append({"kind": kind, "decision_kind": decision_kind, "link": link, "proposed_by": proposed_by})
+        people = {"proposed_by": agreement.first, "missing": missing(agreement)}
+        found.append({"kind": kind, "decision_kind": decision_kind, "link": link, **people})
     return found

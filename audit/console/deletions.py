@@ -14,7 +14,7 @@ from unfold.decorators import display
 from audit import selectors
 from audit.console import GrowingAdmin, names_on
 from audit.console.decisions import DecisionPage
-from audit.labels import badge, name_and_id
+from audit.labels import badge, named
 from audit.models import Deletion
 from audit.names import names_of
 from audit.sentences import actor_name
@@ -62,7 +62,7 @@ class DeletionAdmin(GrowingAdmin):
     list_display = ["key", "generation", "state_badge", "whose", "decided", "created_at"]
     list_filter = ["state", "own"]
     search_fields = ["id", "attempt", "key_id"]
-    search_help_text = "Id of a key or a reshare"
+    search_help_text = "Id of a key, or rid of a reshare"
     ordering = ["-own", "-created_at"]
 
     def ids_in(self, deletion: Deletion) -> Iterable[str]:
@@ -78,8 +78,8 @@ class DeletionAdmin(GrowingAdmin):
         return str(deletion.statement["key"]["generation"])
 
     @display(description="held by")
-    def whose(self, deletion: Deletion) -> SafeString:
-        return badge("this vertex", "busy") if deletion.own else name_and_id(deletion.keygen_id, names_on(deletion))
+    def whose(self, deletion: Deletion) -> SafeString | str:
+        return badge("this vertex", "busy") if deletion.own else named(deletion.keygen_id, names_on(deletion))
 
     @display(description="decided by")
     def decided(self, deletion: Deletion) -> SafeString | str:

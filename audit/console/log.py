@@ -1,10 +1,12 @@
 """Read-only console pages of the event log, its signed heads and its sealed segments."""
 
 import json
+import re
 from collections.abc import Iterable
 from typing import Any
 
 from django.contrib import admin
+from django.contrib.auth import get_user_model
 from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 from django.utils.html import format_html
@@ -13,22 +15,25 @@ from unfold.decorators import display
 
 from audit import selectors
 from audit.console import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmin, names_on
+from audit.console.period import PeriodFilter
 from audit.labels import short
 from audit.models import AuditHead, Event, Segment
 from audit.models.events import BY_PEOPLE
+from audit.searching import bytes_of, rows_of_attempt, spellings, whole_pattern
 from audit.sentences import SENTENCES, ids_of, names_for, sentence
+from audit.services.people import OPERATOR
 
 
 @admin.register(Event)
 class EventAdmin(GrowingAdmin):
-    list_display = ["seq", "what", "time", "hash_short"]
-    list_filter = [("action", KnownValuesFilter)]
+    list_display = ["seq", "what", "time_utc", "hash_short"]
+    list_filter = [("action", KnownValuesFilter), PeriodFilter]
     known_values = {"action": sorted(SENTENCES)}
     list_display_links = ["seq"]
     search_fields = ["action", "subject", "actor"]
     search_help_text = "Id, operator, action or number"
     ordering = ["-seq"]
-    fields = ["seq", "time", "what", "action", "actor", "subject", "data_text", "previous_hex", "hash_hex"]
+    fields = ["seq", "time_utc", "what", "action", "actor", "subject", "data_text", "previous_hex", "hash_hex"]
     list_before_template = "audit/parts/chain.html"
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
@@ -47,14 +52,24 @@ class EventAdmin(GrowingAdmin):
     def matches(self, text: str) -> Q:
         """Return the condition for the events that a search finds.
 
-        `text` is an action, an event's number (to see the events before it too), or a subject or operator.
+        `text` is an action, an event's number (to see the events before it too) or hash, a subject or an operator.
+        The id of a reshare attempt (`rid`) finds the events of the reshare and of its deletions.
         """
-        if text in SENTENCES:
-            return Q(action=text)
-        if text.isdecimal():
+        if text.lower() in SENTENCES:
+            return Q(action=text.lower())
+        if re.fullmatch(r"[0-9]{1,15}", text):
             return Q(seq__lte=int(text))
-        names = [text, f"operator:{text}"]
-        return Q(subject__in=names) | Q(BY_PEOPLE, actor__in=names)
+        operators = get_user_model().objects.filter(username__regex=whole_pattern(re.sub(f"(?i)^{OPERATOR}", "", text)))
+        names = {*spellings(text), OPERATOR + text, *(OPERATOR + each.get_username() for each in operators)}
+        if (digest := bytes_of(text)) is None:
+            return Q(subject__in=names) | Q(BY_PEOPLE, actor__in=names)
+        deletions = selectors.deletions(attempt=digest.hex()).values_list("pk", flat=True)
+        rows = (*rows_of_attempt(text, "reshare.Reshare"), *deletions)
+        return Q(subject__in=[*names, *map(str, rows)]) | Q(hash=digest)
+
+    @display(description="time (UTC)")
+    def time_utc(self, event: Event) -> SafeString:
+        return format_html('<span class="vx-one-line">{}</span>', f"{event.time:%Y-%m-%d %H:%M:%S}")
 
     @display(description="what happened")
     def what(self, event: Event) -> SafeString:

@@ -1,4 +1,4 @@
-"""Decisions of operators: one operator proposes a change, and another one approves it after seeing the same facts.
+"""Decisions of operators: one operator proposes a change, and another one confirms it after seeing the same facts.
 
 Each app registers a `DecisionKind` for each kind of decision about its objects. docs/authority.md lists all kinds.
 If `VERTEX_TWO_PERSON` is off, one operator or the admin token decides.
@@ -21,8 +21,9 @@ from django.utils import timezone
 from audit import chain, signals
 from audit.models import Decision
 from audit.passkeys import Proof
+from audit.services.agreement import Agreement, Step
 from audit.services.events import record
-from audit.services.people import APPROVE, OPERATOR, PROPOSE, check_last, check_may, check_permission, check_signed
+from audit.services.people import APPROVE, OPERATOR, PROPOSE, check_may, check_permission, check_signed
 from vertex.errors import ApiError
 
 LIFE = timedelta(days=7)  # a proposal that nobody approves expires after this time
@@ -115,7 +116,7 @@ def owner_actors(username: str | None) -> frozenset[str]:
 
 def statement_hash(statement: Mapping[str, Any]) -> bytes:
     """Return the hash (32 bytes) of the facts that operators are shown."""
-    return chain.digest("decision", chain.canonical(dict(statement)).encode())
+    return chain.statement_hash(statement)
 
 
 def open_proposal(*, kind: str, subject: str) -> Decision | None:
@@ -140,15 +141,11 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
     if question.condition and not answer.acknowledged:
         raise ApiError("bad_request_params", question.condition)
     decision = _open_locked(kind, subject, current) or _new(kind, subject, named, question, asked_by=answer.actor)
-    if settings.VERTEX_TWO_PERSON:
-        if decision_kind.people == 2 and decision.proposed_by is None:
-            return _propose(decision, answer)
-        if decision.proposed_by == answer.actor:
-            text = "you proposed this: another operator must approve it"
-            raise ApiError("policy_validation_failed", text, decision_id=decision.id)
-        check_last(answer.actor, involved=question.involved, in_person=answer.in_person)
-        if answer.statement_hash is None:
-            raise ApiError("bad_request_params", "statement_hash is required: the hash of the facts that you approve")
+    agreement = Agreement(decision_kind.people, question.involved, decision)
+    if agreement.step_of(answer.actor, in_person=answer.in_person) is Step.PROPOSE:
+        return _propose(decision, answer, agreement)
+    if settings.VERTEX_TWO_PERSON and answer.statement_hash is None:
+        raise ApiError("bad_request_params", "statement_hash is required: the hash of the facts that you approve")
     if decision.proposed_by is not None:
         check_signed(answer.actor, answer.proof)
     _end(decision, State.TAKEN, answer)
@@ -241,11 +238,15 @@ def _new(kind: str, subject: str, arguments: dict[str, Any], question: Question,
     )
 
 
-def _propose(decision: Decision, answer: OperatorAnswer) -> Decision:
+def _propose(decision: Decision, answer: OperatorAnswer, agreement: Agreement) -> Decision:
+    """Record the first answer. The event's field `approves` states whether it is the approver's answer."""
+    approves = answer.in_person and answer.statement_hash is not None and not agreement.approval_error(answer.actor)
+    if agreement.first is None and decision.asked_by == decision.proposed_by:  # that operator has lost the role
+        decision.asked_by = answer.actor
     decision.proposed_by, decision.reason = answer.actor, answer.reason
     decision.save()
     signals.decision_proposed.send(sender=Decision, decision=decision)
-    _record("decision.proposed", decision, answer.actor, answer.proof)
+    _record("decision.proposed", decision, answer.actor, answer.proof, approves=approves)
     return decision
 
 
@@ -255,7 +256,7 @@ def _end(decision: Decision, state: Decision.State, answer: OperatorAnswer) -> N
     decision.save()
 
 
-def _record(action: str, decision: Decision, actor: str, proof: Proof | None = None) -> None:
+def _record(action: str, decision: Decision, actor: str, proof: Proof | None = None, **more: Any) -> None:
     data = {
         "decision": str(decision.pk),
         "kind": decision.kind,
@@ -263,6 +264,7 @@ def _record(action: str, decision: Decision, actor: str, proof: Proof | None = N
         "asked_by": decision.asked_by,
         "proposed_by": decision.proposed_by,
         "reason": decision.reason,
+        **more,
     }
     if proof is not None:
         data["passkey"] = msgspec.to_builtins(proof)

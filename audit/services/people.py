@@ -1,6 +1,6 @@
-"""Checks of an operator's permissions, and of the rules for decisions that need two operators."""
+"""Checks of an operator's permissions, and of the way in which the operator answers."""
 
-from collections.abc import Collection
+from typing import Any
 
 from django.conf import settings
 from django.contrib.auth import get_user_model
@@ -13,13 +13,26 @@ APPROVE = "audit.approve_deletion"
 OPERATOR = "operator:"
 
 
+def operator_of(actor: str) -> Any:
+    """Return the operator with this name in the event log. Return None for any other actor."""
+    if not actor.startswith(OPERATOR):
+        return None
+    return get_user_model().objects.filter(username=actor.removeprefix(OPERATOR)).first()
+
+
+def permission_error(actor: str, permission: str) -> ApiError | None:
+    """Return the error `policy_validation_failed` if the actor is an operator without this permission, else None."""
+    operator = operator_of(actor)  # an inactive operator has no permission
+    if not actor.startswith(OPERATOR) or (operator is not None and operator.has_perm(permission)):
+        return None
+    who = "an approver" if permission == APPROVE else "an operator or approver"
+    return ApiError("policy_validation_failed", f"you may not decide this: ask {who}")
+
+
 def check_permission(actor: str, permission: str) -> None:
     """Raise `policy_validation_failed` if the actor is an operator without this permission."""
-    if actor.startswith(OPERATOR):
-        operator = get_user_model().objects.filter(username=actor.removeprefix(OPERATOR)).first()
-        if operator is None or not operator.has_perm(permission):  # inactive operators have no permission
-            who = "an approver" if permission == APPROVE else "an operator or approver"
-            raise ApiError("policy_validation_failed", f"you may not decide this: ask {who}")
+    if (error := permission_error(actor, permission)) is not None:
+        raise error
 
 
 def check_may(actor: str, permission: str) -> None:
@@ -33,15 +46,8 @@ def check_may(actor: str, permission: str) -> None:
     check_permission(actor, permission)
 
 
-def check_last(actor: str, *, involved: Collection[str], in_person: bool) -> None:
-    """Raise `policy_validation_failed` if this operator may not give the last approval of a change.
-
-    The operators in `involved` own the API user that asked for the change, so they may not approve it. Others must
-    approve it at the console (`in_person`).
-    """
-    if actor in involved:
-        raise ApiError("policy_validation_failed", "your API user asked for this: another operator must approve it")
-    check_permission(actor, APPROVE)
+def check_in_person(in_person: bool) -> None:
+    """Raise `policy_validation_failed` if the answer to a proposal does not come from the console."""
     if not in_person:
         where = f"{settings.VERTEX_PUBLIC_URL}/console/audit/decision/"
         raise ApiError("policy_validation_failed", f"a token can only propose: approve with your password at {where}")

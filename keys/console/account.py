@@ -1,6 +1,7 @@
 """The console page on which operators manage how they sign in: passkeys, tokens, password, OpenID provider."""
 
 import json
+import re
 from datetime import timedelta
 from typing import Any, cast
 
@@ -9,7 +10,7 @@ from django.conf import settings
 from django.contrib import admin, messages
 from django.contrib.auth.views import PasswordChangeView
 from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
 from django.template.response import TemplateResponse
 from django.urls import reverse
@@ -132,6 +133,8 @@ def _change_passkeys(request: HttpRequest, operator: Operator) -> HttpResponse |
     Raise Refused if the answer of a passkey is missing or wrong.
     """
     if "remove" in request.POST:
+        if not re.fullmatch(r"[0-9]{1,18}", request.POST["remove"]):
+            raise Http404
         passkey = get_object_or_404(Passkey, operator=operator, pk=request.POST["remove"])
         proof = _proof(request, operator, REMOVED, passkey.text)
         passkey_remove(passkey, actor=actor_of(request), proof=proof)
@@ -144,7 +147,7 @@ def _change_passkeys(request: HttpRequest, operator: Operator) -> HttpResponse |
         return None
     form, state = PasskeyForm(request.POST), request.session.pop(_STATE, None)
     if not form.is_valid() or state is None:
-        raise passkeys.Refused("the name is missing, or this page is outdated; open it again")
+        raise passkeys.Refused("the name must have 1 to 100 characters, or this page is outdated; open it again")
     name, credential = (
         form.cleaned_data["name"],
         passkeys.registered(origin_of(request), state, form.cleaned_data["passkey"]),

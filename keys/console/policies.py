@@ -25,7 +25,7 @@ class PolicyAdmin(ReadOnlyAdmin):
     empty_text = "A policy is a set of rules for keys. Create it with POST /admin/policies/create-policy."
     list_display = ["name", "rule_names", "grants", "created_at"]
     fields = ["name", "rule_names", "grants", "id", "created_at"]
-    search_fields = ["name"]
+    search_fields = ["name", "id"]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Policy]:
         return super().get_queryset(request).prefetch_related("rules")
@@ -48,7 +48,7 @@ class RuleAdmin(ReadOnlyAdmin):
     list_display = ["name", "kind", "created_at"]
     list_filter = ["kind"]
     fields = ["name", "kind", "parameters_shown", "id", "created_at"]
-    search_fields = ["name"]
+    search_fields = ["name", "id"]
 
     @display(description="parameters")
     def parameters_shown(self, rule: Rule) -> SafeString:

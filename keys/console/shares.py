@@ -27,14 +27,15 @@ from audit.console.decisions import links
 from audit.drawings import ring
 from audit.labels import badge, facts, short
 from audit.names import names_of
+from audit.searching import bytes_of, pattern, stored_id, whole_pattern
 from audit.selectors import last_events
 from audit.sentences import names_for, sentence
 from audit.services.people import PROPOSE
 from keys import selectors
+from keys.console import spending
 from keys.models import ApiUser, KeyShare, PartyName
 from keys.models.shares import NAME_WORDS
 from keys.names import party_name
-from keys.policies.ethereum import format_ether
 from keys.policies.services import received_rules_attach
 from keys.selectors import public_key_hex
 from keys.services import reactivation
@@ -42,7 +43,7 @@ from keys.shares import bans
 from mpc.identity import encode_keygen_id
 from vertex.errors import ApiError
 
-MAX_PARTY_NAME = PartyName._meta.get_field("name").max_length
+MAX_PARTY_NAME = PartyName._meta.get_field("name").max_length or 0
 _MEANING = {
     "created": "It exists here only by name. Its parties have not generated the key yet.",
     "quarantined": "The share is stored, and can't sign yet: the other parties must store or erase theirs.",
@@ -77,19 +78,18 @@ class KeyShareAdmin(GrowingAdmin):
     list_display = ["title", "state_badge", "quorum", "user", "policy", "generation", "public", "created_at"]
     list_filter = ["state", "scheme"]
     search_fields = ["id", "user"]
-    search_help_text = "Name, id or user"
+    search_help_text = "Name, id, public key or user"
     list_select_related = ["user", "policy"]
     ordering = ["-created_at"]
 
     def matches(self, text: str) -> Q:
-        """Return the condition for keys with this id or user, and for those whose name has all words of `text`.
-
-        The end of the last word may be missing. In all words, PostgreSQL would read each key with the most common one.
-        """
-        words = re.findall(r"[^\W_]+", text)
-        query = SearchQuery(" & ".join(words) + ":*" * bool(words), search_type="raw", config="simple")
-        users = ApiUser.objects.filter(name=text).values_list("pk", flat=True)
-        return super().matches(text) | Q(SearchVectorExact(NAME_WORDS, query)) | Q(user__in=list(users))
+        """Return the condition for keys with this id, public key or user, or with all words of `text` in their name."""
+        users = ApiUser.objects.filter(name__regex=whole_pattern(text)).values_list("pk", flat=True)
+        found = super().matches(text) | Q(user__in=list(users))
+        public = bytes_of(text) or b""
+        if len(public) in (32, 33):  # a BIP340 key is shown without its first byte
+            return found | Q(public_key__in=[public, b"\2" + public, b"\3" + public])
+        return found | _named(text)
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
@@ -132,8 +132,9 @@ class KeyShareAdmin(GrowingAdmin):
             "lineage": self.lineage(shares) if len(shares) > 1 else "",
             "exports": share.exports.order_by("created_at"),
             "policies": [(share.policy, "this key"), (share.user.default_policy, "all keys of the user")],
-            "daily_limit": self.daily_limit(share),
-            "signed": signed,
+            "daily_limit": spending.daily_limit(share),
+            "address": spending.ethereum_address(share),
+            "signed": spending.with_payments(signed),
             "history": [(event.time, sentence(event, names)) for event in history],
             "received": [(policy, list(facts(policy))) for policy in share.received_policies],
             "may_propose": request.user.has_perm(PROPOSE),
@@ -145,11 +146,13 @@ class KeyShareAdmin(GrowingAdmin):
     @staticmethod
     def _name_parties(request: HttpRequest, share: KeyShare) -> HttpResponse:
         """Store the names that an operator gave to this key's parties."""
-        for party in _parties(share, set()):
-            name = request.POST.get(party.keygen_id)
-            if name is not None and not party.here:
-                name = "".join(filter(str.isprintable, " ".join(name.split())))[:MAX_PARTY_NAME]
-                party_name(keygen_id=party.keygen_id, name=name, actor=actor_of(request))
+        given = {each.keygen_id: request.POST.get(each.keygen_id) for each in _parties(share, set()) if not each.here}
+        names = {party: _printable(name) for party, name in given.items() if name is not None}
+        if any(len(name) > MAX_PARTY_NAME for name in names.values()):
+            messages.error(request, f"No name was stored: a name can have at most {MAX_PARTY_NAME} characters.")
+            return HttpResponseRedirect(request.path)
+        for party, name in names.items():
+            party_name(keygen_id=party, name=name, actor=actor_of(request))
         messages.success(request, "The names are stored.")
         return HttpResponseRedirect(request.path)
 
@@ -164,22 +167,6 @@ class KeyShareAdmin(GrowingAdmin):
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[KeyShare]:
         return super().get_queryset(request).defer("sealed_share")
-
-    @staticmethod
-    def daily_limit(share: KeyShare) -> str:
-        """Return the most ETH that this key can send in a day, as text.
-
-        It can be more than the limit at one vertex. A transaction needs only some of the vertices, and each vertex
-        counts only the transactions that it signs.
-        """
-        policies = [policy for policy in (share.policy, share.user.default_policy) if policy is not None]
-        given = [rule.parameters.get("max_value_per_day") for policy in policies for rule in policy.rules.all()]
-        limits = [int(limit) for limit in given if limit is not None]
-        if not limits or not share.threshold:
-            return "no limit"
-        here, parties = min(limits), len(share.parties)
-        in_all = format_ether(here * parties // share.threshold)
-        return f"{in_all} in all, if each of the {parties} vertices allows {format_ether(here)}"
 
     @display(description="name")
     def title(self, share: KeyShare) -> str:
@@ -209,6 +196,23 @@ class KeyShareAdmin(GrowingAdmin):
                 for other in shares
             ),
         )
+
+
+def _named(text: str) -> Q:
+    """Return the condition for keys whose name has all words of `text`.
+
+    Plain words and ids use the index of names. There only the last word's end may be missing, because PostgreSQL would
+    otherwise read each key with the most common word. The index depends on the database's locale for other characters,
+    so a text with accents or punctuation is compared with every name.
+    """
+    if not (stored_id(text) or re.fullmatch(r"[A-Za-z0-9\s]+", text, re.ASCII)):
+        return Q(*(("name__regex", pattern(word)) for word in text.replace(",", " ").split() or [text]))
+    words = " & ".join(re.findall(r"[A-Za-z0-9]+", text))
+    return Q(SearchVectorExact(NAME_WORDS, SearchQuery(f"{words}:*", search_type="raw", config="simple")))
+
+
+def _printable(name: str) -> str:
+    return "".join(filter(str.isprintable, " ".join(name.split()))).strip()
 
 
 def _parties(share: KeyShare, banned: Collection[str]) -> list[PartyRow]:

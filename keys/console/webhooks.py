@@ -10,6 +10,7 @@ from unfold.decorators import display
 
 from audit.console import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmin
 from audit.labels import badge
+from audit.searching import pattern
 from keys.console.people import actor, for_each
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.webhooks.endpoints import delivery_retry, endpoint_delete
@@ -35,7 +36,7 @@ class WebhookEndpointAdmin(ManagedAdmin):
     empty_text = "Create a webhook with POST /webhooks. Its server is then told what happens here."
     list_display = ["address", "bearer", "state", "wanted", "created_by", "created_at"]
     fields = ["url", "bearer", "state", "wanted", "created_by", "created_at", "disabled_at"]
-    search_fields = ["url", "user__name"]
+    search_fields = ["url", "user__name", "id"]
     list_select_related = ["user"]
     ordering = ["-created_at"]
     actions = ["remove"]
@@ -91,7 +92,7 @@ class WebhookDeliveryAdmin(ManagedAdmin, GrowingAdmin):
 
     def matches(self, text: str) -> Q:
         """Return the condition for the message with this id, and for messages to an endpoint whose URL contains it."""
-        endpoints = WebhookEndpoint.objects.filter(url__icontains=text).values_list("pk", flat=True)
+        endpoints = WebhookEndpoint.objects.filter(url__regex=pattern(text)).values_list("pk", flat=True)
         return super().matches(text) | Q(endpoint__in=list(endpoints))
 
     @admin.action(description="Send failed deliveries again", permissions=["manage"])

@@ -19,6 +19,7 @@ from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Operation, PairState, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.counts import Planned
+from keys.policies.payments import payment_params
 from keys.policies.request import plain
 from keys.policies.waiting import end_if_refused
 from keys.selectors import key_of
@@ -75,7 +76,8 @@ def check_request(*, key: KeyShare, fields: dict[str, Any], planned: Planned | N
     permit = policy_check(key=key, action="sign", fields=fields, planned=planned)
     event_data = {"digest": digest.hex(), "path": path}
     asked = {"message": message.hex(), "tweak": plain(fields.get("tweak"))}
-    return Checked((event_data if hashed else event_data | asked) | {"permit": permit.to_data()}, event_data)
+    params = event_data | (payment_params(message, fields["hash_algo"]) if hashed else asked)
+    return Checked(params | {"permit": permit.to_data()}, event_data)
 
 
 def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room, **fields: Any) -> None:

@@ -54,8 +54,8 @@ class NewApiKey(DecisionKind):
 
     name = "api_key"
     title = "Make an API key for this user"
-    meaning = "The person who proposed it is shown the key once, and can sign with this user's keys from then on."
-    done = "The person who proposed it can make the key now, by the same call or action."
+    meaning = "The person who asked for it is shown the key once, and can sign with this user's keys from then on."
+    done = "The person who asked for it can make the key now, by the same call or action."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         user, caller = _locked(UUID(subject)), arguments.get("caller")
@@ -75,7 +75,7 @@ def api_key_propose(*, user_id: UUID, actor: str, caller: str = "") -> None:
         if not _holds_shares(_locked(user_id)) or _valid_decision(user_id, actor, caller) is not None:
             return
         waiting = audit.open_proposal(kind=NewApiKey.name, subject=str(user_id))
-        if waiting is None or (waiting.proposed_by, waiting.arguments["caller"]) != (actor, caller):
+        if waiting is None or (waiting.asked_by, waiting.arguments.get("caller", "")) != (actor, caller):
             waiting = _decide(user_id, actor, caller)
     if waiting.state == Decision.State.PROPOSED:
         text = f"this user has keys: another operator must approve decision {waiting.id}; then repeat the call"
@@ -134,9 +134,9 @@ def _valid_decision(user_id: UUID, actor: str, caller: str) -> Decision | None:
     """
     last = audit.last_decision(kind=NewApiKey.name, subject=str(user_id))
     life = timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
-    if last is None or last.state != Decision.State.TAKEN or (last.proposed_by or last.decided_by) != actor:
+    if last is None or last.state != Decision.State.TAKEN or last.asked_by != actor:
         return None
-    if last.arguments["caller"] != caller:
+    if last.arguments.get("caller", "") != caller:
         return None
     return last if last.decided_at is not None and clock.now() < last.decided_at + life else None
 

@@ -9,9 +9,15 @@ from playwright.sync_api import Browser, Page, expect
 from cluster.vertex import Vertex
 from tests.cluster.outside import Caller, Party, keygen, sign
 from tests.cluster.test_outcomes import reshared
+from tests.keys.console.test_payments import TO, TRANSFER
+from tests.keys.policies.test_ethereum import dynamic
 
 WIDTHS = (390, 1360)
 HOOK = "hooks.example"
+# Returns the values that a person must compare, but whose end is beyond the window's edge.
+CUT_OFF = """[...document.querySelectorAll(".vx-whole")]
+    .filter(each => each.getBoundingClientRect().right > document.documentElement.clientWidth)
+    .map(each => each.textContent)"""
 
 
 def named_party(vertex: Vertex, user: str, key: str) -> Party:
@@ -33,6 +39,7 @@ def fill(vertices: list[Vertex]) -> list[Party]:
         keygen(parties, 2)
     for number in range(3):
         sign(payments, msg=f"0{number}")
+    sign(treasury, msg=dynamic(to=TO).hex(), hash_algo="keccak256")
     first = payments[0]
     rule = first.admin.ok(
         "POST /admin/policies/add-built-in-rule",
@@ -45,6 +52,9 @@ def fill(vertices: list[Vertex]) -> list[Party]:
     room = first.user.ok("POST /create-room", {"room_size": 2})["room_uuid"]
     body = {"key_id": first.key_id, "msg": "616263", "hash_algo": "sha256", "room_uuid": room}
     assert first.user.refused("POST /ecdsa/sign", body) == "policy_validation_failed"
+    for message in (dynamic(to=TO, value=3 * 10**17), dynamic(chain=8453, value=0, data=TRANSFER)):
+        payment = body | {"msg": message.hex(), "hash_algo": "keccak256"}
+        assert first.user.refused("POST /ecdsa/sign", payment) == "policy_validation_failed"
     hook = first.admin.ok("POST /webhooks", {"url": f"https://{HOOK}/vertex"})
     first.admin.ok(f"POST /webhooks/{hook['webhook_id']}/test", {})
     first.admin.ok("GET /audit/head")
@@ -105,7 +115,8 @@ class Walk:
     def _pages(self, page: Page) -> Iterator[tuple[str, str]]:
         """Yield the name and URL of each page in the menu.
 
-        If the page is a list, also yield the page of its first entry and the form for a new entry.
+        If the page is a list, also yield the page of its first entry and the form for a new entry. Last yield the
+        pages of the payments that wait.
         """
         menu = page.locator("nav#menu a.vx-item")
         for url in [str(each.evaluate("a => a.href")) for each in menu.all()]:
@@ -115,6 +126,10 @@ class Walk:
             for part, selector in {"row": "#result_list tbody th a", "new": ".vx-tools a"}.items():
                 if page.locator(selector).count():
                     yield f"{name}-{part}", str(page.locator(selector).first.evaluate("a => a.href"))
+        page.goto(f"{self.vertex.url}/console/audit/decision/")
+        payments = page.locator("#result_list a:has(.vx-summary)").evaluate_all("links => links.map(a => a.href)")
+        assert len(payments) == 2
+        yield from ((f"payment-{number}", url) for number, url in enumerate(payments))
 
     def _look(self, page: Page, name: str) -> None:
         for width in WIDTHS:
@@ -122,6 +137,8 @@ class Walk:
             too_wide = page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
             if too_wide > 0:
                 self._complain(page, f"{too_wide} pixels too wide at {width}")
+            for value in page.evaluate(CUT_OFF):
+                self._complain(page, f"{value} is cut off at {width}")
             if self.pictures is not None:
                 page.screenshot(path=self.pictures / f"{name}-{width}{'-dark' * self.dark}.png", full_page=True)
 

@@ -17,7 +17,7 @@ document.addEventListener("click", async (event) => {
         localStorage.setItem("theme", theme.dataset.theme);
         showTheme();
     }
-    // Shortened identifiers copy their full value.
+    // Identifiers copy their full value.
     const id = event.target.closest("[data-copy]");
     if (!id || !navigator.clipboard) return;
     event.preventDefault();

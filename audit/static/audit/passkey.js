@@ -6,10 +6,11 @@ document.addEventListener("submit", async (event) => {
     event.preventDefault();
     const all = JSON.parse(form.dataset.passkey);
     const options = all[event.submitter?.value] ?? all;
-    const answer = "rp" in options
-        ? navigator.credentials.create({ publicKey: PublicKeyCredential.parseCreationOptionsFromJSON(options) })
-        : navigator.credentials.get({ publicKey: PublicKeyCredential.parseRequestOptionsFromJSON(options) });
     try {
+        if (!window.isSecureContext) throw new Error("passkeys need https. Open the console at its https address.");
+        const answer = "rp" in options
+            ? navigator.credentials.create({ publicKey: PublicKeyCredential.parseCreationOptionsFromJSON(options) })
+            : navigator.credentials.get({ publicKey: PublicKeyCredential.parseRequestOptionsFromJSON(options) });
         form.elements.passkey.value = JSON.stringify((await answer).toJSON());
     } catch (error) {
         form.querySelector("[data-passkey-error]").textContent = `The passkey was not used: ${error.message}`;

@@ -1,0 +1,86 @@
+"""Comparison of typed or pasted text with stored ids and names.
+
+Names are compared by regular expressions that list each letter's forms. A database with the C locale knows no capital
+letters outside ASCII, and no database compares composed with decomposed accents by itself.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from unicodedata import category, normalize
+from uuid import UUID
+
+from vertex_input.values import items, unquoted
+
+MAX_SEARCH = 1_000  # maximum number of characters in a search
+
+# A function that takes a reshare attempt's id (32 bytes), and returns the ids of its rows by their models' labels.
+AttemptFinder = Callable[[bytes], Mapping[str, list[UUID]]]
+_FINDERS: list[AttemptFinder] = []
+_UUID = re.compile(r"(?:urn:uuid:)?\{?((?:[0-9a-f]{4}-?){7}[0-9a-f]{4})\}?")
+_HEX = re.compile(r"(?:0x)?([0-9a-f]{16,})")
+_OTHER_ID = re.compile(r"vtx1[0-9a-f]+|[0-9a-f-]{36}:[0-9a-f-]{36}")  # a party, or a policy with one of its rules
+
+
+def cleaned(text: str) -> str:
+    """Return pasted text without invisible characters, and without quotes and white space around it."""
+    return unquoted("".join(each for each in text if each.isspace() or category(each) not in ("Cc", "Cf", "Cs")))
+
+
+def stored_id(text: str) -> str | None:
+    """Return an id as it is stored: a UUID with dashes, hex without `0x`, all in lower case. None for other text."""
+    text = cleaned(text).lower()
+    if found := _UUID.fullmatch(text):
+        return str(UUID(found[1]))
+    if found := _HEX.fullmatch(text):
+        return found[1]
+    return text if _OTHER_ID.fullmatch(text) else None
+
+
+def spellings(text: str) -> list[str]:
+    """Return the forms in which this id or name may be stored."""
+    plain = cleaned(text)
+    forms = [stored_id(text) or plain, plain, normalize("NFC", plain), normalize("NFD", plain), text.replace("\0", "")]
+    return list(dict.fromkeys(forms))
+
+
+def terms(text: str) -> list[str]:
+    """Return the ids in a list that commas or white space separate. Any other text is one term."""
+    listed = [each for each in items(cleaned(text)) if each]
+    return listed if listed and all(stored_id(each) for each in listed) else [cleaned(text)]
+
+
+def bytes_of(text: str) -> bytes | None:
+    """Return the bytes of an id in hex, or None if the text is no such id."""
+    found = re.fullmatch(r"([0-9a-f]{2})+", stored_id(text) or "")
+    return bytes.fromhex(found[0]) if found else None
+
+
+def pattern(text: str) -> str:
+    """Return a regular expression for PostgreSQL that matches this text in any case, with either form of accents."""
+    return "".join(_letter(each) for each in normalize("NFC", " ".join(text.split())))
+
+
+def whole_pattern(text: str) -> str:
+    """Return a regular expression like `pattern` that matches no longer text."""
+    return f"^{pattern(text)}$"
+
+
+def _letter(letter: str) -> str:
+    cases = {letter, letter.lower(), letter.upper(), letter.upper().lower()}
+    if letter.upper() == "\N{GREEK CAPITAL LETTER SIGMA}":
+        cases.add("\N{GREEK SMALL LETTER FINAL SIGMA}")
+    forms = sorted({normalize(form, each) for each in cases for form in ("NFC", "NFD")})
+    return r"\s+" if letter == " " else f"(?:{'|'.join(map(re.escape, forms))})"
+
+
+def register(finder: AttemptFinder) -> None:
+    """Add a function that finds the rows of a reshare attempt."""
+    _FINDERS.append(finder)
+
+
+def rows_of_attempt(text: str, label: str) -> list[UUID]:
+    """Return the ids of a model's rows that belong to the reshare attempt whose id (`rid`) is `text`."""
+    rid = bytes_of(text)
+    if rid is None or len(rid) != 32:
+        return []
+    return [each for finder in _FINDERS for each in finder(rid).get(label, ())]
