@@ -24,9 +24,8 @@ from mpc.identity import Identity
 ROUNDS, EACH = 15, 20
 IDLE = 2.0  # seconds in which the idle cluster is measured, three times
 RATIO_BAR, POLICY_BAR = 4.0, 4.5
-# The example transaction of EIP-155. It transfers one ether.
-TRANSACTION = "ec098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a764000080018080"
-TRANSFER = {"msg": TRANSACTION, "hash_algo": "keccak256"}
+# The example transaction of EIP-155. It transfers one ether, and a few wei that make each request a new one.
+TRANSACTION = "ec098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a764{:04x}80018080"
 RULES: dict[str, dict[str, Any]] = {
     "ethereum": {"chain_ids": [1], "recipients": ["0x" + "35" * 20]},
     "rate": {"calls": 1_000_000, "seconds": 86_400},
@@ -59,7 +58,11 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         yield from _compared("2-of-3", RATIO_BAR, partial(bench.sign, key[:2]), in_memory, idle)
         for party in key[:2]:
             _attach_rules(party)
-        sign = partial(bench.sign, key[:2], signed=TRANSFER)
+        transfers = ({"msg": TRANSACTION.format(wei), "hash_algo": "keccak256"} for wei in range(2**16))
+
+        def sign() -> float:
+            return bench.sign(key[:2], signed=next(transfers))
+
         yield from _compared("2-of-3, three rules", POLICY_BAR, sign, in_memory, idle)
 
 
