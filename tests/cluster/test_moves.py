@@ -165,3 +165,17 @@ def test_vertex_that_has_joined_with_a_move_is_asked_about_the_next_refresh(quor
         asked.update(progress.undecided)
         approve(quorum, progress)
     assert (asked, progress.stages) == ({"a", "b", "d"}, {"moved": 1})
+
+
+def test_key_waits_for_the_decision_and_keeps_its_name(quorum: Quorum) -> None:
+    key, name = quorum.keygen("ed25519", 2, ["a", "b"]), "<b>Hot</b> wallet ETH & “Zürich”"
+    for share in key.shares:
+        quorum.vertices[share.vertex].rename_key(share.key_id, name)
+    key = quorum.find(key.public_key)
+    for progress in quorum.move([key], "b", "d", timeout=100):
+        if len(progress.undecided) == 3:
+            with pytest.raises(QuorumError, match="the move .* of this key waits for operators"):
+                quorum.reshare(key, ["a", "d"], 2)
+        approve(quorum, progress)
+    assert progress.stages == {"moved": 1}
+    assert quorum.vertices["d"].key(quorum.find(key.public_key).at("d").key_id).name == name
