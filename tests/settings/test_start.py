@@ -46,7 +46,6 @@ REFUSED = {
     "a short metrics token": ({"VERTEX_METRICS_TOKEN": "a"}, "VERTEX_METRICS_TOKEN must have at least 32"),
     "a short secret key": ({"VERTEX_SECRET_KEY": "a"}, "VERTEX_SECRET_KEY must have at least 32"),
     "a missing file": ({"VERTEX_MASTER_KEY_FILE": "/nonexistent"}, "_KEY_FILE names a file that can't be read"),
-    "an endless file": ({"VERTEX_MASTER_KEY_FILE": "/dev/zero"}, "larger than the limit of 4,194,304 bytes"),
     "a singular": ({"VERTEX_PASSKEY": "1"}, "'VERTEX_PASSKEY' is no setting: write VERTEX_PASSKEYS"),
     "a marked name": ({"\ufeffVERTEX_NAME": "a"}, "'\\ufeffVERTEX_NAME' is no setting: write VERTEX_NAME"),
     "a mistyped file": ({"VERTEX_PASSKEYS_FLIE": "/a"}, "write VERTEX_PASSKEYS_FILE"),
@@ -66,6 +65,11 @@ REFUSED = {
 @pytest.mark.parametrize(("variables", "message"), REFUSED.values(), ids=REFUSED)
 def test_start_is_refused_with_the_cause(variables, message):
     assert message in refusal(**variables)
+
+
+def test_file_past_the_limit_is_refused(tmp_path):
+    (tmp_path / "large").write_bytes(b"a" * ((4 << 20) + 1))
+    assert "larger than the limit of 4,194,304 bytes" in refusal(VERTEX_ADMIN_TOKEN_FILE=str(tmp_path / "large"))
 
 
 def test_variables_of_other_programs_are_ignored():
