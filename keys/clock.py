@@ -1,15 +1,25 @@
-"""The database's clock, which all processes of a vertex share.
+"""The database's clock, which all processes of a vertex share, and the clock of another server.
 
 Don't use the clock of the host for deadlines. If it is wrong, calls end too early or too late.
 """
 
-from datetime import datetime
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
 
-from vertex.postgres.rows import fetch
+import httpx
+
+from vertex.postgres.rows import database_time
 
 
 def now() -> datetime:
     """Return the database's current time, with its time zone. It advances within a transaction too."""
-    moment: datetime
-    [(moment,)] = fetch("SELECT clock_timestamp()")
-    return moment
+    return database_time()
+
+
+def date_of(answer: httpx.Response) -> float | None:
+    """Return the time (Unix seconds) in an answer's header `Date`, or None if it has no valid one."""
+    try:
+        moment = parsedate_to_datetime(answer.headers.get("date", ""))
+    except (ValueError, OverflowError):
+        return None
+    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()

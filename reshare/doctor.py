@@ -17,6 +17,7 @@ from django.http.request import validate_host
 from keys.models import Operator
 from keys.sessions.relays import relay, resolve
 from relay.client import Message, RelayRefused, RelayUnavailable
+from reshare.clock_check import read_offsets, wrong_clocks
 from reshare.services.reconcile import NotDurable, check_durability
 from vertex import liveness
 from vertex.relay_version import RelayTooOld, check_relay_version
@@ -116,6 +117,11 @@ def _relay() -> Iterator[Fault]:
         yield Fault(str(error), f"ask its operator to upgrade it to release {VERSION}: docs/relay.md")
 
 
+def _clocks() -> Iterator[Fault]:
+    for name, difference in wrong_clocks(read_offsets()).items():
+        yield Fault(difference, f"turn on NTP on the host of {name}; if that clock is right, on the other hosts")
+
+
 def _processes() -> Iterator[Fault]:
     for process in ("worker", "listen"):
         if not liveness.alive(process):
@@ -129,6 +135,8 @@ def _processes() -> Iterator[Fault]:
 
 def _address() -> Iterator[Fault]:
     url = httpx.URL(settings.VERTEX_PUBLIC_URL)
+    if url.host == "localhost":  # in a container, localhost is not the host that callers reach
+        return
     # API clients verify the certificate themselves. So this only checks that the address reaches this vertex, and that
     # the certificate does not expire soon.
     answer = httpx.get(url.join("/version"), verify=False, timeout=5)  # noqa: S501
@@ -161,6 +169,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "database": _database,
     "redis": _redis,
     "relay": _relay,
+    "clocks": _clocks,
     "processes": _processes,
     "address": _address,
     "people": _people,

@@ -325,7 +325,7 @@ def create_parts(operation: Operation, *, parts: int) -> list[Operation]:
 
     When the last of them has ended, the batch ends with all their answers.
     """
-    return Operation.objects.bulk_create(
+    created = Operation.objects.bulk_create(
         Operation(
             parent=operation,
             index=index,
@@ -337,6 +337,8 @@ def create_parts(operation: Operation, *, parts: int) -> list[Operation]:
         )
         for index in range(parts)
     )
+    operation.parts.update(created_at=Now())  # Django has used the host's clock, but the sweep uses the database's
+    return created
 
 
 @transaction.atomic(savepoint=False)

@@ -11,7 +11,6 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from django.conf import settings
 from django.db import transaction
 from django.db.models.functions import Now
-from django.utils import timezone
 
 from keys.models import BoxKey, Operation, ProtocolSession
 from keys.sealing import KEY_BYTES, SealError, seal, unseal
@@ -51,7 +50,7 @@ def box_public() -> bytes:
 def seal_to_workers(plaintext: bytes, purpose: str, *context: bytes) -> bytes:
     """Encrypt a secret for the workers. Return the public half of their key pair (32 bytes), then the ciphertext."""
     public = box_public()
-    BoxKey.objects.filter(public=public).update(used_at=timezone.now())
+    BoxKey.objects.filter(public=public).update(used_at=Now())
     return public + seal(public, plaintext, purpose, *context)
 
 

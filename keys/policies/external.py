@@ -8,6 +8,7 @@ call blocks no worker.
 import asyncio
 import hmac
 import uuid
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
@@ -34,7 +35,8 @@ log = structlog.get_logger()
 ALGORITHMS = ("ES256", "RS256")
 LIFE = 60  # seconds until a signed question expires
 KEPT = timedelta(days=1)
-LEEWAY = 10  # seconds that a server's clock may differ from ours
+LEEWAY = 10  # seconds by which an answer may be too early or too late
+MAX_AHEAD = 600  # seconds by which a server's clock may differ from ours, if its header `Date` shows that
 MAX_ANSWER = 16_384  # maximum length of a server's answer, in bytes
 MIN_RSA = 2048  # minimum length of a server's RSA key, in bits
 # At most half of a process's threads can wait for rule servers, and about a third for the same server.
@@ -43,6 +45,21 @@ _places = WaitingPlaces(32)
 
 class NoServerApproval(Exception):
     """The error for a call that a rule's server has not approved, with a reason for the caller."""
+
+
+@dataclass(frozen=True)
+class _Answer:
+    """A server's answer. `ahead`: the seconds by which its clock is ahead of this vertex's, or 0 if that is unknown."""
+
+    status: int
+    body: bytes
+    ahead: int
+
+    def refusal(self, why: str) -> NoServerApproval:
+        """Return the error for this answer. It names the clocks if they differ by too much."""
+        if abs(self.ahead) > MAX_AHEAD:
+            why += f"; its clock and this vertex's differ by {abs(self.ahead)} seconds, but {MAX_AHEAD} are allowed"
+        return NoServerApproval(why)
 
 
 def check_key(pem: str, algorithm: str) -> None:
@@ -70,8 +87,21 @@ def ask_server(rule: Rule, call: GuardedCall, *, dry_run: bool = False, by_worke
     a worker, which signs the question itself.
     """
     question = RuleRequest(id=uuid.uuid4(), rule=rule, claims={})
-    question.claims = _claims(question, call, dry_run=dry_run)
-    url = str(rule.parameters["url"])
+    try:
+        answer = _ask(question, _claims(question, call, dry_run=dry_run), by_worker=by_worker)
+        if answer.status != httpx.codes.OK and LEEWAY < abs(answer.ahead) <= MAX_AHEAD:
+            # By the server's clock the question may have expired, or may not be valid yet.
+            question = RuleRequest(id=uuid.uuid4(), rule=rule, claims={})
+            answer = _ask(question, _claims(question, call, dry_run=dry_run, ahead=answer.ahead), by_worker=by_worker)
+        return _check_answer(rule, question, answer)
+    except NoServerApproval as refused:
+        log.info("rule_server_did_not_approve", rule=rule.name, request_id=str(question.id), why=str(refused))
+        raise
+
+
+def _ask(question: RuleRequest, claims: dict[str, Any], *, by_worker: bool) -> _Answer:
+    """Sign a question with these claims, send it to its rule's server, and return the answer."""
+    question.claims, url = claims, str(question.rule.parameters["url"])
     try:
         if (why := outbound.url_problem(url, hosts="VERTEX_RULE_HOSTS")) is not None:
             raise NoServerApproval(f"the rule's server can't be asked: {why}")
@@ -81,20 +111,16 @@ def ask_server(rule: Rule, call: GuardedCall, *, dry_run: bool = False, by_worke
             _wait_for_signature(question)
         try:
             with _places.take(url):
-                answer = _post(url, question.token)
+                return _post(url, question.token)
         except ApiError as busy:
             raise NoServerApproval("too many calls wait for the rule's server; repeat the call later") from busy
-        return _check_answer(rule, question, answer)
-    except NoServerApproval as refused:
-        log.info("rule_server_did_not_approve", rule=rule.name, request_id=str(question.id), why=str(refused))
-        raise
     finally:
         # Delete the question, so that the data of the call is not kept.
         RuleRequest.objects.filter(id=question.id).delete()
 
 
-def _claims(question: RuleRequest, call: GuardedCall, *, dry_run: bool) -> dict[str, Any]:
-    now = int(clock.now().timestamp())
+def _claims(question: RuleRequest, call: GuardedCall, *, dry_run: bool, ahead: int = 0) -> dict[str, Any]:
+    now = int(clock.now().timestamp()) + ahead
     return {
         "iss": settings.VERTEX_NAME,
         "iat": now,
@@ -133,16 +159,17 @@ def question_task(identifier: str) -> None:
         transaction.on_commit(lambda: operations.wake(question.id), robust=True)
 
 
-def _post(url: str, token: str) -> bytes:
-    """Send a signed question to a rule's server, and return the body of its answer."""
+def _post(url: str, token: str) -> _Answer:
+    """Send a signed question to a rule's server, and return its answer."""
     connection.close()
     try:
-        return outbound.run(_exchange(url, token))
+        status, body, date = outbound.run(_exchange(url, token))
     except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
         raise NoServerApproval("the rule's server did not answer") from error
+    return _Answer(status, body, 0 if date is None else round(date - clock.now().timestamp()))
 
 
-async def _exchange(url: str, token: str) -> bytes:
+async def _exchange(url: str, token: str) -> tuple[int, bytes, float | None]:
     # Refuse compressed answers, because a few bytes could expand to very many before their length is checked.
     headers = {"Content-Type": "application/jwt", "Accept-Encoding": "identity"}
     body = bytearray()
@@ -152,31 +179,39 @@ async def _exchange(url: str, token: str) -> bytes:
         client.stream("POST", url, content=token, headers=headers) as response,
     ):
         if response.status_code != httpx.codes.OK:
-            raise NoServerApproval(f"the rule's server answered {response.status_code}")
+            return response.status_code, b"", clock.date_of(response)
         async for chunk in response.aiter_raw():
             body += chunk
             if len(body) > MAX_ANSWER:
                 raise NoServerApproval("the answer of the rule's server is too long")
-    return bytes(body)
+    return response.status_code, bytes(body), clock.date_of(response)
 
 
-def _check_answer(rule: Rule, question: RuleRequest, answer: bytes) -> int:
+def _check_answer(rule: Rule, question: RuleRequest, answer: _Answer) -> int:
     """Verify a server's approval. Return the time at which it expires, in Unix seconds.
 
     Raise NoServerApproval if the answer is too old, doesn't approve this question, or isn't signed with the rule's key
     and algorithm.
     """
+    if answer.status != httpx.codes.OK:
+        raise answer.refusal(f"the rule's server answered {answer.status}")
     algorithm = str(rule.parameters["jwt_alg"])
     try:
         claims: dict[str, Any] = jwt.decode(
-            answer.strip(),
+            answer.body.strip(),
             str(rule.parameters["pubkey"]),
             algorithms=[algorithm],
-            options={"require": ["exp"], "verify_aud": False},
-            leeway=LEEWAY,
+            options={
+                "require": ["exp"],
+                "verify_aud": False,
+                "verify_exp": False,
+                "verify_iat": False,
+                "verify_nbf": False,
+            },
         )
-    except (jwt.PyJWTError, ValueError, TypeError) as error:
-        raise NoServerApproval("the answer of the rule's server has no valid signature, or is too old") from error
+        expires = _expiry(claims, answer.ahead)
+    except (jwt.PyJWTError, ValueError, TypeError, OverflowError) as error:
+        raise answer.refusal("the answer of the rule's server has no valid signature, or is too old") from error
     answered = claims.get("request_id")
     if not isinstance(answered, str) or not hmac.compare_digest(
         answered.encode(errors="replace"), str(question.id).encode()
@@ -184,7 +219,21 @@ def _check_answer(rule: Rule, question: RuleRequest, answer: bytes) -> int:
         raise NoServerApproval("the rule's server answered another question")
     if claims.get("verdict") != "approve":
         raise NoServerApproval("the rule's server denied the call")
-    return int(claims["exp"]) + LEEWAY
+    return expires
+
+
+def _expiry(claims: dict[str, Any], ahead: int) -> int:
+    """Return when an answer expires by this vertex's clock. Raise ValueError if it is valid by neither clock.
+
+    The header `Date` is not signed. It can't revive an old answer, because each answer names a new question's id.
+    """
+    now, ends = clock.now().timestamp(), int(claims["exp"]) + LEEWAY
+    begins = max(int(claims.get(name, 0)) for name in ("iat", "nbf")) - LEEWAY
+    offsets = (ahead, 0) if LEEWAY < abs(ahead) <= MAX_AHEAD else (0,)
+    for offset in offsets:
+        if begins <= now + offset < ends:
+            return ends - offset
+    raise ValueError("the answer has expired, or is not valid yet")
 
 
 def delete_old_questions() -> None:

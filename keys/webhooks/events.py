@@ -10,10 +10,10 @@ from django.conf import settings
 from django.db import connection, transaction
 from django.db.models import Q
 from django.dispatch import receiver
-from django.utils import timezone
 
 from audit.models import Decision
 from audit.signals import decision_proposed
+from keys import clock
 from keys.models import Operation, WebhookDelivery, WebhookEndpoint
 from vertex import liveness
 from vertex.celery import app
@@ -49,7 +49,7 @@ def queue_deliveries(event: str, *, endpoints: list[WebhookEndpoint], data: Mapp
     """Write a message for each endpoint to the outbox. The messages are sent after the commit."""
     if not endpoints:
         return []
-    now = timezone.now()
+    now = clock.now()
     body = {"type": event, "timestamp": now.isoformat(), "vertex": settings.VERTEX_NAME, "data": data}
     payload = msgspec.json.encode(body).decode()
     rows = [WebhookDelivery(endpoint=each, event=event, payload=payload, next_at=now) for each in endpoints]

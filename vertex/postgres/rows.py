@@ -7,6 +7,7 @@ expressions in the SQL come from this project's code.
 import json
 import re
 from collections.abc import Callable, Sequence
+from datetime import datetime
 from functools import cache, lru_cache
 from typing import Any, TypeVar
 
@@ -28,6 +29,13 @@ class Sql(str):
 def now_plus(seconds: float = 0) -> Sql:
     """Return the database's time plus `seconds`, as the new value of a field."""
     return Sql(f"statement_timestamp() + {float(seconds)!r} * interval '1 second'")
+
+
+def database_time() -> datetime:
+    """Return the database's current time, with its time zone. It advances within a transaction too."""
+    moment: datetime
+    [(moment,)] = fetch("SELECT clock_timestamp()")
+    return moment
 
 
 def execute(sql: str, parameters: Sequence[Any] = ()) -> int:
@@ -106,7 +114,8 @@ def attach(row: Model, **related: Model | None) -> None:
 def insert(row: Model, **computed: Sql) -> None:
     """Insert a new row as `execute_later` does. Django's signals are not sent.
 
-    The database computes the fields in ``computed``. The model gets no value for them.
+    The database computes the fields in ``computed``. The model gets no value for them. The database's
+    clock also sets the time of creation, for which the model gets the host's time.
     """
     execute_later(*_insertion(row, computed))
     row._state.adding, row._state.db = False, DEFAULT_DB_ALIAS
@@ -189,7 +198,8 @@ def _insertion(row: Model, computed: dict[str, Sql]) -> tuple[str, list[Any]]:
     table, known = _table(type(row)), vars(row)
     for name in table.creation_times:
         known[name] = timezone.now()
-    fields = {name: known[name] for name in table.columns if known[name] is not None} | computed
+    created = dict.fromkeys(table.creation_times, Sql("clock_timestamp()"))
+    fields = {name: known[name] for name in table.columns if known[name] is not None} | created | computed
     places, values = table.encode(fields)
     columns = '", "'.join(fields)
     return f'INSERT INTO "{table.name}" ("{columns}") VALUES ({", ".join(places)})', values  # noqa: S608

@@ -47,6 +47,7 @@ class Server(ThreadingHTTPServer):
     answer: Answer
     status = 200
     vertex_key = ""
+    ahead = 0  # seconds by which its clock is ahead
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
@@ -61,10 +62,15 @@ class Handler(BaseHTTPRequestHandler):
     def log_message(self, *args: Any) -> None:
         pass
 
+    def date_time_string(self, timestamp: float | None = None) -> str:
+        return super().date_time_string(time.time() + self.server.ahead)
+
     def do_POST(self) -> None:
         token = self.rfile.read(int(self.headers["Content-Length"]))
-        self.server.received.append(jwt.decode(token, self.server.vertex_key, algorithms=["ES256"]))
-        self.send_response(self.server.status)
+        unchecked = {"verify_exp": False, "verify_iat": False}
+        self.server.received.append(claims := jwt.decode(token, self.server.vertex_key, ["ES256"], unchecked))
+        in_time = claims["iat"] - 10 <= time.time() + self.server.ahead < claims["exp"]
+        self.send_response(self.server.status if in_time else 401)
         if self.server.status == 302:
             self.send_header("Location", "/elsewhere")
         self.end_headers()
@@ -162,6 +168,19 @@ def test_signed_approval_of_the_server_is_accepted(call: GuardedCall, server: Se
     assert sent == {"action": "sign", "extra_data": "01", "dry_run": False, **ids}
     assert claims["exp"] - claims["iat"] == external.LIFE
     assert not RuleRequest.objects.exists(), "the question is deleted after its first answer"
+
+
+@pytest.mark.parametrize("ahead", [-300, 300])
+def test_clock_of_the_server_may_be_minutes_off(call: GuardedCall, server: Server, ahead: int) -> None:
+    made, now = rule(server), int(time.time())
+    server.ahead, server.answer = ahead, signed(iat=now + ahead, exp=now + ahead + 100)
+    assert abs(ask_server(made, call) - (now + 100 + external.LEEWAY)) < 30, "the approval lasts as long as stated"
+    server.answer = signed(exp=now - 300 - 60)
+    with pytest.raises(NoServerApproval, match="too old"):
+        ask_server(made, call)
+    server.ahead = 3 * ahead
+    with pytest.raises(NoServerApproval, match=r"its clock and this vertex's differ by \d+ seconds, but 600"):
+        ask_server(made, call)
 
 
 REFUSED: dict[str, Answer] = {

@@ -1,0 +1,59 @@
+"""The comparison of the clocks of this process, the database, Redis and the relay, for `doctor`."""
+
+import time
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+
+import httpx
+from django.conf import settings
+
+from keys import clock
+from vertex import liveness
+from vertex.errors import is_backend_down
+from vertex.outbound import relay_trust
+
+TOLERANCE = 10  # seconds by which two clocks may differ
+
+
+def _redis_time() -> float:
+    seconds, microseconds = liveness.connection().time()
+    return float(seconds + microseconds / 1e6)
+
+
+def _relay_time() -> float | None:
+    with suppress(httpx.HTTPError), httpx.Client(base_url=settings.VERTEX_RELAY_URL, verify=relay_trust()) as relay:
+        return clock.date_of(relay.get("/health/live", timeout=5))
+    return None
+
+
+_CLOCKS: dict[str, Callable[[], float | None]] = {
+    "the database": lambda: clock.now().timestamp(),
+    "Redis": _redis_time,
+    "the relay": _relay_time,
+}
+
+
+def read_offsets() -> dict[str, float]:
+    """Return the seconds by which each clock is ahead of this process's. Leave out servers that don't answer."""
+    offsets = {"this process": 0.0}
+    for name, read in _CLOCKS.items():
+        try:
+            if (moment := read()) is not None:
+                offsets[name] = moment - time.time()
+        except Exception as error:
+            if not is_backend_down(error):
+                raise
+    return offsets
+
+
+def wrong_clocks(offsets: Mapping[str, float]) -> dict[str, str]:
+    """Return the clocks that differ from the majority, each with a sentence that states the difference."""
+    groups = [[name for name in offsets if abs(offsets[name] - each) <= TOLERANCE] for each in offsets.values()]
+    agreeing = max(groups, key=len)
+    wrong = {}
+    for name in offsets:
+        if name not in agreeing:
+            ahead = offsets[name] - offsets[agreeing[0]]
+            direction = "ahead of" if ahead > 0 else "behind"
+            wrong[name] = f"the clock of {name} is {abs(ahead):.0f} seconds {direction} that of {', '.join(agreeing)}"
+    return wrong
