@@ -239,10 +239,11 @@ def check_expectations(config: ReshareConfig, complete: HelloComplete, hellos: M
     if config.role != "joining" or config.expected_pubkey is not None:
         return
     remaining = set(complete.old_identities) & set(config.new_identities)
+    remedy = "set expected_pubkey, and repeat with new key ids from create at the joining parties"
     if not remaining:
-        raise Abort("no old party is in the new quorum, so nobody confirms the public key: set expected_pubkey")
+        raise Abort(f"no old party is in the new quorum, so nobody confirms the public key: {remedy}")
     if not all(verify_description(party, hellos[party]) for party in remaining):
-        raise Abort("an old party in the new quorum doesn't confirm the public key: set expected_pubkey")
+        raise Abort(f"an old party in the new quorum doesn't confirm the public key: {remedy}")
 
 
 def verify_hellos(hellos: bytes) -> HelloComplete:

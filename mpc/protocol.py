@@ -87,6 +87,11 @@ class Step:
         """Return how many messages are still to come after ``frames``. Frames that ``accept`` refuses don't count."""
         return self._missing(frozenset(frame.slot for frame in frames if self.accept(frame)))
 
+    def awaits(self, sender: bytes, receiver: bytes, frames: Collection[Frame]) -> bool:
+        """Return whether ``frames`` lack a message of ``sender``, to ``receiver`` or to all, that the round needs."""
+        slots = frozenset(frame.slot for frame in frames if self.accept(frame))
+        return self._missing(slots | {(sender, BROADCAST), (sender, receiver)}) < self._missing(slots)
+
     def complete(self, frames: Collection[Frame]) -> bool:
         """Return whether ``frames`` contain all messages that the round needs."""
         return self.missing(frames) == 0

@@ -5,6 +5,7 @@ until the signatures in it have been checked.
 """
 
 import logging
+import math
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -16,13 +17,18 @@ import msgspec
 
 from relay.connection import Connection, ConnectionFailed, idle_connections
 from relay.wire import (
+    CLOCK_MARGIN,
+    FAILURE_SLOT,
     INBOX,
     MAX_ROOMS,
     MAX_SIGNERS,
     MAX_WAIT,
+    NAMED_HEADER,
+    NOBODY,
     PROTOCOL_SLOT,
     RELEASES_DIFFER,
     ROOM,
+    SECONDS_HEADER,
     SIGNER_DIGITS,
     SIGNERS_HEADER,
     Error,
@@ -38,8 +44,10 @@ from relay.wire import (
 )
 
 __all__ = [
+    "FAILURE_SLOT",
     "MAX_ROOMS",
     "MAX_WAIT",
+    "NOBODY",
     "PROTOCOL_SLOT",
     "RELEASES_DIFFER",
     "TOO_OLD",
@@ -107,6 +115,8 @@ def _exception(status: int, error: Error) -> RelayRefused | RelayUnavailable:
     message = "".join(filter(str.isprintable, error.err_msg[:MAX_ERR_MSG]))
     if error.err_type == "bad_request_params" and "unknown field" in message:
         return RelayRefused(TOO_OLD, "the relay is too old for this vertex: its operator must upgrade it")
+    if message == "until is in the past":  # only older relays compare their clock with the vertex's
+        message = f"the clocks of this vertex and the relay differ by more than {CLOCK_MARGIN} seconds: set them"
     if 400 <= status < 500 and status != HTTPStatus.TOO_MANY_REQUESTS:
         return RelayRefused(error.err_type, message)
     return (_Restarting if status in _GATEWAY else RelayUnavailable)(f"the relay answered {status}: {message}")
@@ -165,14 +175,17 @@ class Relay:
         If the room isn't full, wait up to `wait` ms (≤ 10 s) until it is full or refused. If this happens later, the
         relay reports it to `inbox`.
 
-        The room expires if not all parties have joined by `until` (Unix seconds). Only parties that name the same
-        `group` (hex) can join the room, or refuse to join it. `signers` are the parties of the key that signs. If one
-        of them joins with protocol 1, which has no groups, the relay refuses the room with `RELEASES_DIFFER`."""
+        The room expires if not all parties have joined by `until`, in Unix seconds of this process's clock. The relay
+        gets the time that is left, so its own clock doesn't matter.
+
+        Only parties that name the same `group` (hex) can join the room, or refuse to join it. `signers` are the parties
+        of the key that signs. If one of them joins with protocol 1, which has no groups, the relay refuses the room
+        with `RELEASES_DIFFER`."""
         body = {
             "party": party,
             "inbox": inbox,
             "kind": kind,
-            "until": until,
+            "until": until + CLOCK_MARGIN,  # for relays that ignore the header
             "min_size": min_size,
             "max_size": max_size,
             "group": group,
@@ -180,6 +193,8 @@ class Relay:
         }
         named = ",".join(each[:SIGNER_DIGITS] for each in signers[:MAX_SIGNERS])
         path, headers = f"{_room(room)}/join", [f"{SIGNERS_HEADER}: {named}"] if named else []
+        if (seconds := math.ceil(until - time.time())) > 0:
+            headers.append(f"{SECONDS_HEADER}: {seconds}")
         return self._call("POST", path, _JOINED, wait=wait or None, body=msgspec.json.encode(body), headers=headers)
 
     def exchange(
@@ -224,12 +239,16 @@ class Relay:
             raise RelayUnavailable("the relay left rooms of a request without an answer")
         return [_exception(each.status, each.error) if each.error else each.exchanged for each in answers]
 
-    def refuse(self, room: str, *, party: str, err_type: str, group: str = "", room_size: int = 0) -> None:
+    def refuse(
+        self, room: str, *, party: str, err_type: str, group: str = "", room_size: int = 0, repeat: bool = True
+    ) -> None:
         """Report to the parties that join with `group` that this party will not take part.
 
-        The report is unsigned, so it proves nothing to other parties. `room_size` creates the room if there is none."""
+        They learn `party`, unless it is `NOBODY`. The report is unsigned, so it proves nothing to them. `room_size`
+        creates the room if there is none. Without `repeat`, don't wait for a relay that restarts."""
         body = {"party": party, "err_type": err_type, "group": group, **_if_given(room_size=room_size)}
-        self._json("POST", f"{_room(room)}/refuse", body, _EMPTY)
+        path, headers = f"{_room(room)}/refuse", [f"{NAMED_HEADER}: 1"] if party != NOBODY else []
+        self._call("POST", path, _EMPTY, body=msgspec.json.encode(body), headers=headers, repeat=repeat)
 
     def done(self, room: str, *, party: str) -> None:
         """Report that this party no longer needs the room. The room ends when all its parties have reported this."""
@@ -256,6 +275,7 @@ class Relay:
         body: bytes = b"",
         kind: str = "application/json",
         headers: Sequence[str] = (),
+        repeat: bool = True,
     ) -> T:
         """Make a call, and repeat it while the relay restarts or if the relay has closed an idle connection.
 
@@ -275,7 +295,7 @@ class Relay:
                 except _Restarting:
                     if first_failure is None:
                         first_failure = time.monotonic()
-                    elif time.monotonic() > first_failure + REPEAT_FOR:
+                    elif not repeat or time.monotonic() > first_failure + REPEAT_FOR:
                         raise
                     else:
                         time.sleep(REPEAT_EVERY)

@@ -9,14 +9,17 @@ import msgspec
 from relay.errors import Refusal
 from relay.http import JSON, MSGPACK, Receive, Scope, T, decode, header, read_body, read_query
 from relay.settings import Settings
-from relay.store import Store
+from relay.store import JoinHeaders, Store
 from relay.wakes import Waiter
 from relay.wire import (
+    CLOCK_MARGIN,
     INBOX,
     MAX_BATCH,
     MAX_JSON,
     MAX_SIGNERS,
+    NAMED_HEADER,
     ROOM,
+    SECONDS_HEADER,
     SIGNER_DIGITS,
     SIGNERS_HEADER,
     Batch,
@@ -33,6 +36,7 @@ from relay.wire import (
 
 _BATCH: msgspec.msgpack.Decoder[Batch] = msgspec.msgpack.Decoder(Batch)
 _ROOMS: msgspec.msgpack.Decoder[RoomExchanges] = msgspec.msgpack.Decoder(RoomExchanges)
+_SECONDS = re.compile(rb"[1-9][0-9]{0,12}")
 _SIGNERS = re.compile(rb"([0-9a-f]{%d},?){0,%d}" % (SIGNER_DIGITS, MAX_SIGNERS))
 
 
@@ -77,16 +81,28 @@ async def join(request: Request) -> tuple[object, bytes]:
     query = read_query(request.scope, JoinQuery)
     body = await request.json(Join)
     request.check(body.messages, body.party)
-    if body.until <= time.time():
-        raise Refusal("bad_request_params", "until is in the past")
     signers = header(request.scope, SIGNERS_HEADER.lower().encode()) or b""
     if not _SIGNERS.fullmatch(signers):
         raise Refusal("bad_request_params", f"the header {SIGNERS_HEADER} is malformed")
-    asked = request.api_key, request.name, body, signers.decode()
+    asked = request.api_key, request.name, body, JoinHeaders(signers.decode(), _seconds_of(request, body))
     if not (query.wait or body.messages):
         return await request.store.join(*asked), JSON
     with Waiter(request.receive) as waiter:
         return await request.store.join_and_wait(*asked, query.wait, waiter), JSON
+
+
+def _seconds_of(request: Request, body: Join) -> int:
+    """Return the seconds for which a party waits. Older vertices send only `until`, by a clock that may be slow."""
+    stated = header(request.scope, SECONDS_HEADER.lower().encode())
+    if stated is not None:
+        if not _SECONDS.fullmatch(stated):
+            raise Refusal("bad_request_params", f"the header {SECONDS_HEADER} must be a whole number, at least 1")
+        return int(stated)
+    seconds = body.until + CLOCK_MARGIN - int(time.time())
+    if seconds <= 0:
+        text = f"until is more than {CLOCK_MARGIN} seconds in the past: set the clocks of the vertex and the relay"
+        raise Refusal("bad_request_params", text)
+    return seconds
 
 
 async def exchange(request: Request) -> tuple[object, bytes]:
@@ -122,7 +138,8 @@ async def _read_rooms(request: Request) -> RoomExchanges:
 
 async def refuse(request: Request) -> tuple[object, bytes]:
     body = await request.json(Refuse)
-    await request.store.refuse(request.api_key, request.name, body)
+    named = header(request.scope, NAMED_HEADER.lower().encode()) == b"1"
+    await request.store.refuse(request.api_key, request.name, body, named=named)
     return {}, JSON
 
 

@@ -10,7 +10,7 @@ from redis import exceptions
 from redis.asyncio import ConnectionPool
 
 from relay.settings import INBOX_LIFE, INBOX_NEWS, UNJOINED_LIFE
-from relay.wire import RELEASES_DIFFER
+from relay.wire import FAILURE_SLOT, RELEASES_DIFFER
 
 TIMEOUT = 5.0  # seconds after which a script fails
 CONNECTIONS = 64
@@ -21,12 +21,19 @@ def _script(*parts: str) -> tuple[str, str]:
     """Return the hash by which Redis knows the script that consists of these files, and its text."""
     text = f"local INBOX_LIFE, INBOX_NEWS, UNJOINED_LIFE = {INBOX_LIFE}, {INBOX_NEWS}, {UNJOINED_LIFE}\n"
     text += f"local ROOM_FORMAT, RELEASES_DIFFER = {ROOM_FORMAT}, '{RELEASES_DIFFER}'\n"
+    text += f"local FAILURE_SLOT = '{FAILURE_SLOT}'\n"
     text += "".join((Path(__file__).with_name("lua") / f"{part}.lua").read_text() for part in parts)
     return hashlib.sha1(text.encode(), usedforsecurity=False).hexdigest(), text
 
 
 _SCRIPTS = {name: _script("common", "room", name) for name in ("make", "join", "exchange", "refuse", "done")}
 _SCRIPTS |= {"inbox": _script("common", "inbox"), "ping": _script("ping")}
+
+
+def split_refusal(stored: bytes) -> tuple[str | None, str | None]:
+    """Return error type and party of a refusal, as the function `refusal` of `room.lua` has joined them."""
+    err_type, _, party = stored.decode().partition(" ")
+    return err_type or None, party or None
 
 
 class Scripts:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from relay.errors import Refusal
+from relay.scripts import split_refusal
 from relay.settings import Settings
 from relay.wakes import Wakes
 from relay.wire import Exchanged, ExchangeQuery, Message
@@ -44,6 +45,7 @@ class Room:
         self.size = 0
         self.expires = 0.0  # on the clock of the event loop
         self.refused: str | None = None
+        self.refused_by: str | None = None
         self.api_keys: dict[str, str] = {}  # the name of the API key that acts for each party
         self.changes = 0  # `Wakes.changes` before the state was read
         self._log: list[_Posted | None] = []
@@ -144,7 +146,8 @@ class Signatures:
 
         `life` is in seconds. `api_keys` contains the id of each party, followed by the name of its API key."""
         room = self._rooms.setdefault(uuid, Room(self._settings, self._used))
-        room.changes, room.refused, room.size = changes, refused.decode() or None, int(size)
+        room.changes, room.size = changes, int(size)
+        room.refused, room.refused_by = split_refusal(refused)
         room.expires = asyncio.get_running_loop().time() + life
         names = [name.decode() for name in api_keys]
         room.api_keys = dict(zip(names[::2], names[1::2], strict=True))
@@ -163,7 +166,7 @@ class Signatures:
             for party in {message.receiver} if message.receiver else room.api_keys.keys() - {query.party}:
                 self._wakes.wake(f"room:{uuid}:{party}")
         found, position = room.read(query.party, int(cursor.partition("-")[0] or 0), want)
-        return Exchanged(messages=tuple(found), cursor=f"{self.process}:{position}-0", refused=room.refused)
+        return Exchanged(tuple(found), f"{self.process}:{position}-0", room.refused, room.refused_by)
 
     def forget(self, uuid: str) -> None:
         """Delete the room's messages, if this process has them."""

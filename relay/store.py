@@ -8,7 +8,7 @@ import secrets
 from collections.abc import Sequence
 from contextlib import ExitStack
 from time import monotonic
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import uuid4
 
 import msgspec
@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from relay import settings as lives
 from relay.errors import Refusal
-from relay.scripts import Scripts
+from relay.scripts import Scripts, split_refusal
 from relay.settings import Settings, full_life
 from relay.signatures import SLOT_SIZE, Signatures
 from relay.wakes import Waiter, Wakes
@@ -39,6 +39,13 @@ from relay.wire import (
 UNWATCHED = 0.5  # seconds in which most exchanges end; only longer ones notice that their client has disconnected
 LINGER = 0.4  # seconds for which a request waits for its other rooms after the first has an answer
 _SLOT = msgspec.msgpack.Decoder(tuple[str, int, str, str])
+
+
+class JoinHeaders(NamedTuple):
+    """The value of a join's header `SIGNERS_HEADER` (or empty), and the seconds for which the party waits."""
+
+    signers: str
+    seconds: int
 
 
 class Store:
@@ -68,13 +75,13 @@ class Store:
         return room_size
 
     async def join_and_wait(
-        self, api_key: str, uuid: str, join: Join, signers: str, wait: int, waiter: Waiter
+        self, api_key: str, uuid: str, join: Join, headers: JoinHeaders, wait: int, waiter: Waiter
     ) -> Joined:
         """Join a room. Return when the room is full or a party has refused, or after `wait` ms.
 
         If the room is full by then, post the request's messages, and return those of the other parties."""
         deadline = monotonic() + wait / 1000
-        joined = await self._join_until(deadline, api_key, uuid, join, signers, waiter)
+        joined = await self._join_until(deadline, api_key, uuid, join, headers, waiter)
         if not (joined.full and join.messages) or waiter.disconnected:
             return joined
         left = max(0, int(1000 * (deadline - monotonic())))
@@ -82,21 +89,21 @@ class Store:
         return replace(joined, exchanged=await self.exchange(api_key, uuid, query, join.messages, waiter))
 
     async def _join_until(
-        self, deadline: float, api_key: str, uuid: str, join: Join, signers: str, waiter: Waiter
+        self, deadline: float, api_key: str, uuid: str, join: Join, headers: JoinHeaders, waiter: Waiter
     ) -> Joined:
         with self._wakes.waiting(api_key, f"join:{uuid}", waiter):
             while True:
                 waiter.reset()
                 last = monotonic() >= deadline or waiter.disconnected or self._wakes.ending
-                joined = await self.join(api_key, uuid, join, signers, waits=not last)
+                joined = await self.join(api_key, uuid, join, headers, waits=not last)
                 if last or joined.full or joined.refused:
                     return joined
                 await waiter.sleep(deadline - monotonic())
                 if waiter.joined:
                     return waiter.joined
 
-    async def join(self, api_key: str, uuid: str, join: Join, signers: str, *, waits: bool = False) -> Joined:
-        """Join a room, or join it again. `signers` is the value of the header `SIGNERS_HEADER`, or empty.
+    async def join(self, api_key: str, uuid: str, join: Join, headers: JoinHeaders, *, waits: bool = False) -> Joined:
+        """Join a room, or join it again.
 
         Set `waits` if this request waits until the room is full. The party's inbox then gets no news about that.
         """
@@ -108,7 +115,7 @@ class Store:
             join.party,
             join.inbox,
             join.kind,
-            join.until,
+            headers.seconds,
             join.min_size,
             join.max_size,
             lives.LONGEST_WAIT,
@@ -119,13 +126,15 @@ class Store:
             self._checked(join.room_size),
             self._settings.max_rooms,
             int(join.group is msgspec.UNSET),
-            signers,
+            headers.signers,
         )
+        err_type, refused_by = split_refusal(refused)
         answer = Joined(
             full=bool(filled),
             room_size=int(size),
             joined=joined,
-            refused=refused.decode() or None,
+            refused=err_type,
+            refused_by=refused_by,
             filled=int(filled) if filled else None,
         )
         if state:
@@ -229,17 +238,18 @@ class Store:
             return self.signatures.exchange(uuid, room, api_key, query, want, messages)
         position, refused, *found = answer
         slots = map(_SLOT.decode, found[::2])
+        err_type, refused_by = split_refusal(refused)
         return Exchanged(
             messages=tuple(Message(*slot, body) for slot, body in zip(slots, found[1::2], strict=True)),
             cursor=f"{epoch.decode()}:{position.decode()}",
-            refused=refused.decode() or None,
+            refused=err_type,
+            refused_by=refused_by,
         )
 
-    async def refuse(self, api_key: str, uuid: str, refuse: Refuse) -> None:
-        size = self._checked(refuse.room_size)
-        await self._run(
-            "refuse", api_key, uuid, refuse.party, refuse.err_type, refuse.group, size, self._settings.max_rooms
-        )
+    async def refuse(self, api_key: str, uuid: str, refuse: Refuse, *, named: bool) -> None:
+        """Store a refusal, and report it to the room's parties. If `named`, they also learn its party."""
+        size, limit = self._checked(refuse.room_size), self._settings.max_rooms
+        await self._run("refuse", api_key, uuid, refuse.party, refuse.err_type, refuse.group, size, limit, int(named))
         self._wakes.changes += 1  # the signal that Redis sends may arrive after the next exchange
 
     async def done(self, api_key: str, uuid: str, party: str) -> None:

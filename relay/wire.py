@@ -13,11 +13,18 @@ MAX_JSON = 16 << 10  # maximum size of a JSON body in bytes
 MAX_ROUND = (1 << 31) - 1
 
 PROTOCOL_SLOT = "protocol"  # the `session` of a protocol's messages; receipts and evidence have other names
+FAILURE_SLOT = "failure"  # the `session` of a party's notice that it has failed; it ends the waits of the others
 # The refusal that the relay itself makes. It is a sentence, because older vertices show it (40 characters) to callers.
 RELEASES_DIFFER = "releases_differ_upgrade_all_parties"
 # A header of `join` that names a key's parties by the first digits of their ids. Older relays refuse unknown fields of
 # the body, but ignore headers.
 SIGNERS_HEADER, SIGNER_DIGITS, MAX_SIGNERS = "Vertex-Signers", 16, 128
+# A header of `join` with the seconds for which the party waits. It replaces `until`, which depends on two clocks.
+SECONDS_HEADER = "Vertex-Seconds"
+CLOCK_MARGIN = 600  # seconds that are added to `until` if only one side knows that header
+# A header of `refuse`, by which a vertex lets the relay pass `party` on. Older vertices send a secret in that field.
+NAMED_HEADER = "Vertex-Named"
+NOBODY = "0" * 64  # the `party` of a refusal whose call names no known key
 
 ROOM = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 INBOX = re.compile(r"[0-9a-f]{16,128}")
@@ -126,6 +133,7 @@ class Exchanged(Struct, frozen=True):
     messages: tuple[Message, ...]
     cursor: Cursor
     refused: ErrType | None
+    refused_by: Identity | None = None
 
 
 class Joined(Struct, frozen=True):
@@ -134,6 +142,7 @@ class Joined(Struct, frozen=True):
     `filled` is None until all parties have joined. Then it is a number, which is higher for rooms that filled later.
 
     `refused` is the error type with which a party has refused to take part, or None. Nobody can join after a refusal.
+    `refused_by` is that party, if the refusal names one.
     `exchanged` has the other parties' messages, if those of the request were posted.
     """
 
@@ -143,6 +152,7 @@ class Joined(Struct, frozen=True):
     refused: ErrType | None
     filled: Annotated[int, Meta(ge=0, le=1 << 62)] | None
     exchanged: Exchanged | None = None
+    refused_by: Identity | None = None
 
 
 class News(Struct, frozen=True, omit_defaults=True):
@@ -153,6 +163,7 @@ class News(Struct, frozen=True, omit_defaults=True):
     filled: int | None = None
     room_size: Size | None = None
     err_type: ErrType | None = None
+    refused_by: Identity | None = None
 
 
 class Inbox(Struct, frozen=True):

@@ -135,9 +135,13 @@ class MemoryRelay:
             for_me = [m for m in new if m.sender != party and m.receiver in ("", party)]
             return Exchanged(tuple(for_me), str(len(found.slots)), found.refused)
 
-    def refuse(self, room: str, *, party: str, err_type: str, group: str = "", room_size: int = 0) -> None:
+    def refuse(
+        self, room: str, *, party: str, err_type: str, group: str = "", room_size: int = 0, repeat: bool = True
+    ) -> None:
         with self._changed:
-            self._room(room, room_size or None).refusals[group] = err_type
+            found = self._room(room, room_size or None)
+            if found.filled is None or found.group:  # in a full room, a refusal can end only a signature
+                found.refusals[group] = err_type
             self._changed.notify_all()
 
     def done(self, room: str, *, party: str) -> None:

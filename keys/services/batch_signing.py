@@ -47,7 +47,7 @@ def _sign_in_separate_rooms(
     for part, asked in zip(operations.create_parts(operation, parts=len(requests)), requests, strict=True):
         room = Room.take(fields := dict(asked), deadline)
         try:
-            with report_refusal(room):
+            with report_refusal(room, user):
                 sign_request(user=user, operation=part, scheme=scheme, room=room, **fields)
         except ApiError as error:
             with transaction.atomic():
@@ -63,10 +63,10 @@ def _sign_in_one_room(
     tells them which requests it refuses.
     """
     room = Room.take(dict(requests[0]), deadline)
-    with report_refusal(room):
+    with report_refusal(room, user):
         key, items, event_data = _check_requests(user, scheme, requests, room)
     if key is None or not event_data:
-        with suppress(ApiError), report_refusal(room):
+        with suppress(ApiError), report_refusal(room, user):
             raise ApiError(items[0]["error"]["err_type"], "every request was refused")
         with transaction.atomic():
             operations.finish(operation_id=operation.id, result=[{"Error": item["error"]} for item in items])

@@ -13,6 +13,7 @@ from keys import clock
 from keys.models import ProtocolSession
 from keys.sessions.computing import computing
 from keys.sessions.evidence import EVIDENCE, equivocation_blame, judge_evidence, second_hello_abort
+from keys.sessions.failure_notices import Notice, read_notices
 from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.sessions.message_log import SessionLog
@@ -20,6 +21,7 @@ from keys.sessions.receipt_exchange import RECEIPT
 from keys.sessions.relays import exchange
 from keys.sessions.rooms import JOIN_WAIT, is_unknown_room, join, refused_error, releases_differ, restore_room
 from mpc.envelope import is_equivocation, open_body, session_of
+from mpc.errors import Abort
 from mpc.hello import HELLO_ROUND
 from mpc.params import VERSION
 from mpc.protocol import BROADCAST, Frame, Protocol, SeededRng, Step, SystemRng
@@ -57,8 +59,8 @@ class Refused(Exception):
     The reason is unsigned, so it proves nothing about the party.
     """
 
-    def __init__(self, err_type: str) -> None:
-        super().__init__(refused_error(err_type).message)
+    def __init__(self, err_type: str, party: str | None = None) -> None:
+        super().__init__(refused_error(err_type, party).message)
 
 
 class Driver:
@@ -79,6 +81,7 @@ class Driver:
         self._unread_of: Counter[bytes] = Counter()  # number of unread messages by sender
         self._sid: bytes | None = None  # the protocol run's id, which all messages after round 0 contain
         self._evidence_seen = 0
+        self._notices: list[Notice] = []
         # If a session can't be replayed, its time limit begins now, because its room has just filled.
         left = session.deadline - clock.now() if handler.durable else handler.time_limit
         self._until = time.monotonic() + left.total_seconds()
@@ -86,7 +89,7 @@ class Driver:
     def run(self) -> Any:
         """Run the protocol and return its result.
 
-        Raises the errors of the protocol and the relay, and Parked, TimedOut, Refused or LeaseLost.
+        Raises the errors of the protocol and the relay, and Parked, TimedOut, Refused, PartyFailed or LeaseLost.
         """
         rng = SeededRng(self._log.seed) if self._log else SystemRng()
         generator: Protocol[Any] = self._handler.protocol(self._session, rng)
@@ -128,10 +131,16 @@ class Driver:
         return inbound
 
     def _missing(self, step: Step, inbound: list[Frame]) -> int:
-        """Collect the round's received messages in ``inbound``. Return the number of those that are still to come."""
+        """Collect the round's received messages in ``inbound``. Return the number of those that are still to come.
+
+        Raises PartyFailed if one of them will never come. The error names the first party that has failed.
+        """
         if self._unread:
             with self._computing:
                 self._collect(step, inbound)
+        notices = [notice for notice in self._notices if notice.counts_in(step.round)]
+        if any(step.awaits(notice.party, self._party, inbound) for notice in notices):
+            raise notices[0].error()
         return step.missing(inbound)
 
     def _collect(self, step: Step, inbound: list[Frame]) -> None:
@@ -213,7 +222,8 @@ class Driver:
                 self._check_evidence(message.body)
             _check_version(message)
         if answer.refused:
-            raise Refused(answer.refused)
+            raise Refused(answer.refused, answer.refused_by)
+        self._notices = [*self._notices, *read_notices(self._session, answer.messages)][:MAX_FRAMES]
         if self._session.cursor == self._cursor and all(
             message.session == PROTOCOL_SLOT for message in answer.messages
         ):
@@ -221,16 +231,25 @@ class Driver:
         self._cursor = answer.cursor
         for message in answer.messages:
             if message.session.startswith(RECEIPT):
-                self._handler.receive_early_receipt(self._session, self._lease, message.body)
+                self._receive_receipt(message.body)
             elif message.session == PROTOCOL_SLOT:
                 sender, receiver = bytes.fromhex(message.sender), bytes.fromhex(message.receiver)
                 self._keep_unread(Frame(message.round, sender, receiver, message.body))
+
+    def _receive_receipt(self, receipt: bytes) -> None:
+        """Pass a receipt to the handler. If it ends the protocol, prefer the error of a notice, which has the cause."""
+        try:
+            self._handler.receive_early_receipt(self._session, self._lease, receipt)
+        except Abort as abort:
+            if self._notices and self._notices[0].signed:
+                raise self._notices[0].error() from abort
+            raise
 
     def _enter_room(self, messages: list[Message]) -> Exchanged:
         """Join the room, and post this party's first messages as soon as all parties have joined."""
         joined = join(self._session, wait=JOIN_WAIT, messages=messages)
         if joined.refused:
-            raise refused_error(joined.refused)
+            raise refused_error(joined.refused, joined.refused_by)
         if not joined.full:
             raise NotAllJoined
         if joined.exchanged is None:

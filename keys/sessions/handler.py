@@ -5,7 +5,7 @@ from datetime import timedelta
 from typing import Any, ClassVar
 
 from keys.models import ProtocolSession
-from keys.receipts.receipts import Receipt
+from keys.receipts.receipts import Receipt, find
 from keys.sessions.lease import Lease
 from keys.shares.bans import ban_parties
 from mpc.errors import Blame
@@ -99,6 +99,11 @@ class SessionHandler(ABC):
 
         Raises Abort if the receipt shows that the protocol can't succeed any more.
         """
+
+    def call_needs_receipt_of(self, session: ProtocolSession, party: bytes) -> bool:
+        """Return whether the session's call can't be answered until a receipt of this party arrives."""
+        stored = {receipt.party for _, receipt in find(bytes(session.sid or b""))}
+        return party.hex() in session.params.get("parties", []) and party not in stored
 
     def receive_statement(self, session: ProtocolSession, statement: bytes) -> bool:
         """Verify and store another party's description of a key generation or reshare (`preimage`).

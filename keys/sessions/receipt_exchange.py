@@ -6,7 +6,7 @@ description (the statement).
 
 import time
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
@@ -15,6 +15,7 @@ from django.db import connection, transaction
 from keys.models import ProtocolSession
 from keys.receipts import receipts
 from keys.sessions.batches import commit_all, together
+from keys.sessions.failure_notices import Notice, read_notices
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.relays import exchange
@@ -33,12 +34,13 @@ MAX_OUTGOING_BYTES, MAX_OUTGOING = 4 << 20, 1_000
 class ExchangeResult:
     """The new verified receipts, and the received statements (not verified yet).
 
-    `unfinished` is true if there was more to post than one exchange may.
+    `unfinished` is true if there was more to post than one exchange may. `notices` are of parties that have failed.
     """
 
     receipts: list[bytes]
     statements: list[bytes]
     unfinished: bool = False
+    notices: list[Notice] = field(default_factory=list)
 
 
 def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, settled: bool = False) -> ExchangeResult:
@@ -71,7 +73,7 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
     vars(session).update(changes)
     statements = [each for each in answer.messages if each.session.startswith(STATEMENT)]
     unknown = [each.body for each in statements if stored.get(each.session) != each.body]
-    return ExchangeResult(new, unknown, unfinished=not posted >= stored.keys())
+    return ExchangeResult(new, unknown, not posted >= stored.keys(), read_notices(session, answer.messages))
 
 
 @transaction.atomic(savepoint=False)

@@ -1,10 +1,12 @@
 """Functions that join a session's room at the relay, and create the room again if the relay has lost it."""
 
 import math
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Self
+from uuid import UUID
 
 from django.conf import settings
 
@@ -13,6 +15,7 @@ from keys.models import KeyShare, ProtocolSession
 from keys.sessions.batches import step_aside
 from keys.sessions.relays import inbox, relay
 from mpc.hashing import TH
+from mpc.identity import encode_keygen_id
 from relay.client import RELEASES_DIFFER, TOO_OLD, Joined, Message, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.version import PROTOCOL_VERSION, VERSION
@@ -36,7 +39,7 @@ class Room:
     """The relay room in which the parties of a call meet, and the time until which they may join it.
 
     `size` is the number of parties, or None if another call has made the room. `group` is the secret that `group_of`
-    returns, or empty if the call doesn't sign.
+    returns, or empty if the call doesn't sign. `key_id` is the key that the call names.
     """
 
     uuid: str
@@ -44,12 +47,13 @@ class Room:
     deadline: datetime
     group: str = ""
     size: int | None = None
+    key_id: UUID | None = None
 
     @classmethod
     def take(cls, fields: dict[str, Any], deadline: datetime) -> Self:
         """Remove the fields that name a room from a call's parameters, and return this room."""
         uuid, size = str(fields.pop("room_uuid")), fields.pop("room_size", None)
-        return cls(uuid, fields.pop("relay_address", None), deadline, size=size)
+        return cls(uuid, fields.pop("relay_address", None), deadline, size=size, key_id=fields.get("key_id"))
 
     @property
     def fields(self) -> dict[str, Any]:
@@ -70,11 +74,14 @@ def releases_differ(other: int | None = None) -> str:
     )
 
 
-def refused_error(err_type: str) -> RoomRefused:
-    """Return the error for a call that another party, or the relay, has refused."""
+def refused_error(err_type: str, party: str | None = None) -> RoomRefused:
+    """Return the error for a call that the relay or another party (``party`` in hex, if known) has refused."""
     if err_type == RELEASES_DIFFER:
         return RoomRefused("executor_result", releases_differ())
-    return RoomRefused("executor_result", f"another party refused the call that names this room ({err_type[:40]})")
+    named = f": {encode_keygen_id(bytes.fromhex(party))}, by an unsigned report" if party else ""
+    return RoomRefused(
+        "executor_result", f"another party refused the call that names this room ({err_type[:40]}){named}"
+    )
 
 
 def group_of(share: KeyShare, room: str) -> str:
@@ -91,12 +98,16 @@ def size_range(smallest: int, largest: int) -> str:
     return str(smallest) if smallest == largest else f"{smallest} to {largest}"
 
 
-def join(session: ProtocolSession, *, wait: float = 0.0, messages: Sequence[Message] = ()) -> Joined:
+def join(
+    session: ProtocolSession, *, wait: float = 0.0, messages: Sequence[Message] = (), now: datetime | None = None
+) -> Joined:
     """Join the session's room at the relay. Idempotent. Raises RoomRefused if that fails.
 
     Create the room if there is none and the session knows its size. Wait up to ``wait`` seconds until all parties have
     joined. If they have, the relay posts ``messages`` too. After that, or if this is uncertain, the errors are those of
     the relay's client, because the room can't be used again.
+
+    ``now`` is the database's time. By default it is the time at which the session was created, which saves a query.
     """
     # Earlier versions of Vertex stored sessions without `sizes`.
     min_size, max_size = session.params.get("sizes", (1, settings.VERTEX_MAX_PARTIES * 2))
@@ -106,7 +117,7 @@ def join(session: ProtocolSession, *, wait: float = 0.0, messages: Sequence[Mess
             party=bytes(session.share.identity.public).hex(),
             inbox=inbox(),
             kind=session.kind,
-            until=math.ceil(session.deadline.timestamp()),
+            until=_until(session.deadline - (now or session.created_at)),
             min_size=min_size,
             max_size=max_size,
             group=group_of(session.share, session.room) if session.kind == "sign" else "",
@@ -134,6 +145,11 @@ def join(session: ProtocolSession, *, wait: float = 0.0, messages: Sequence[Mess
         raise RoomRefused("not_ready", str(error), retry_after=5) from error
 
 
+def _until(left: timedelta) -> int:
+    """Return the end of a wait by this process's clock, which may differ from the database's."""
+    return math.ceil(time.time() + max(1.0, left.total_seconds()))
+
+
 def is_unknown_room(refusal: BaseException | None) -> bool:
     """Return whether the relay refused a request because the room is unknown or this party is not in it."""
     return isinstance(refusal, RelayRefused) and refusal.err_type in UNKNOWN_ROOM
@@ -153,7 +169,7 @@ def restore_room(session: ProtocolSession) -> None:
         party=bytes(session.share.identity.public).hex(),
         inbox=inbox(),
         kind=session.kind,
-        until=int(max(session.deadline, clock.now() + RESTORED_ROOM_LIFE).timestamp()),
+        until=_until(max(session.deadline - clock.now(), RESTORED_ROOM_LIFE)),
         min_size=1,
         max_size=session.room_size,
         room_size=session.room_size,
@@ -166,7 +182,7 @@ def rejoin(session: ProtocolSession) -> Joined:
     If the relay has lost the room, this creates it again. Raises RoomRefused if that fails.
     """
     try:
-        return join(session)
+        return join(session, now=clock.now())
     except RoomRefused as refused:
         if is_unknown_room(refused.__cause__):  # the session doesn't know the size of the room
             raise RoomRefused("not_ready", "the relay has lost the room; try again later") from refused

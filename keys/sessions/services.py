@@ -16,18 +16,23 @@ from django.db.models import F, Q
 from django.db.models.functions import Now
 
 from audit import services as audit
+from keys import clock
 from keys.calls import abandoned, operations
-from keys.models import KeyShare, Operation, ProtocolSession
+from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.sessions.batches import step_aside
 from keys.sessions.dispatch import dispatch
 from keys.sessions.evidence import blame_data, send_evidence
+from keys.sessions.failure_notices import send_notice
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
-from keys.sessions.relays import inbox, relay, resolve
+from keys.sessions.refusals import send_refusal
+from keys.sessions.relays import relay, resolve
 from keys.sessions.rooms import ROOM_REFUSALS, Room, RoomRefused, group_of, join, refused_error, size_range
 from keys.shares.session_keys import session_material_destroy
 from keys.stopping import check_running
+from keystore import KeystoreUnavailable
 from mpc.errors import Blame
+from mpc.hello import HELLO_ROUND
 from relay.client import Joined, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, execute, fetch, insert, new, now_plus, select, update
@@ -39,22 +44,18 @@ UNSTARTED = (State.JOINING, State.WAITING, State.READY)
 
 
 @contextmanager
-def report_refusal(room: Room) -> Iterator[None]:
+def report_refusal(room: Room, user: ApiUser | None = None) -> Iterator[None]:
     """Report an ApiError raised in the `with` block to the other parties in the room, so that they stop at once.
 
-    Don't report RoomRefused, because it means that this vertex can't use the room.
+    Don't report RoomRefused, because it means that this vertex can't use the room. The report names the party if
+    ``user``, the caller, is given.
     """
     try:
         yield
     except RoomRefused:
         raise
     except ApiError as error:
-        try:
-            client = relay(resolve(room.relay_address))
-            reason = error.err_type
-            client.refuse(room.uuid, party=inbox(), err_type=reason, group=room.group, room_size=room.size or 0)
-        except (ApiError, RelayRefused, RelayUnavailable):
-            log.info("room_not_told", room=room.uuid)
+        send_refusal(room, error.err_type, user=user)
         raise
 
 
@@ -113,11 +114,12 @@ def session_open(
             if not joins:
                 enqueue(session)
                 return session
+            now = clock.now()
     except IntegrityError as error:
         raise RoomRefused("bad_request_params", ROOM_REFUSALS["room_used"]) from error
     connection.close()
     try:
-        joined = join(session)
+        joined = join(session, now=now)
     except ApiError as error:
         if session_fail(session_id=session.id, error=error, actor=actor):
             raise
@@ -132,7 +134,7 @@ def process_join_answer(session: ProtocolSession, joined: Joined) -> None:
     The session becomes ready if the room is full, and fails if another party has refused the call. Otherwise it waits.
     """
     if joined.refused:
-        refused = refused_error(joined.refused)
+        refused = refused_error(joined.refused, joined.refused_by)
         if session_fail(session_id=session.id, error=refused, actor="system"):
             raise refused
         return
@@ -167,10 +169,10 @@ def room_messages(*, rooms: Collection[str]) -> None:
     _wake("room = ANY(%s) AND state IN ('running', 'settling') AND NOT woken", [list(rooms)], polled=False)
 
 
-def room_refused(*, room: str, err_type: str) -> None:
+def room_refused(*, room: str, err_type: str, party: str | None = None) -> None:
     """End a room's sessions because another party has refused the call. Skip sessions that a worker has begun."""
     for session in ProtocolSession.objects.filter(room=room, state__in=UNSTARTED):
-        session_fail(session_id=session.id, error=refused_error(err_type), actor="system")
+        session_fail(session_id=session.id, error=refused_error(err_type, party), actor="system")
 
 
 def wake(session: ProtocolSession, *, polled: bool = False) -> None:
@@ -252,13 +254,14 @@ def session_fail(
     actor: str,
     lease: Lease | None = None,
     blame: Blame | None = None,
+    cause: str | None = None,
     tell: bool = True,
 ) -> bool:
     """End a failed session: destroy its encryption key, and answer its call with the error.
 
     Return whether the failure was recorded. A worker passes its ``lease`` of the session. Other callers can only end a
     session that no worker has begun. Raises LeaseLost if another worker has the session. ``tell``: whether to tell the
-    relay and the other parties.
+    relay and the other parties. They learn ``cause``, a code, or else the error's type.
 
     If the parties must still exchange receipts, the session continues in the state `settling`. Evidence in ``blame`` is
     recorded in the audit log and sent to the other parties.
@@ -270,7 +273,11 @@ def session_fail(
     # reference. Without a lease there is normally no key yet, because no worker has begun the session. If a database
     # restore has left one, `destroy_orphaned_keys` destroys it.
     if lease is not None and handler_of(session).durable:
-        session_material_destroy(session)
+        try:
+            session_material_destroy(session)
+        except KeystoreUnavailable:
+            if session.data_key is not None:
+                raise
     guard = Q(fence=lease.fence) if lease else Q(state__in=UNSTARTED, lease_until=None)
     ended: dict[str, Any] = {"state": State.FAILED, "finished_at": Now(), "lease_until": None, "fence": F("fence") + 1}
     request = session.operation.request_id if session.operation else ""
@@ -303,14 +310,37 @@ def session_fail(
     if blame and blame.evidence:
         send_evidence(session, blame.evidence)
     room_refused_us = isinstance(error, RoomRefused)
+    if tell and not room_refused_us:
+        report_failure(session, error, cause=cause, by_worker=lease is not None, goes_on=goes_on)
     # Don't leave the room if the client was asked to repeat the call (`retry_after`): the repeated call needs the room.
-    if tell and not goes_on and not (room_refused_us and error.retry_after is not None):
-        leave(session, refused=None if room_refused_us else error.err_type)
+    elif tell and not goes_on and error.retry_after is None:
+        leave(session)
     return True
 
 
-def leave(session: ProtocolSession, *, refused: str | None = None) -> None:
-    """Tell the relay that this party no longer needs the room. Errors of the relay are ignored.
+def report_failure(
+    session: ProtocolSession,
+    error: ApiError,
+    *,
+    cause: str | None = None,
+    by_worker: bool = False,
+    goes_on: bool = False,
+) -> bool:
+    """Report a failed session to the other parties. Return False if the relay does not answer.
+
+    Leave the room, unless the session ``goes_on`` to exchange receipts.
+    """
+    if session.kind != "sign":  # only for signatures does the relay pass on a refusal once the room is full
+        # A party that goes on has stored the attempt of a reshare. A party that still waits for hellos must not end
+        # by the notice, because it learns the attempt from the receipt that follows.
+        first_round = HELLO_ROUND + 1 if goes_on else HELLO_ROUND
+        if not send_notice(session, cause or error.err_type, round=first_round, sign=by_worker):
+            return False
+    return goes_on or leave(session, refused=error.err_type)
+
+
+def leave(session: ProtocolSession, *, refused: str | None = None) -> bool:
+    """Tell the relay that this party no longer needs the room. Return False if the relay does not answer.
 
     If this party has refused the call, ``refused`` is the type of its error. The relay passes it on to the other
     parties.
@@ -321,8 +351,10 @@ def leave(session: ProtocolSession, *, refused: str | None = None) -> None:
     try:
         if refused:
             group = group_of(session.share, session.room) if session.kind == "sign" else ""
-            size = session.room_size or 0  # this party may have failed before it could join
+            size = session.room_size or 0 if session.state == State.JOINING else 0  # the room may not exist yet
             client.refuse(session.room, party=party, err_type=refused, group=group, room_size=size)
         client.done(session.room, party=party)
-    except (RelayRefused, RelayUnavailable):
+    except (RelayRefused, RelayUnavailable) as error:
         log.info("relay_not_told", session=str(session.id))
+        return isinstance(error, RelayRefused)
+    return True

@@ -18,6 +18,7 @@ from keys.sessions.services import (
     UNSTARTED,
     missing_parties_error,
     process_join_answer,
+    report_failure,
     session_fail,
     wake,
     worker_lost_error,
@@ -37,6 +38,25 @@ def _end_lost_session(session: ProtocolSession) -> None:
         log.info("session_ended_meanwhile", session=str(session.id))
 
 
+def _end_overdue_sessions() -> int:
+    """End the sessions that have not begun by their deadline. Return their number.
+
+    Report them to the other parties, whose deadlines may be later. Otherwise the room could still fill, and they would
+    wait for this party's first message.
+    """
+    overdue = ProtocolSession.objects.filter(
+        finished_at=None, state__in=UNSTARTED, lease_until=None, deadline__lt=Now()
+    )
+    sessions, down = list(overdue.select_related("share__identity")[:500]), set[str]()
+    for session in sessions:
+        error = missing_parties_error(session)
+        ended = session_fail(session_id=session.id, error=error, actor="system", tell=False)
+        # Ask a relay that is down only once, because each call would delay the sweep.
+        if ended and session.relay not in down and not report_failure(session, error, cause="timed_out"):
+            down.add(session.relay)
+    return len(sessions)
+
+
 def sweep() -> int:
     """Continue or end sessions and calls that no process is working on. Return the number of items handled.
 
@@ -46,10 +66,7 @@ def sweep() -> int:
     found = operations.end_overdue() + abandoned.end_abandoned_calls()
     # With this condition, PostgreSQL uses the partial index `session_in_work` and doesn't read all ended sessions.
     unfinished = ProtocolSession.objects.filter(finished_at=None)
-    for session in unfinished.filter(state__in=UNSTARTED, lease_until=None, deadline__lt=Now())[:500]:
-        # Don't tell the other parties: their own calls end too, and a relay that is down would delay the sweep.
-        session_fail(session_id=session.id, error=missing_parties_error(session), actor="system", tell=False)
-        found += 1
+    found += _end_overdue_sessions()
     begun = Q(state__in=(State.READY, State.RUNNING, State.SETTLING))
     lost = Q(lease_until__lt=Now()) | Q(lease_until=None, woken=True)
     # Only signing sessions have a worker while they join. Other joining sessions have neither a lease nor the flag

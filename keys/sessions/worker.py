@@ -8,49 +8,38 @@ from uuid import UUID
 
 import structlog
 from django.conf import settings
-from django.db import InterfaceError, OperationalError, connection, transaction
+from django.db import connection, transaction
 from django.utils import timezone
 
+from audit import services as audit
 from keys import clock
+from keys.calls import operations
 from keys.models import ProtocolSession
 from keys.sessions.batches import hurry, member_of
-from keys.sessions.driver import Driver, NotAllJoined, Parked, Refused, TimedOut
+from keys.sessions.driver import Driver, NotAllJoined, Parked
+from keys.sessions.failure_notices import Notice
 from keys.sessions.handler import SessionHandler, handler_of, kinds_of
 from keys.sessions.lease import Lease, LeaseLost, claim, load_session
-from keys.sessions.message_log import RolledBack
+from keys.sessions.protocol_errors import EXPECTED, TRANSIENT_ERRORS, api_error, cause_of
 from keys.sessions.receipt_exchange import SETTLED, exchange_receipts
 from keys.sessions.rooms import JOIN_WAIT, join, refused_error
 from keys.sessions.services import leave, running_fields, session_fail, worker_lost_error
 from keys.shares.session_keys import session_material_destroy
-from keys.shares.storage import ShareUnusable
 from keys.stopping import check_running
 from keystore import KeystoreUnavailable
-from mpc.errors import Abort, Blame, ParameterMismatch, ProtocolError
-from mpc.identity import encode_keygen_id
+from mpc.errors import Blame, ProtocolError
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.postgres.rows import execute
 from vertex.requests import bound_request_id
 
 log = structlog.get_logger()
-# Errors that can end a protocol without a bug in the code. No stack trace is logged for them.
-EXPECTED = (ProtocolError, TimedOut, Refused, RolledBack, ShareUnusable, RelayRefused, RelayUnavailable, ApiError)
-# The names that error messages use for the protocol's parameters.
-PARAMETER_NAMES = {
-    "t": "threshold",
-    "n": "num_parties",
-    "identities": "the keygen ids",
-    "new_t": "new_threshold",
-    "new_identities": "the keygen ids",
-    "deletions_required": "deletions_required (all parties that state it must state the same value)",
-}
-# Temporary errors of this host or its keystore. Sessions that can be replayed are then retried, not ended.
-TRANSIENT_ERRORS = (OperationalError, InterfaceError, OSError, KeystoreUnavailable)
 State = ProtocolSession.State
 # The longest pause (seconds) before a waiting session is retried. The second value is for sessions that only wait for
 # the other parties to finish.
 MAX_PAUSE, MAX_PAUSE_SETTLED = 60.0, 600.0
 SETTLE_WAIT = 2.0  # seconds that a worker waits for the receipts that a key needs before it releases the session
+KEYSTORE_PATIENCE = timedelta(seconds=10)  # how long a session that has sent nothing waits for its keystore
 _busy_threads: defaultdict[str, set[int]] = defaultdict(set)  # by queue
 
 
@@ -132,7 +121,7 @@ def _join(session: ProtocolSession, lease: Lease, *, wait: float) -> None:
         if wait and not (joined.full or joined.refused):
             joined = join(session)  # now the relay will inform `listen` when the room is full
         if joined.refused:
-            raise refused_error(joined.refused)
+            raise refused_error(joined.refused, joined.refused_by)
     except ApiError as error:
         session_fail(session_id=session.id, error=error, actor="system", lease=lease)
         session.state = State.FAILED
@@ -152,7 +141,7 @@ def _run_protocol(session: ProtocolSession, handler: SessionHandler, lease: Leas
     try:
         handler.finish(session, lease, result)
     except ProtocolError as error:
-        session_fail(session_id=session.id, error=api_error(error), actor="system", lease=lease)
+        session_fail(session_id=session.id, error=api_error(error), actor="system", lease=lease, cause=cause_of(error))
 
 
 def _run_driver(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> Any:
@@ -161,7 +150,7 @@ def _run_driver(session: ProtocolSession, handler: SessionHandler, lease: Lease)
     If the protocol fails, end the session, set its state to `failed`, and return None. If not all parties have joined
     its room in time, return None too. The state is then still `joining`.
     """
-    proved: Blame | None = None
+    failure: Exception
     try:
         if session.state == State.READY:
             if handler.durable:  # signatures and exports check this when they release a share
@@ -178,17 +167,31 @@ def _run_driver(session: ProtocolSession, handler: SessionHandler, lease: Lease)
         return None
     except Blame as blame:
         handler.record_bans(session, blame)
-        failure, proved = api_error(blame), blame
+        failure = blame
     except EXPECTED as error:
-        failure = api_error(error)
+        failure = error
     except Exception as error:
-        if handler.durable and isinstance(error, TRANSIENT_ERRORS):
+        if handler.durable and _is_retried(session, handler, error):
             raise
         log.exception("session_crashed", session=str(session.id), kind=session.kind)
-        failure = api_error(error)
-    session_fail(session_id=session.id, error=failure, actor="system", lease=lease, blame=proved)
+        failure = error
+    proved, cause = failure if isinstance(failure, Blame) else None, cause_of(failure)
+    session_fail(
+        session_id=session.id, error=api_error(failure), actor="system", lease=lease, blame=proved, cause=cause
+    )
     session.state = State.FAILED
     return None
+
+
+def _is_retried(session: ProtocolSession, handler: SessionHandler, error: Exception) -> bool:
+    """Return whether a session that can be replayed waits until an error is over.
+
+    A session that has sent nothing waits only briefly for its keystore. It has nothing to lose, and the others wait.
+    """
+    if isinstance(error, KeystoreUnavailable) and session.data_key is None:
+        filled_at = session.deadline - handler.time_limit
+        return clock.now() < filled_at + KEYSTORE_PATIENCE
+    return isinstance(error, TRANSIENT_ERRORS)
 
 
 def _settle(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> None:
@@ -235,7 +238,24 @@ def _exchange(session: ProtocolSession, handler: SessionHandler, lease: Lease, *
     except (RelayRefused, RelayUnavailable) as error:
         raise Parked from error
     new = [handler.receive_statement(session, statement) for statement in exchanged.statements]
+    for notice in exchanged.notices:
+        if notice.signed and handler.call_needs_receipt_of(session, notice.party):
+            _fail_call(session, notice)
     return bool(exchanged.receipts or exchanged.unfinished or any(new))
+
+
+@transaction.atomic
+def _fail_call(session: ProtocolSession, notice: Notice) -> None:
+    """End the call of a key generation or import in which another party has failed after this one stored its share.
+
+    The share is kept and the session goes on. The other party may lie, and still let the key become active elsewhere.
+    """
+    error = notice.error(
+        "the key stays quarantined here: create new keys at all parties, and repeat the call with them"
+    )
+    if session.operation_id and operations.finish(operation_id=session.operation_id, error=error):
+        data = {"session": str(session.id), "error": error.err_type, "message": error.message}
+        audit.record(action=f"{session.kind}.failed", actor="system", subject=str(session.share_id), data=data)
 
 
 def seed_destroy(session: ProtocolSession, lease: Lease) -> None:
@@ -245,34 +265,6 @@ def seed_destroy(session: ProtocolSession, lease: Lease) -> None:
         lease.update(later=True, sealed_seed=None, data_key=None)
         execute("DELETE FROM keys_sessionmessage WHERE session_id = %s", [session.id])
     session.sealed_seed = session.data_key = None
-
-
-def api_error(error: Exception) -> ApiError:
-    """Return the error that the client gets for an exception that ended a protocol.
-
-    Where known, its message names the round and the parties that were missing or to blame.
-    """
-    if isinstance(error, ApiError):
-        return error
-    if isinstance(error, Blame):
-        names = ", ".join(sorted(encode_keygen_id(culprit) for culprit in error.culprits))
-        return ApiError("executor_result", f"{error.reason}; to blame: {names}")
-    if isinstance(error, ParameterMismatch):
-        field = PARAMETER_NAMES.get(error.field, error.field)
-        return ApiError("executor_result", f"parameters differ: {field}. Repeat the call with equal ones in a new room")
-    if isinstance(error, Abort):
-        return ApiError("executor_result", f"aborted, nobody is to blame: {error}")
-    if isinstance(error, RelayUnavailable | RelayRefused):
-        return ApiError("executor_result", f"the relay did not deliver the messages of this session: {error}")
-    if isinstance(error, EXPECTED):
-        return ApiError("executor_result", str(error))
-    if isinstance(error, KeystoreUnavailable):
-        return ApiError("not_ready", "the keystore does not answer; nothing was changed")
-    if isinstance(error, TRANSIENT_ERRORS):
-        return ApiError(
-            "executor_result", "this vertex could not use its database or disk; repeat the call with a new room"
-        )
-    return ApiError("internal_problem", "an error ended the session: see the worker's log; nothing was changed")
 
 
 def _pause(session: ProtocolSession) -> timedelta:

@@ -22,6 +22,7 @@ from keys.request_fields import PageSerializer, stray_in_uuid
 from keys.selectors import READERS, page_after
 from keys.sessions.rooms import Room
 from keys.sessions.services import report_refusal, session_cancel
+from keys.views.invalid_calls import report_invalid_call
 from keys.views.refusals import RecordingView
 from keys.views.request_check import check_request
 from vertex.auth import IsAdmin, IsUser
@@ -70,7 +71,17 @@ class UserView(ApiView):
     scheme = ""
 
 
-class ProtocolCall(UserView):
+class RoomCall(UserView):
+    """A user's call that names a relay room. If the call is invalid, the other parties in the room learn it at once."""
+
+    signs = False
+
+    def handle_exception(self, exc: Exception) -> Response:
+        report_invalid_call(self.request, exc, signs=self.signs)
+        return super().handle_exception(exc)
+
+
+class ProtocolCall(RoomCall):
     """A user's call that takes part in a protocol with other parties. They meet in a relay room that the call names."""
 
     def perform(
@@ -91,7 +102,7 @@ class ProtocolCall(UserView):
 
         def begin(operation: Operation, deadline: datetime) -> None:
             room = Room.take(fields, deadline)
-            with report_refusal(room):
+            with report_refusal(room, user_in(request)):
                 start(user=user_in(request), operation=operation, scheme=self.scheme, room=room, **fields)
 
         name = f"{self.scheme}.{action}"

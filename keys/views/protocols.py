@@ -33,7 +33,7 @@ from keys.services.batch_signing import batch_request
 from keys.services.keygen import keygen_request
 from keys.services.signing import sign_request, signing_cancel, signing_unfinished_error
 from keys.shares.permissions import possible_errors
-from keys.views.base import ProtocolCall, UserView, valid
+from keys.views.base import ProtocolCall, RoomCall, UserView, valid
 from vertex.openapi import Empty, protocol_call
 
 SIGN_REFUSALS = (
@@ -80,6 +80,8 @@ class Keygen(ProtocolCall):
 class Sign(ProtocolCall):
     """The common part of the views that sign a single message. Each scheme has its own view."""
 
+    signs = True
+
     def sign(self, request: Request, serializer: type[SignSerializer]) -> Response:
         """Sign with the other signers in the room."""
         fields = valid(serializer, request.data)
@@ -123,8 +125,10 @@ class Bip340Sign(Sign):
         return self.sign(request, Bip340SignSerializer)
 
 
-class BatchSign(UserView):
+class BatchSign(RoomCall):
     """The common part of the views that sign a batch. Each scheme has its own view."""
+
+    signs = True
 
     def sign(self, request: Request, serializer: type[BatchSerializer]) -> Response:
         """Sign all requests with the other signers, who meet in one room for all requests or in one for each."""

@@ -8,7 +8,7 @@ local ME, PROCESS, PROTOCOL, FIRST = ARGV[2], ARGV[11], ARGV[13], 14
 if not room.size then return {'room_not_found'} end
 if room.ended then return {'room_used'} end
 if room['by:' .. ME] ~= USED then return {'not_joined'} end
-local refused = room['refused:' .. room.group]
+local refused = refusal(room.group)
 
 if room.kind == 'sign' then
   if (room.process or PROCESS) ~= PROCESS then
@@ -19,7 +19,11 @@ if room.kind == 'sign' then
   return {'', '', unpack(claim(PROCESS, refused))}
 end
 
-local fresh, seen, bytes = {}, {}, 0
+-- A slot is a list in msgpack, whose first item is the session.
+local FAILURE = string.char(0x94, 0xa0 + #FAILURE_SLOT) .. FAILURE_SLOT
+local function is_failure(slot) return slot:sub(1, #FAILURE) == FAILURE end
+
+local fresh, seen, bytes, failed = {}, {}, 0, false
 for i = FIRST, #ARGV, 3 do
   local slot, body = ARGV[i], ARGV[i + 2]
   local old = seen[slot] or redis.call('HGET', BODIES, slot)
@@ -27,6 +31,7 @@ for i = FIRST, #ARGV, 3 do
     seen[slot] = body
     fresh[#fresh + 1] = i
     bytes = bytes + #slot + #body
+    failed = failed or is_failure(slot)
   elseif old ~= body then
     return {'slot_taken'}
   end
@@ -53,8 +58,10 @@ if #fresh > 0 then
   for party, inbox in pairs(pairs_of(PARTIES)) do
     local new = (addressed[''] or 0) + (addressed[party] or 0)
     if party ~= ME and new > 0 then
-      -- Wake the party's request only when it lacks no more messages.
-      if redis.call('HINCRBY', ROOM, 'lacks:' .. party, -new) <= 0 then names[#names + 1] = 'room:' .. UUID .. ':' .. party end
+      -- Wake the party's request only when it lacks no more messages, or when some of them may never come.
+      if redis.call('HINCRBY', ROOM, 'lacks:' .. party, -new) <= 0 or failed then
+        names[#names + 1] = 'room:' .. UUID .. ':' .. party
+      end
       if tonumber(room['reads:' .. party] or 0) < NOW then notify(inbox, '{"room":"' .. UUID .. '","event":"message"}') end
     end
   end
@@ -71,17 +78,20 @@ end
 
 local age, position, start = epoch(ARGV[6]), '0-0', '-'
 if age == ARGV[3] then position, start = ARGV[4], '(' .. ARGV[4] end
-local entries, mine = redis.call('XRANGE', LOG, start, '+'), {}
+local entries, mine, urgent = redis.call('XRANGE', LOG, start, '+'), {}, refused
 for _, entry in ipairs(entries) do
   local sender, receiver = entry[2][4], entry[2][6]
-  if sender ~= ME and (receiver == '' or receiver == ME) then mine[#mine + 1] = entry end
+  if sender ~= ME and (receiver == '' or receiver == ME) then
+    mine[#mine + 1] = entry
+    urgent = urgent or is_failure(entry[2][2])
+  end
 end
 local answer = {'', age, position, refused or ''}
 -- A party that waits for messages needs no news in its inbox. Nor does one that has just got all it wanted, because it
 -- computes and then asks again. News are sent again when a wait has run out.
 local lacks = ARGV[5] - #mine
 redis.call('HSET', ROOM, 'lacks:' .. ME, lacks, 'reads:' .. ME, ARGV[5] == '0' and 0 or NOW + ARGV[12])
-if lacks > 0 and not refused then return answer end
+if lacks > 0 and not urgent then return answer end
 
 local size = 0
 for _, entry in ipairs(mine) do

@@ -1,4 +1,5 @@
--- Arguments: uuid, party, inbox, kind, until, smallest and largest size, longest wait, seconds that a full room lives,
+-- Arguments: uuid, party, inbox, kind, seconds that the party waits, smallest and largest size, longest wait,
+-- seconds that a full room lives,
 -- group, id of the relay's process, 1 if the request waits in this process until the room is full or else 0,
 -- size of the room to create if there is none or else 0, limit on rooms, 1 if the party speaks protocol 1 or else 0,
 -- the beginnings of the ids of the key's parties (comma separated)
@@ -20,7 +21,7 @@ if room.kind == 'sign' and ARGV[4] == 'sign' and room.group ~= ARGV[10] and (SPE
   end
   return {'other_release'}
 end
-local refused = room['refused:' .. ARGV[10]]
+local refused = refusal(ARGV[10])
 if room.ended and (room.filled or not refused) then return {'room_used'} end
 if room.kind and (room.kind ~= ARGV[4] or room.group ~= ARGV[10]) then return {'room_kind'} end
 local size = tonumber(room.size)
@@ -70,7 +71,7 @@ if not refused then
       end
     end
   elseif not room.filled then
-    local wait = math.min(tonumber(ARGV[5]), NOW + ARGV[8])
+    local wait = NOW + math.min(tonumber(ARGV[5]), tonumber(ARGV[8]))
     if room.kind then wait = math.max(wait, tonumber(room.expires)) end
     keep_until(wait)
     if ARGV[12] == '1' then

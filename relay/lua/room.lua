@@ -30,10 +30,18 @@ local function wake_parties()
   wake(names)
 end
 
--- Store the refusal of a group, and report it to all parties but `sender`.
-local function refuse(group, err_type, sender)
+-- Return the error type of a group's refusal, and after a space its party if it names one. Return nil if there is none.
+local function refusal(group)
+  local err_type, party = room['refused:' .. group], room['refuser:' .. group]
+  return err_type and party and err_type .. ' ' .. party or err_type
+end
+
+-- Store the refusal of a group, and report it to all parties but `sender`. If `named`, they learn the sender.
+local function refuse(group, err_type, sender, named)
   redis.call('HSET', ROOM, 'refused:' .. group, err_type)
-  local news = '{"room":"' .. UUID .. '","event":"refused","err_type":"' .. err_type .. '"}'
+  if named then redis.call('HSET', ROOM, 'refuser:' .. group, sender) end
+  local by = named and '","refused_by":"' .. sender or ''
+  local news = '{"room":"' .. UUID .. '","event":"refused","err_type":"' .. err_type .. by .. '"}'
   for party, inbox in pairs(pairs_of(PARTIES)) do
     if party ~= sender then notify(inbox, news) end
   end

@@ -235,6 +235,10 @@ class ReshareHandler(SessionHandler):
         self._store_attempt(session, lease, attempt, run=Run.FAILED)
         raise Abort(f"{encode_keygen_id(early.party)} has aborted: it received all hellos, but this party did not")
 
+    def call_needs_receipt_of(self, session: ProtocolSession, party: bytes) -> bool:
+        """Return False, because the call is answered before the receipts. The commit rule handles failed parties."""
+        return False
+
     def receive_statement(self, session: ProtocolSession, statement: bytes) -> bool:
         return preimages.store_preimage(session.reshare, statement)
 

@@ -193,7 +193,8 @@ def test_party_that_joins_a_refused_room_gets_the_reason_but_no_place(relay: Rel
     room = relay.create_room(2)
     relay.refuse(room, party=alice.id, err_type="key_id_not_exists")
     relay.refuse(room, party=alice.id, err_type="a_second_hint")
-    assert bob.join(room) == Joined(full=False, room_size=2, joined=0, refused="key_id_not_exists", filled=None)
+    reason = {"refused": "key_id_not_exists", "refused_by": alice.id}
+    assert bob.join(room) == Joined(full=False, room_size=2, joined=0, filled=None, **reason)
     with refused("not_joined"):
         relay.exchange(room, party=bob.id)
 
@@ -241,7 +242,7 @@ def test_refusals_of_strangers_do_not_fill_the_memory(relay: Relay, memory: redi
     room = relay.create_room(2)
     for number in range(50):
         relay.refuse(room, party=alice.id, err_type="x", group=f"{number:04x}")
-    assert memory.hlen(f"relay:room:{room}") <= 12
+    assert memory.hlen(f"relay:room:{room}") <= 4 + 2 * 8, "at most 8 refusals, each with its party"
 
 
 def test_first_party_creates_the_room_if_it_states_the_size(relay: Relay, alice: Party, bob: Party) -> None:

@@ -158,7 +158,8 @@ def handle_news(news: Sequence[News]) -> None:
         if each.event == "full":
             call_safely(partial(sessions.room_full, room=each.room, filled=each.filled, size=each.room_size))
         elif each.event == "refused":
-            call_safely(partial(sessions.room_refused, room=each.room, err_type=each.err_type or "unknown"))
+            err_type = each.err_type or "unknown"
+            call_safely(partial(sessions.room_refused, room=each.room, err_type=err_type, party=each.refused_by))
     if rooms := {each.room for each in news if each.event == "message"}:
         call_safely(partial(sessions.room_messages, rooms=rooms))
 

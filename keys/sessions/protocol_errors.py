@@ -1,0 +1,73 @@
+"""The errors and causes that the caller and the other parties get for an exception that has ended a protocol."""
+
+import re
+
+from django.db import InterfaceError, OperationalError
+
+from keys.sessions.driver import Refused, TimedOut
+from keys.sessions.failure_notices import PartyFailed
+from keys.sessions.message_log import RolledBack
+from keys.shares.storage import ShareUnusable
+from keystore import KeystoreError, KeystoreUnavailable
+from mpc.errors import Abort, Blame, ParameterMismatch, ProtocolError
+from mpc.identity import encode_keygen_id
+from relay.client import RelayRefused, RelayUnavailable
+from vertex.errors import ApiError
+
+# Errors that can end a protocol without a bug in the code. No stack trace is logged for them.
+EXPECTED = (ProtocolError, TimedOut, Refused, RolledBack, ShareUnusable, RelayRefused, RelayUnavailable, ApiError)
+# The names that error messages use for the protocol's parameters.
+PARAMETER_NAMES = {
+    "t": "threshold",
+    "n": "num_parties",
+    "identities": "the keygen ids",
+    "new_t": "new_threshold",
+    "new_identities": "the keygen ids",
+    "deletions_required": "deletions_required (all parties that state it must state the same value)",
+}
+# Temporary errors of this host or its keystore. Sessions that can be replayed are then retried, not ended.
+TRANSIENT_ERRORS = (OperationalError, InterfaceError, OSError, KeystoreUnavailable)
+_CAUSES = (
+    (PartyFailed, "another_party_failed"),
+    (Blame, "blames_a_party"),
+    (ProtocolError, "protocol_aborted"),
+    (TimedOut, "timed_out"),
+    (RolledBack, "restored_or_upgraded"),
+    (KeystoreError | ShareUnusable, "keystore_error"),
+    (RelayRefused | RelayUnavailable, "relay_error"),
+)
+
+
+def api_error(error: Exception) -> ApiError:
+    """Return the error that the client gets for an exception that ended a protocol.
+
+    Where known, its message names the round and the parties that were missing or to blame.
+    """
+    if isinstance(error, ApiError):
+        return error
+    if isinstance(error, Blame):
+        names = ", ".join(sorted(encode_keygen_id(culprit) for culprit in error.culprits))
+        return ApiError("executor_result", f"{error.reason}; to blame: {names}")
+    if isinstance(error, ParameterMismatch):
+        field = PARAMETER_NAMES.get(error.field, error.field)
+        return ApiError("executor_result", f"parameters differ: {field}. Repeat the call with equal ones in a new room")
+    if isinstance(error, Abort):
+        return ApiError("executor_result", f"aborted, nobody is to blame: {error}")
+    if isinstance(error, RelayUnavailable | RelayRefused):
+        return ApiError("executor_result", f"the relay did not deliver the messages of this session: {error}")
+    if isinstance(error, EXPECTED):
+        return ApiError("executor_result", str(error))
+    if isinstance(error, KeystoreUnavailable):
+        return ApiError("not_ready", "the keystore does not answer; nothing was changed")
+    if isinstance(error, TRANSIENT_ERRORS):
+        return ApiError(
+            "executor_result", "this vertex could not use its database or disk; repeat the call with a new room"
+        )
+    return ApiError("internal_problem", "an error ended the session: see the worker's log; nothing was changed")
+
+
+def cause_of(error: Exception) -> str:
+    """Return the code that the other parties get. It has no details, because policies are each company's own matter."""
+    if isinstance(error, ParameterMismatch):
+        return f"{re.split('[^a-z_]', error.field)[0]}_differs"
+    return next((cause for kind, cause in _CAUSES if isinstance(error, kind)), api_error(error).err_type)

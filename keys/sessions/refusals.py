@@ -1,0 +1,45 @@
+"""Hints by which a vertex reports that it refuses a call, and so will never join the call's room."""
+
+from contextlib import suppress
+
+import structlog
+
+from keys.models import ApiUser, KeyShare, ProtocolSession
+from keys.selectors import key_of
+from keys.sessions import relays
+from keys.sessions.rooms import Room, group_of
+from relay.client import NOBODY, RelayRefused, RelayUnavailable
+from vertex.errors import ApiError
+
+log = structlog.get_logger()
+
+
+def send_refusal(room: Room, err_type: str, *, user: ApiUser | None, signs: bool = False, repeat: bool = True) -> bool:
+    """Report to the parties in a room that this vertex refuses a call. Return False if the relay does not answer.
+
+    The hint names the party if the call's key belongs to ``user``. ``signs``: whether the call is for a signature whose
+    group is not known yet. ``repeat``: whether to wait for a relay that restarts.
+    """
+    key = _key_of(room, user)
+    if key is not None and ProtocolSession.objects.filter(share=key, room=room.uuid, finished_at=None).exists():
+        return True  # an earlier call of this party takes part
+    try:
+        relays.relay(relays.resolve(room.relay_address)).refuse(
+            room.uuid,
+            party=bytes(key.identity.public).hex() if key else NOBODY,
+            err_type=err_type,
+            group=group_of(key, room.uuid) if key and signs else room.group,
+            room_size=room.size or 0,
+            repeat=repeat,
+        )
+    except (ApiError, RelayRefused, RelayUnavailable) as error:
+        log.info("room_not_told", room=room.uuid)
+        return not isinstance(error, RelayUnavailable)
+    return True
+
+
+def _key_of(room: Room, user: ApiUser | None) -> KeyShare | None:
+    with suppress(ApiError):
+        if user is not None and room.key_id is not None:
+            return key_of(user=user, key_id=room.key_id)
+    return None
