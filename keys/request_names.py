@@ -6,18 +6,19 @@ synonym of a known field, if it stands at the wrong level, or if only another ro
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from itertools import islice
 from typing import Any, ClassVar
 
 from rest_framework import serializers
 
 from keys.request_synonyms import FREE_FORM, SYNONYMS
-from vertex_input.names import letters, near_miss
+from vertex_input.names import LONGEST, letters, near_miss
 
 MAX_UNKNOWN = 100  # unknown fields in one object
 MAX_ITEMS = 1000  # items that are compared with a field beside their list; longer lists are refused anyway
 WRAPPER_DEPTH = 3  # levels of an unknown object in which known fields are searched
+_letters = lru_cache(maxsize=256)(letters)
 _EMPTY: tuple[Any, ...] = (None, "", [], {})
 
 
@@ -47,19 +48,25 @@ class Names:
     def __init__(self, names: Iterable[str], synonyms: Mapping[str, str]) -> None:
         self.names = frozenset(names)
         self._plain = {letters(name): name for name in self.names}
+        # One slip keeps the first or the last letter, and nearly the length. This spares most comparisons.
+        self._outlines = {(len(each) + more, each[at]) for each in self._plain for more in (-1, 0, 1) for at in (0, -1)}
         self._synonyms = {letters(each): name for name in sorted(self.names) for each in synonyms.get(name, "").split()}
 
     def spelt(self, given: str) -> str | None:
         """Return the name that `given` is, or of which it is a near miss."""
-        return given if given in self.names else near_miss(given, self.names)
+        if given in self.names:
+            return given
+        typed = _letters(given[:LONGEST])
+        possible = (len(typed), typed[:1]) in self._outlines or (len(typed), typed[-1:]) in self._outlines
+        return near_miss(given, self.names) if possible else None
 
     def plain(self, given: str) -> str | None:
         """Return the name that differs from `given` at most in case and separators."""
-        return self._plain.get(letters(given))
+        return self._plain.get(_letters(given[:LONGEST]))
 
     def meant(self, given: str) -> str | None:
         """Return the name that `given` is, or of which it is a near miss or a synonym."""
-        return self.plain(given) or self._synonyms.get(letters(given)) or self.spelt(given)
+        return self.plain(given) or self._synonyms.get(_letters(given[:LONGEST])) or self.spelt(given)
 
 
 class RequestSerializer(serializers.Serializer[Any]):
@@ -127,7 +134,7 @@ class RequestSerializer(serializers.Serializer[Any]):
             return True
         return bool(data[meant] != value and (not self.fields[meant].required or self.known.spelt(name)))
 
-    def _is_lost_inside(self, field: str, meant: str, value: Any, data: Mapping[str, Any], name: str = "") -> bool:
+    def _is_lost_inside(self, field: str, meant: str, value: Any, data: Mapping[str, Any], name: str) -> bool:
         """Return whether a value for the field `meant` of the objects in `field` would be lost."""
         held, child = data.get(field), self._children.get(field)
         items = held[:MAX_ITEMS] if isinstance(held, list) and held else [held]
@@ -153,6 +160,9 @@ class RequestSerializer(serializers.Serializer[Any]):
             return f"Send `{meant}` one level further out."
         return None
 
+    def _is_required_inside(self, field: str, name: str) -> bool:
+        return field in self._children and self._children[field].fields[name].required
+
     def _inward(self, meant: str, field: str) -> str:
         return f"Send `{meant}` inside {'each item of ' if hasattr(self.fields[field], 'min_length') else ''}`{field}`."
 
@@ -161,7 +171,7 @@ class RequestSerializer(serializers.Serializer[Any]):
             if (meant := self.known.plain(given)) and self._is_lost(meant, value, data):
                 return f"Unknown field, which contains `{meant}`. Send `{meant}` without this wrapper."
             for field, names in self._inner.items():
-                if (meant := names.plain(given)) and self._is_lost_inside(field, meant, value, data):
+                if (meant := names.plain(given)) and value is not None and not self._is_required_inside(field, meant):
                     return f"Unknown field, which contains `{meant}`. {self._inward(meant, field)}"
             if (meant := self._unsupported_names.plain(given)) and self._unsupported[meant].refuses(value):
                 return f"Unknown field, which contains `{meant}`. {self._unsupported[meant].message}"

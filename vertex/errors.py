@@ -13,6 +13,7 @@ from uuid import UUID
 import psycopg
 import redis
 import structlog
+from django.conf import settings
 from django.core import exceptions as django_exceptions
 from django.db import InterfaceError, OperationalError, ProgrammingError
 from django.db.models import Model, QuerySet
@@ -170,6 +171,9 @@ def as_api_error(exc: Exception) -> ApiError:
             return ApiError("bad_request_params", "; ".join(faults))
         case exceptions.APIException() if exc.status_code < status.HTTP_500_INTERNAL_SERVER_ERROR:
             return ApiError("bad_request_params", str(exc.detail))
+        case django_exceptions.TooManyFieldsSent():
+            most = settings.DATA_UPLOAD_MAX_NUMBER_FIELDS
+            return ApiError("bad_request_params", f"the query has more than {most} parameters")
         case django_exceptions.SuspiciousOperation() | django_exceptions.BadRequest():
             return ApiError("bad_request_params", "the request is malformed")
     if is_backend_down(exc):

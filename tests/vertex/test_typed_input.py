@@ -60,6 +60,7 @@ REFUSED = [
     ("POST /api-keys", {"scopes": ["read"]}, "no scope"),
     ("POST /webhooks", HOOK | {"events": {"share.active": False}}, "must be a JSON list"),
     ("POST /webhooks", HOOK | {"event_types": ["x"]}, "Its name is `events`"),
+    ("GET /keys?" + "a=1&" * 1001, None, "more than 1000 parameters"),
     ("GET /keys?page=2", None, "follow `next`"),
     ("GET /keys?limit=1&limit=2", None, "given twice"),
 ]
@@ -169,6 +170,14 @@ def test_id_in_a_path_may_have_white_space_but_no_invisible_character(alice):
     key = str(new_active_key(alice).id)
     assert alice.call(f"GET /keys/{key}%0D%20").json()["key_id"] == key
     assert "U+200B" in alice.call("GET /keys/" + quote(f"{key}\u200b")).json()["err_msg"]
+
+
+def test_events_are_found_by_every_spelling_of_an_id(alice, admin):
+    user = str(alice.user.id)
+    clean = admin.call(f"GET /audit/events?subject={user}").json()["results"]
+    assert clean
+    for typed in (user.upper(), user.replace("-", ""), f"{user}%0D%0A"):
+        assert admin.call(f"GET /audit/events?subject={typed}").json()["results"] == clean, typed
 
 
 def test_console_without_slash_redirects(client):
