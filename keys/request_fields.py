@@ -11,7 +11,8 @@ from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
 from keys.request_names import MAX_UNKNOWN, RequestSerializer, Unsupported
-from mpc.derive import MAX_PATH, parse_path
+from mpc.derive import parse_path
+from mpc.wire import MAX_PATH
 from vertex.errors import MAX_ERRORS
 
 MAX_NAME = 200

@@ -53,7 +53,7 @@ def declared(view: type[APIView], method: str) -> Declared:
 
 def check_request(view: APIView, request: Request) -> None:
     """Raise ApiError or ValidationError if the view would ignore something from which the caller expects an effect."""
-    wanted = declared(type(view), str(request.method))
+    wanted = declared(type(view), str(request.method))  # type: ignore[arg-type]  # classes are hashable
     if wanted.headers:
         _check_headers(request.META, wanted.headers)
     if request.META.get("QUERY_STRING"):
