@@ -2,6 +2,7 @@
 
 from keys.calls.sealed_secrets import box_renew
 from keys.host_changes import check_rules
+from keys.keystore_watch import watch_keystore
 from keys.policies.external import question_task
 from keys.services.audit_head import head_task
 from keys.services.backup import backup_export
@@ -23,4 +24,5 @@ __all__ = [
     "party_list_task",
     "question_task",
     "send_task",
+    "watch_keystore",
 ]

@@ -24,6 +24,13 @@ class KeystoreUnavailable(KeystoreError):
     """
 
 
+class LoginRefused(KeystoreClosed, KeystoreUnavailable):
+    """The token or Vault has refused the login, or could lock this vertex out at another attempt.
+
+    A worker doesn't start with this error. A running one keeps its work, because an operator can mend the login.
+    """
+
+
 class KeyGone(KeystoreError):
     """The data key doesn't exist or was destroyed, so the data that it encrypted can't be read any more."""
 

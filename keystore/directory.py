@@ -159,6 +159,12 @@ class Directory:
             self._check_present()
             return sorted(name for name in _list(self._fd) if name.startswith(prefix) and _NAME.match(name))
 
+    @contextmanager
+    def locked(self, name: str, wait: float) -> Iterator[None]:
+        """Hold a lock that all processes share. No file may have its name. `wait` is in seconds."""
+        with _translate_os_errors, locked(self._fd, name, wait):
+            yield
+
     def _check_present(self) -> None:
         """Raise KeystoreUnavailable if the directory was removed, because its files would seem to be destroyed."""
         if os.fstat(self._fd).st_nlink == 0:

@@ -19,21 +19,21 @@ _BUSY = (errno.EAGAIN, errno.EACCES)
 
 
 @contextmanager
-def locked(directory: int, name: str) -> Iterator[None]:
-    """Hold the lock of `name` in an open directory. Raises KeystoreUnavailable if the lock isn't free within 5 s."""
+def locked(directory: int, name: str, wait: float | None = None) -> Iterator[None]:
+    """Hold the lock of `name` in an open directory. Raises KeystoreUnavailable after `wait` seconds (default: 5)."""
     flags = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
     fd = os.open(LOCK_FILE, flags, 0o600, dir_fd=directory)
     try:
-        _acquire(fd, int.from_bytes(hashlib.sha256(name.encode()).digest()[:7], "big"))
+        _acquire(fd, int.from_bytes(hashlib.sha256(name.encode()).digest()[:7], "big"), wait or WAIT_SECONDS)
         yield
     finally:
         os.close(fd)
 
 
-def _acquire(fd: int, start: int) -> None:
+def _acquire(fd: int, start: int, wait: float) -> None:
     # The fields of C's `struct flock`: type, whence, start, length, pid.
     request = struct.pack("@hhqqi0q", fcntl.F_WRLCK, os.SEEK_SET, start, 1, 0)
-    deadline = time.monotonic() + WAIT_SECONDS
+    deadline = time.monotonic() + wait
     while True:
         try:
             # This lock belongs to the open file and not to the process, so it also works between threads.
@@ -44,6 +44,6 @@ def _acquire(fd: int, start: int) -> None:
                 raise
         if time.monotonic() > deadline:
             raise KeystoreUnavailable(
-                f"a record of the keystore stayed locked for {WAIT_SECONDS:g} s: check the disk and suspended processes"
+                f"a record of the keystore stayed locked for {wait:g} s: check the disk and suspended processes"
             )
         time.sleep(_PAUSE_SECONDS)

@@ -13,6 +13,7 @@ from django.dispatch import receiver
 
 from keystore.base import Keystore, KeystoreClosed
 from keystore.files import FileKeystore
+from keystore.pin_guard import PinGuard
 from keystore.pkcs11 import Pkcs11Keystore
 from keystore.sealing import MasterKeys
 from keystore.token import Token, TokenAccess
@@ -48,20 +49,40 @@ def keystore() -> Keystore:
     Raises KeystoreClosed if the settings are wrong or lack the master key, which only workers have. Raises
     KeystoreUnavailable if the keystore doesn't answer.
     """
-    config = _read_settings()
-    if not config.master_key:
-        raise KeystoreClosed("VERTEX_MASTER_KEY is not set; run this in a worker's environment")
     # The process id is part of the cache key because locks, connections and logins don't survive a fork.
-    return _open(config, os.getpid())
+    return _open(_read_settings(), os.getpid())
+
+
+def retry_login(*, final_try: bool) -> None:
+    """Forget that the configured PIN or secret id was refused, and log in once. Raises the errors of `keystore`.
+
+    `final_try` allows the last attempt before a PKCS#11 token locks.
+    """
+    config = _read_settings()
+    masters = _masters(config)
+    if config.kind == "pkcs11":
+        guard = _pin_guard(config, masters)
+        guard.forget(config.pkcs11.label, config.pkcs11.current_pin())
+        Token(config.pkcs11, guard, final_try=final_try)
+    elif config.kind == "vault":
+        _vault_client(config).retry_login()
+    else:
+        raise KeystoreClosed("only a keystore of the kind pkcs11 or vault has a login; check VERTEX_KEYSTORE_KIND")
 
 
 @lru_cache(maxsize=4)
 def _open(config: Config, process: int) -> Keystore:
+    masters = _masters(config)
     opener = _OPENERS.get(config.kind)
     if opener is None:
         raise KeystoreClosed(f"VERTEX_KEYSTORE_KIND must be one of {', '.join(_OPENERS)}")
-    masters = MasterKeys(_key(config.master_key), _key(config.other_master_key) if config.other_master_key else None)
     return opener(config, masters)
+
+
+def _masters(config: Config) -> MasterKeys:
+    if not config.master_key:
+        raise KeystoreClosed("VERTEX_MASTER_KEY is not set; run this in a worker's environment")
+    return MasterKeys(_key(config.master_key), _key(config.other_master_key) if config.other_master_key else None)
 
 
 def _files(config: Config, masters: MasterKeys) -> Keystore:
@@ -69,15 +90,24 @@ def _files(config: Config, masters: MasterKeys) -> Keystore:
 
 
 def _pkcs11(config: Config, masters: MasterKeys) -> Keystore:
+    token = Token(config.pkcs11, _pin_guard(config, masters))
+    return Pkcs11Keystore(_directory(config), token, masters)
+
+
+def _pin_guard(config: Config, masters: MasterKeys) -> PinGuard:
     if not (config.pkcs11.module and config.pkcs11.label and config.pkcs11.pin):
         raise KeystoreClosed("set VERTEX_PKCS11_MODULE, VERTEX_PKCS11_TOKEN and VERTEX_PKCS11_PIN")
-    return Pkcs11Keystore(_directory(config), Token(config.pkcs11), masters)
+    return PinGuard(_directory(config), masters)
 
 
 def _vault(config: Config, masters: MasterKeys) -> Keystore:
+    return VaultKeystore(_vault_client(config), config.places, masters)
+
+
+def _vault_client(config: Config) -> VaultClient:
     if not config.vault.url.startswith("https://") and not config.insecure_http:
         raise KeystoreClosed("VERTEX_VAULT_URL must begin with https://")
-    return VaultKeystore(VaultClient(config.vault), config.places, masters)
+    return VaultClient(config.vault)
 
 
 _OPENERS: dict[str, Callable[[Config, MasterKeys], Keystore]] = {"files": _files, "pkcs11": _pkcs11, "vault": _vault}

@@ -36,6 +36,7 @@ class Pkcs11Keystore:
         if not self.keys.has_marker():
             raise KeystoreClosed("this token does not hold the keys of this keystore: check VERTEX_PKCS11_TOKEN")
         self.journal = FileJournal(self._root.parts["journal"], Sealer(masters, self.id, "journal"))
+        self._sealed = (self.journal, token.guard.records) if token.guard else (self.journal,)
 
     def __repr__(self) -> str:
         return f"Pkcs11Keystore({self.id})"
@@ -45,14 +46,14 @@ class Pkcs11Keystore:
 
         The token's keys are not included, because they are not encrypted under a master key.
         """
-        return [*self.journal.stale(), *self._root.stale()]
+        return [*(name for part in self._sealed for name in part.stale()), *self._root.stale()]
 
     def reseal(self) -> Iterator[str]:
         """Encrypt all records again under the current master key.
 
         Yield the name of each record once it is stored.
         """
-        return reseal((self.journal,), self._root)
+        return reseal(self._sealed, self._root)
 
 
 class Pkcs11Keys:

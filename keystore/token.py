@@ -9,10 +9,12 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from keystore.base import KeystoreClosed, KeystoreUnavailable
+from keystore.pin_guard import PinGuard
+from keystore.token_login import TokenAccess as TokenAccess
+from keystore.token_login import TokenLogin
 
 NONCE = 12
 _TAG_BITS = 128
@@ -21,15 +23,6 @@ WAIT_SECONDS = 10.0
 _initialised: dict[str, int] = {}  # id of the process that initialised a library, by the library's path
 _locks: dict[str, threading.Lock] = defaultdict(threading.Lock)  # one lock for each library, by the library's path
 os.register_at_fork(after_in_child=_locks.clear)
-
-
-@dataclass(frozen=True)
-class TokenAccess:
-    """The path of the vendor's PKCS#11 library, the token's label and the user's PIN."""
-
-    module: str
-    label: str
-    pin: str = field(repr=False)
 
 
 class Place(NamedTuple):
@@ -43,15 +36,20 @@ class Place(NamedTuple):
 
 
 class Token:
-    """A PKCS#11 token. Its keys are found by label and id (bytes). Raises KeystoreClosed, KeystoreUnavailable."""
+    """A PKCS#11 token. Its keys are found by label and id (bytes). Raises KeystoreClosed, KeystoreUnavailable.
 
-    def __init__(self, access: TokenAccess) -> None:
+    Without `guard` a refused PIN is tried again at each call. `final_try` allows the token's last attempt.
+    """
+
+    def __init__(self, access: TokenAccess, guard: PinGuard | None = None, *, final_try: bool = False) -> None:
         try:
             import pkcs11
         except ImportError:
             raise KeystoreClosed("install python-pkcs11, which a keystore in a PKCS#11 token needs") from None
         self._pkcs11: Any = pkcs11
         self._access = access
+        self.guard = guard
+        self._login = TokenLogin(pkcs11, access, guard, final_try=final_try)
         self._session: Any = None
         with self._locked_session():
             pass  # log in now, so that a wrong PIN is reported at once
@@ -181,19 +179,12 @@ class Token:
             lock.release()
 
     def _open_session(self) -> Any:
-        pkcs11, access = self._pkcs11, self._access
-        try:
-            library = pkcs11.lib(access.module)
-            if _initialised.setdefault(access.module, os.getpid()) != os.getpid():
-                library.reinitialize()
-                _initialised[access.module] = os.getpid()
-            token = library.get_token(token_label=access.label)
-            try:
-                return token.open(rw=True, user_pin=access.pin)
-            except pkcs11.UserAlreadyLoggedIn:  # another `Token` object of this process has logged in
-                return token.open(rw=True)
-        except (pkcs11.PinIncorrect, pkcs11.PinInvalid, pkcs11.PinLenRange, pkcs11.PinLocked) as error:
-            raise KeystoreClosed(f"the token refuses VERTEX_PKCS11_PIN: {type(error).__name__}") from error
+        module = self._access.module
+        library = self._pkcs11.lib(module)
+        if _initialised.setdefault(module, os.getpid()) != os.getpid():
+            library.reinitialize()
+            _initialised[module] = os.getpid()
+        return self._login.open_session(library)
 
     def _close_session(self) -> None:
         """End the session with the token. The next call logs in again."""

@@ -4,18 +4,27 @@ A 404 from Vault means that there is no such data. Other 404s, such as that of a
 body and raise KeystoreUnavailable.
 """
 
+import ssl
 import threading
+import time
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 import httpx
+from vertex_input.kinds import certificates
 
-from keystore.base import KeystoreClosed, KeystoreUnavailable
+from keystore.base import KeystoreClosed, KeystoreUnavailable, LoginRefused
+from keystore.rereading import current_secret
+from keystore.role_guard import RoleGuard
+from vertex_input.errors import InputError
 
 # The maximum number of connections, enough for one per thread of a worker.
 _CONNECTIONS = 64
 _IDLE_SECONDS = 30
 _TEXT = 200
+_REFUSED = (httpx.codes.BAD_REQUEST, httpx.codes.UNAUTHORIZED, httpx.codes.FORBIDDEN)  # the statuses of a failed login
+_KEEP_SECONDS = 60  # the time without another login after a new token was refused too
 
 
 @dataclass(frozen=True)
@@ -66,24 +75,22 @@ class Answer:
 
 
 class VaultClient:
-    """A thread-safe client of Vault. If Vault refuses an AppRole's token, the client logs in again and retries."""
+    """A thread-safe client of Vault. If its token has expired, the client gets a new one and retries."""
 
     def __init__(self, access: VaultAccess, transport: httpx.BaseTransport | None = None) -> None:
         if not access.token and not (access.role_id and access.secret_id):
             raise KeystoreClosed("set VERTEX_VAULT_TOKEN, or VERTEX_VAULT_ROLE_ID and VERTEX_VAULT_SECRET_ID")
         self._access = access
         self._token = access.token
+        self._configured, self._role_id, self._secret_id = access.token, access.role_id, access.secret_id
+        self._lifetime = self._keep_until = 0.0
         self._login = threading.Lock()
-        try:
-            verify = httpx.create_ssl_context(access.ca) if access.ca else True
-        except OSError as error:
-            raise KeystoreClosed(f"Vault's CA file can't be read ({error.strerror}); check VERTEX_VAULT_CA") from None
         self._http = httpx.Client(
             base_url=access.url.rstrip("/") + "/v1/",
             headers={"X-Vault-Request": "true"} | ({"X-Vault-Namespace": access.namespace} if access.namespace else {}),
             timeout=access.timeout,
             limits=httpx.Limits(max_connections=_CONNECTIONS, keepalive_expiry=_IDLE_SECONDS),
-            verify=verify,
+            verify=_trust(access.ca),
             transport=transport,
             trust_env=False,
         )
@@ -100,13 +107,22 @@ class VaultClient:
     def delete(self, path: str) -> Answer:
         return self._authorized("DELETE", path)
 
+    def retry_login(self) -> None:
+        """Forget that the secret id was refused, and log in once."""
+        if not self._role_id:
+            raise KeystoreClosed("only an AppRole has a login; VERTEX_VAULT_TOKEN is tried at every call")
+        self._guard().forget()
+        self._log_in()
+
     def _authorized(
         self, method: str, path: str, body: dict[str, Any] | None = None, query: dict[str, str] | None = None
     ) -> Answer:
         token = self._token or self._new_token("")
         response = self._call(method, path, body, query, token)
-        if response.status_code == httpx.codes.FORBIDDEN and self._access.role_id:
-            response = self._call(method, path, body, query, self._new_token(token))
+        if response.status_code == httpx.codes.FORBIDDEN and (new := self._new_token(token)):
+            response = self._call(method, path, body, query, new)
+            if response.status_code == httpx.codes.FORBIDDEN:
+                self._keep_until = time.monotonic() + min(_KEEP_SECONDS, self._lifetime)
         return _parse_answer(response)
 
     def _call(
@@ -120,22 +136,60 @@ class VaultClient:
                 f"Vault does not answer ({type(error).__name__}); check VERTEX_VAULT_URL"
             ) from error
 
-    def _new_token(self, expired: str) -> str:
-        """Log in with the AppRole and return the new token.
-
-        `expired` is the token that Vault refused. If another thread has logged in meanwhile, that thread's token is
-        returned.
-        """
+    def _new_token(self, refused: str) -> str:
+        """Return the token to use after Vault has refused one. Return "" if no other token would help."""
         with self._login:
-            if self._token == expired:
-                credentials = {"role_id": self._access.role_id, "secret_id": self._access.secret_id}
-                response = self._call("POST", "auth/approle/login", credentials, None, "")
-                auth = _parse_answer(response).raise_for_status().body.get("auth")
-                token = auth.get("client_token") if isinstance(auth, dict) else None
-                if not isinstance(token, str) or not token:
-                    raise KeystoreUnavailable("Vault's answer to the login has no token")
-                self._token = token
+            if self._token != refused:  # another thread has replaced it meanwhile
+                return self._token
+            configured = self._configured and current_secret("VERTEX_VAULT_TOKEN", self._configured)
+            if configured != self._configured:
+                self._token = self._configured = configured
+            elif self._role_id and (not refused or self._has_expired(refused)):
+                self._log_in()
+            else:
+                return ""
             return self._token
+
+    def _has_expired(self, token: str) -> bool:
+        """Return whether a token that got status 403 has ended. Vault's policy may only have forbidden the call."""
+        if time.monotonic() < self._keep_until:  # the policy may forbid the following question too
+            return False
+        return self._call("GET", "auth/token/lookup-self", None, None, token).status_code == httpx.codes.FORBIDDEN
+
+    def _log_in(self) -> None:
+        with self._guard().attempt():
+            credentials = {"role_id": self._role_id, "secret_id": self._secret_id}
+            response = self._call("POST", "auth/approle/login", credentials, None, "")
+            try:
+                auth = _parse_answer(response).raise_for_status().body.get("auth")
+            except KeystoreUnavailable as error:
+                if response.status_code in _REFUSED:
+                    text = str(error).replace(f'"{self._secret_id}"', "…")  # in case the answer quotes it
+                    raise LoginRefused(f"the AppRole's login failed: {text}") from None
+                raise
+            token = auth.get("client_token") if isinstance(auth, dict) else None
+            if not isinstance(auth, dict) or not isinstance(token, str) or not token:
+                raise KeystoreUnavailable("Vault's answer to the login has no token")
+            self._token, self._lifetime = token, auth.get("lease_duration") or _KEEP_SECONDS
+
+    def _guard(self) -> RoleGuard:
+        """Read the AppRole's settings again, and return their guard."""
+        self._role_id = current_secret("VERTEX_VAULT_ROLE_ID", self._role_id)
+        self._secret_id = current_secret("VERTEX_VAULT_SECRET_ID", self._secret_id)
+        return RoleGuard(self._access.url, self._access.namespace, self._role_id, self._secret_id, self._access.timeout)
+
+
+def _trust(ca: str) -> ssl.SSLContext | bool:
+    if not ca:
+        return True
+    if Path(ca).is_dir():
+        return ssl.create_default_context(capath=ca)
+    try:
+        if text := certificates(Path(ca)):
+            return ssl.create_default_context(cadata=text)
+    except InputError as error:
+        raise KeystoreClosed(f"{error}; check VERTEX_VAULT_CA") from None
+    raise KeystoreClosed(f"{ca} is empty; check VERTEX_VAULT_CA")
 
 
 def _parse_answer(response: httpx.Response) -> Answer:

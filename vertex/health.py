@@ -1,4 +1,4 @@
-"""Health probes. `live` succeeds if the process answers, `ready` if database, Redis, relay and workers answer too."""
+"""Health probes. `live` succeeds if the process answers, `ready` if database, Redis, relay, workers and keystore do."""
 
 import time
 from collections.abc import Callable
@@ -43,6 +43,12 @@ def _relay() -> bool:
     return True
 
 
+def _keystore() -> bool:
+    if fault := liveness.keystore_fault():
+        raise RuntimeError(fault)
+    return True
+
+
 CHECKS: dict[str, Callable[[], bool]] = {
     "database": _database,
     "redis": _redis,
@@ -50,6 +56,7 @@ CHECKS: dict[str, Callable[[], bool]] = {
     "reconciled": liveness.reconciled,
     "worker": lambda: liveness.alive("worker"),
     "listen": lambda: liveness.alive("listen"),
+    "keystore": _keystore,
 }
 
 
@@ -121,8 +128,8 @@ class Ready(Probe):
     @refuses("not_ready")
     @extend_schema(responses=Text("status"), auth=[])
     def get(self, request: Request) -> Response:
-        """Return 200 while the vertex is ready. That needs the database, Redis, the relay, reconciliation, and the
-        heartbeats of a worker and of `listen`."""
+        """Return 200 while the vertex is ready. That needs the database, Redis, the relay, reconciliation, the
+        heartbeats of a worker and of `listen`, and a keystore that answers the workers."""
         if missing := readiness.failing():
             raise ApiError("not_ready", f"not ready: {', '.join(missing)}")
         return Response({"status": "ready"})

@@ -15,6 +15,7 @@ from vertex import probe, redis_commands
 BEAT_EVERY = 5.0  # seconds between two heartbeats
 _LISTED = b"listed"  # a member of the set of uncompared parties, because Redis has no empty sets
 ALIVE_FOR = 15  # seconds without a heartbeat after which a process counts as dead
+FAULT_FOR = 40  # seconds; a worker repeats the fault of its keystore sooner
 
 
 @lru_cache(maxsize=1)
@@ -35,6 +36,17 @@ def send_heartbeat(process: str) -> None:
 def alive(process: str) -> bool:
     """Return whether a process has sent a heartbeat in the last `ALIVE_FOR` seconds."""
     return bool(connection().exists(_name(f"heartbeat:{process}")))
+
+
+def set_keystore_fault(fault: str) -> None:
+    """Record for `FAULT_FOR` seconds why a worker can't use its keystore. An empty text ends the fault."""
+    connection().set(_name("keystore-fault"), fault, ex=FAULT_FOR)
+
+
+def keystore_fault() -> str:
+    """Return why a worker can't use its keystore, or "" if no worker reports a fault."""
+    [fault] = redis_commands.send(("GET", _name("keystore-fault")))
+    return fault.decode() if fault else ""
 
 
 def reconciled_command() -> redis_commands.Command:

@@ -17,12 +17,14 @@ from django.http import HttpRequest
 from joserfc.errors import JoseError
 
 from audit import services as audit
-from keys.accounts.operators import GROUPS, OperatorGroups, groups_set
+from keys.accounts.operators import OperatorGroups, groups_set
+from keys.accounts.provider_groups import groups_in, has_too_many
 from keys.models import Operator
-from keys.models.people import EMERGENCY
 from vertex.errors import ApiError
 
 TIMEOUT = 5  # seconds that the provider may take for each answer
+# Seconds by which clocks may differ. The token comes straight from the provider, and has this sign-in's nonce.
+LEEWAY = 600
 
 
 @cache
@@ -55,13 +57,30 @@ def ask_provider(request: HttpRequest, back: str) -> str:
 def claims_in(request: HttpRequest) -> dict[str, Any]:
     """Return the provider's claims about the person who signed in. Raise ApiError if the sign-in failed."""
     try:
-        claims = client().authorize_access_token(request)["userinfo"]
+        token = client().authorize_access_token(request, leeway=LEEWAY)
+        claims = token["userinfo"]
         if not (claims["iss"] and claims["sub"]):
             raise KeyError
     except (requests.RequestException, OAuthError, JoseError, RuntimeError, ValueError, KeyError) as error:
         text = "the sign-in at the OpenID provider failed or took too long: begin again"
         raise ApiError("bad_request_params", text) from error
+    if claims.get(settings.VERTEX_OIDC_GROUPS_CLAIM) is None and not has_too_many(claims):
+        return _userinfo(token) | {name: value for name, value in claims.items() if value is not None}
     return dict(claims)
+
+
+def _userinfo(token: dict[str, Any]) -> dict[str, Any]:
+    """Return the claims of the userinfo endpoint, if there is one. Some providers list groups only there."""
+    try:
+        if not client().load_server_metadata().get("userinfo_endpoint"):
+            return {}
+        claims = dict(client().userinfo(token=token))
+    except (requests.RequestException, OAuthError, ValueError, TypeError) as error:
+        text = "the OpenID provider's token lists no groups, and its userinfo endpoint failed: try again later"
+        raise ApiError("not_ready", text) from error
+    if claims.get("sub") != token["userinfo"]["sub"]:  # OpenID Connect Core, section 5.3.2
+        raise ApiError("bad_request_params", "the OpenID provider's userinfo is about another account: begin again")
+    return claims
 
 
 def account_in(claims: dict[str, Any]) -> str:
@@ -69,23 +88,33 @@ def account_in(claims: dict[str, Any]) -> str:
     return f"{claims['iss']} {claims['sub']}"
 
 
-@transaction.atomic
 def operator_of(claims: dict[str, Any]) -> Operator:
     """Update the groups of the operator who has the account in `claims`, and return the operator.
 
     If no operator has the account, create one, but only if the settings forbid passwords. Otherwise raise ApiError,
     because the person may already be an operator who signs in with a password.
+
+    Also raise ApiError if the groups are unknown, which changes nothing, or if the person is in no group any more.
     """
-    account = account_in(claims)
-    operator = Operator.objects.select_for_update().filter(provider_id=account).first()
-    if operator is None:
-        operator = _new_operator(claims, account)
+    wanted = groups_in(claims)
+    with transaction.atomic():
+        account = account_in(claims)
+        operator = Operator.objects.select_for_update().filter(provider_id=account).first()
+        if operator is None and wanted:
+            operator = _new_operator(claims, account)
+        if operator is not None:
+            _check_may_sign_in(operator)
+            _follow_groups(operator, wanted)
+    if operator is None or not wanted:
+        raise ApiError("policy_validation_failed", "the OpenID provider reports that you are in no group")
+    return operator
+
+
+def _check_may_sign_in(operator: Operator) -> None:
     if operator.is_emergency:
         raise ApiError("policy_validation_failed", "the account for emergencies signs in with its password only")
     if not operator.is_active:
         raise ApiError("policy_validation_failed", "this operator is disabled: two others can enable the account again")
-    _follow_groups(operator, claims)
-    return operator
 
 
 def _new_operator(claims: dict[str, Any], account: str) -> Operator:
@@ -102,12 +131,8 @@ def _new_operator(claims: dict[str, Any], account: str) -> Operator:
     return operator
 
 
-def _follow_groups(operator: Operator, claims: dict[str, Any]) -> None:
+def _follow_groups(operator: Operator, wanted: set[str]) -> None:
     """Give the operator the groups that the provider reports. Two operators must approve new ones, except `viewer`."""
-    theirs = claims.get("groups")
-    named = {str(group) for group in theirs} if isinstance(theirs, list) else set()
-    renamed = dict(pair.split("=", 1) for pair in settings.VERTEX_OIDC_GROUPS)
-    wanted = {renamed.get(group, group) for group in named} & (GROUPS.keys() - {EMERGENCY})
     now = set(operator.groups.values_list("name", flat=True))
     groups_set(operator, now & wanted | wanted & {"viewer"}, actor="system")
     if not wanted <= now | {"viewer"}:

@@ -80,12 +80,20 @@ def verify_numbered(lines: Iterable[tuple[int, str]]) -> tuple[list[Decided], li
             if shares not in verdicts or len(verdict.missing) < len(verdicts[shares].missing):
                 verdicts[shares] = verdict
         except (LookupError, TypeError, AttributeError, ValueError, RecursionError, ProtocolError) as error:
-            raise BadProof(f"line {number}: {error}") from error
+            raise BadProof(f"line {number}: {_cause(error)}") from error
     if not moves:
         raise BadProof("it contains no move")
     for decided, shown_facts in moves:
         _check_shown(decided, shown_facts)
     return list(dict.fromkeys(decided for decided, _ in moves)), list(verdicts.values())
+
+
+def _cause(error: Exception) -> str:
+    if isinstance(error, json.JSONDecodeError):
+        return f"not valid JSON at column {error.colno} ({error.msg}). A proof has one JSON object a line"
+    if isinstance(error, KeyError):
+        return f"{error} is missing"
+    return "a value has the wrong type" if isinstance(error, TypeError | AttributeError) else str(error)
 
 
 def _check_shown(decided: Decided, facts: list[dict[str, Any]]) -> None:

@@ -16,6 +16,7 @@ import pytest
 
 from keystore import Keystore
 from keystore.files import FileKeystore
+from keystore.pin_guard import PinGuard
 from keystore.pkcs11 import Pkcs11Keystore
 from keystore.sealing import MasterKeys
 from keystore.token import Token, TokenAccess
@@ -104,7 +105,8 @@ class Pkcs11(Files):
         return TokenAccess(SOFTHSM, self.label, PIN)
 
     def open(self, master: bytes = MASTER, other: bytes | None = None) -> Keystore:
-        return Pkcs11Keystore(self.root, Token(self.access()), MasterKeys(master, other))
+        masters = MasterKeys(master, other)
+        return Pkcs11Keystore(self.root, Token(self.access(), PinGuard(self.root, masters)), masters)
 
     def another(self) -> Provider:
         return Pkcs11(self.root.with_name("another"), self.label)

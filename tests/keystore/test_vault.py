@@ -1,7 +1,10 @@
 """Tests of the keystore in Vault: its requests, the answers that prove a deletion, and its logins."""
 
+import ssl
+from pathlib import Path
 from typing import Any
 
+import certifi
 import pytest
 
 from keystore import JournalChanged, KeystoreClosed, KeystoreUnavailable
@@ -10,6 +13,7 @@ from keystore.vault import VaultKeystore, VaultPlaces
 from keystore.vault_http import VaultAccess, VaultClient
 from tests.keystore.providers import MASTER, SECRET, Vault
 from tests.keystore.vault_server import Fault, VaultServer, refusal
+from tests.saved import saved_forms
 
 NAME = "acceptor/01/02"
 
@@ -200,6 +204,17 @@ def test_a_token_that_is_refused_is_not_tried_again(vault: VaultServer) -> None:
     with pytest.raises(KeystoreUnavailable, match="permission denied"):
         open_store(vault, token="not this one")
     assert len(vault.requests) == 1
+
+
+def test_saved_ca_file_is_trusted_alone(vault: VaultServer, tmp_path: Path) -> None:
+    authority = ssl.create_default_context(cafile=certifi.where()).get_ca_certs(binary_form=True)[0]
+    for form, data in saved_forms(ssl.DER_cert_to_PEM_cert(authority)).items():
+        (tmp_path / "ca").write_bytes(data)
+        client = VaultClient(VaultAccess(vault.url, token="root", ca=str(tmp_path / "ca")))
+        assert client._http._transport._pool._ssl_context.get_ca_certs(binary_form=True) == [authority], form
+    (tmp_path / "ca").write_text("\n")
+    with pytest.raises(KeystoreClosed, match="is empty; check VERTEX_VAULT_CA"):
+        open_store(vault, token="root", ca=str(tmp_path / "ca"))
 
 
 def test_vault_that_cannot_be_reached_is_unavailable(vault: VaultServer) -> None:

@@ -255,6 +255,8 @@ class VaultServer:
             return 200, {"auth": {"client_token": token, "lease_duration": 1200, "renewable": True}}
         if headers.get("X-Vault-Token") not in self.tokens:
             return refusal(403, "permission denied")
+        if path == ["auth", "token", "lookup-self"]:
+            return 200, {"data": {"ttl": 1200}}
         if path[0] == "transit":
             return self.transit.answer(method, path[1:], body, listing)
         if path[0] == "secret":

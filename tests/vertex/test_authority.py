@@ -49,6 +49,7 @@ COMMANDS = {
     "decommission",
     "ensure_operators",
     "grant_app_role",
+    "keystore_retry",
     "keystore_rotate",
     "listen",
     "stop",

@@ -33,7 +33,7 @@ def test_vertex_is_ready_if_all_checks_pass(anonymous: Api, monkeypatch: pytest.
     assert anonymous.call("GET /health/ready/").json() == {"status": "ready"}
 
 
-@pytest.mark.parametrize("part", ["database", "redis", "relay", "reconciled", "worker", "listen"])
+@pytest.mark.parametrize("part", ["database", "redis", "relay", "reconciled", "worker", "listen", "keystore"])
 def test_failed_check_is_named(anonymous: Api, monkeypatch: pytest.MonkeyPatch, part: str) -> None:
     passing(monkeypatch, **{part: Mock(side_effect=redis.ConnectionError("password=hunter2"))})
     response = anonymous.call("GET /health/ready")

@@ -4,9 +4,11 @@ import re
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from typing import Any
+from unittest.mock import Mock
 
 import httpx
 import pytest
+import requests
 from django.test import Client
 from oidc_provider_mock import User, run_server_in_thread
 
@@ -16,7 +18,7 @@ from keys.accounts.operators import groups_ensure
 from keys.models import Operator
 from tests.api import PASSWORD
 
-PEOPLE = {"1001": ("rita", ["viewer", "crypto"]), "1002": ("", []), "1003": ("olga", ["approver"])}
+PEOPLE = {"1001": ("rita", ["viewer", "crypto"]), "1002": ("", ["viewer"]), "1003": ("olga", ["approver"])}
 
 
 @pytest.fixture(autouse=True)
@@ -79,6 +81,77 @@ def test_account_of_a_person_with_a_password_must_be_connected(
     assert "The account is connected" in enter("1003", browser, connect="")[1]
     assert enter("1003")[0].get("/console/").status_code == 200
     assert Operator.objects.count() == 1
+
+
+def provider_reports(monkeypatch: pytest.MonkeyPatch, in_token: dict[str, Any], userinfo: Any = None) -> None:
+    """Replace the groups in the ID token by these claims. `userinfo` replaces that endpoint's answer, or is raised."""
+    client = provider.client()
+    parse = type(client).parse_id_token
+
+    def parse_id_token(*args: Any, **kwargs: Any) -> dict[str, Any]:
+        return {name: value for name, value in parse(client, *args, **kwargs).items() if name != "groups"} | in_token
+
+    monkeypatch.setattr(client, "parse_id_token", parse_id_token)
+    if userinfo is not None:
+        monkeypatch.setattr(client, "userinfo", Mock(side_effect=[userinfo]))
+
+
+@pytest.fixture
+def olga(settings: Any) -> Operator:
+    settings.VERTEX_TWO_PERSON = False
+    enter("1003")
+    return Operator.objects.get(groups__name="approver")
+
+
+def groups_of(operator: Operator) -> list[str]:
+    return sorted(group.name for group in operator.groups.all())
+
+
+def test_groups_are_found_at_userinfo_as_one_string_and_in_another_claim(
+    olga: Operator, monkeypatch: pytest.MonkeyPatch, settings: Any
+) -> None:
+    for claim, in_token, groups in (
+        ("groups", {}, ["approver"]),
+        ("groups", {"groups": "auditor"}, ["auditor"]),
+        ("roles", {"roles": ["operator"], "groups": ["approver"]}, ["operator"]),
+    ):
+        settings.VERTEX_OIDC_GROUPS_CLAIM = claim
+        provider_reports(monkeypatch, in_token)
+        assert enter("1003")[0].get("/console/").status_code == 200
+        assert groups_of(olga) == groups
+
+
+def test_sign_in_with_unknown_groups_is_refused_and_changes_nothing(
+    olga: Operator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    events = Event.objects.count()
+    for in_token, userinfo, cause in (
+        ({}, {"sub": "1003"}, "VERTEX_OIDC_GROUPS_CLAIM"),
+        ({"groups": None}, {"sub": "1003"}, "VERTEX_OIDC_GROUPS_CLAIM"),
+        ({}, {"sub": "1001", "groups": ["viewer"]}, "another account"),
+        ({}, requests.ConnectionError(), "userinfo"),
+        ({"_claim_names": {"groups": "src1"}}, {"sub": "1003"}, "too many groups"),
+        ({"hasgroups": True}, {"sub": "1003"}, "too many groups"),
+        ({"groups": ["/approver"]}, None, "/approver=approver"),
+        ({"groups": ["staff"]}, None, "(staff)"),
+        ({"groups": {"approver": True}}, None, "neither a list of names nor one name"),
+    ):
+        provider_reports(monkeypatch, in_token, userinfo)
+        browser, page = enter("1003")
+        assert cause in page
+        assert browser.get("/console/").status_code == 302
+        assert (groups_of(olga), Event.objects.count()) == (["approver"], events)
+
+
+def test_person_who_was_removed_from_all_groups_loses_them_and_gets_no_session(
+    olga: Operator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    provider_reports(monkeypatch, {"groups": []})
+    for subject in ("1003", "1001"):
+        browser, page = enter(subject)
+        assert "you are in no group" in page
+        assert browser.get("/console/").status_code == 302
+    assert (groups_of(olga), list(Operator.objects.all())) == ([], [olga])
 
 
 def test_stolen_session_connects_no_account(new_operator: Callable[..., Any], monkeypatch: pytest.MonkeyPatch) -> None:

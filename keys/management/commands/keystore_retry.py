@@ -1,0 +1,26 @@
+"""``manage.py keystore_retry`` allows one more login with a PIN or secret id that was refused, and makes it.
+
+It needs the environment variables of a worker, but no running one.
+"""
+
+from typing import Any
+
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+
+from keystore import KeystoreError
+from keystore.opening import retry_login
+
+
+class Command(BaseCommand):
+    help = "Try a refused PIN or secret id once more. If the login succeeds, the workers log in again by themselves."
+    requires_system_checks = ()
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("--final-try", action="store_true", help="log in even if a wrong PIN now locks the token")
+
+    def handle(self, *args: Any, final_try: bool, **options: Any) -> None:
+        try:
+            retry_login(final_try=final_try)
+        except KeystoreError as error:
+            raise CommandError(str(error)) from error
+        self.stdout.write("the login has succeeded")
