@@ -16,7 +16,6 @@ import pytest
 
 from keystore import Keystore
 from keystore.files import FileKeystore
-from keystore.pin_guard import PinGuard
 from keystore.pkcs11 import Pkcs11Keystore
 from keystore.sealing import MasterKeys
 from keystore.token import Token, TokenAccess
@@ -105,8 +104,7 @@ class Pkcs11(Files):
         return TokenAccess(SOFTHSM, self.label, PIN)
 
     def open(self, master: bytes = MASTER, other: bytes | None = None) -> Keystore:
-        masters = MasterKeys(master, other)
-        return Pkcs11Keystore(self.root, Token(self.access(), PinGuard(self.root, masters)), masters)
+        return Pkcs11Keystore(self.root, Token(self.access()), MasterKeys(master, other))
 
     def another(self) -> Provider:
         return Pkcs11(self.root.with_name("another"), self.label)
