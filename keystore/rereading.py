@@ -1,8 +1,8 @@
 """The secrets of a login, which can change in their `_FILE` while a worker runs."""
 
 import structlog
-from vertex_input.environment import reread
 
+from vertex_input.environment import reread
 from vertex_input.errors import InputError
 
 log = structlog.get_logger()

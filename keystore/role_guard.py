@@ -14,6 +14,7 @@ from contextlib import contextmanager, suppress
 
 import redis
 from django.conf import settings
+from redis.client import Pipeline
 
 from keystore.base import KeystoreUnavailable, LoginRefused
 
@@ -40,15 +41,17 @@ class RoleGuard:
         with _connection() as store, self._locked(store):
             self._check(store)
             # Count the attempt first, so that a crash doesn't hide it.
-            store.pipeline().incr(self._failures).expire(self._failures, PAUSE_SECONDS).execute()
+            self._count(store.pipeline(), 1)
             try:
                 yield
             except LoginRefused as error:
-                record = store.pipeline().set(self._refusal, str(error), ex=_REMEMBERED_SECONDS)
-                record.set(self._pause, "", ex=PAUSE_SECONDS).expire(self._failures, PAUSE_SECONDS).execute()
+                record = store.pipeline()
+                record.set(self._refusal, str(error), ex=_REMEMBERED_SECONDS)
+                record.set(self._pause, "", ex=PAUSE_SECONDS)
+                self._count(record, 0)
                 raise _refusal(str(error), PAUSE_SECONDS) from error
             except KeystoreUnavailable:
-                store.pipeline().decr(self._failures).expire(self._failures, PAUSE_SECONDS).execute()
+                self._count(store.pipeline(), -1)
                 raise
             store.delete(self._failures, self._refusal)
 
@@ -57,16 +60,20 @@ class RoleGuard:
         with _connection() as store:
             store.delete(self._refusal)
 
+    def _count(self, transaction: Pipeline, change: int) -> None:
+        """Change the number of failures, keep it for another pause, and commit the transaction."""
+        transaction.incrby(self._failures, change)
+        transaction.expire(self._failures, PAUSE_SECONDS)
+        transaction.execute()
+
     def _check(self, store: redis.Redis) -> None:
-        asked = store.pipeline().get(self._refusal).ttl(self._pause).get(self._failures).ttl(self._failures)
-        refusal, pause, failures, counted_for = asked.execute()
-        if int(failures or 0) >= MAX_FAILURES:
+        if int(store.get(self._failures) or 0) >= MAX_FAILURES:
             raise LoginRefused(
                 f"{MAX_FAILURES} logins to Vault have failed, and one more could lock the role. Check "
-                f"VERTEX_VAULT_ROLE_ID and VERTEX_VAULT_SECRET_ID. The next login is in {_minutes(counted_for)}"
+                f"VERTEX_VAULT_ROLE_ID and VERTEX_VAULT_SECRET_ID. The next login is in {_minutes(store.ttl(self._failures))}"
             )
-        if refusal is not None and pause >= 0:
-            raise _refusal(refusal, pause)
+        if (refusal := store.get(self._refusal)) and (pause := store.ttl(self._pause)) >= 0:
+            raise _refusal(str(refusal), pause)
 
     @contextmanager
     def _locked(self, store: redis.Redis) -> Iterator[None]:

@@ -126,6 +126,8 @@ def _processes() -> Iterator[Fault]:
     for process in ("worker", "listen"):
         if not liveness.alive(process):
             yield Fault(f"no {process} runs", f"start the service `{process}`, and read its log if it ends again")
+    if fault := liveness.keystore_fault():
+        yield Fault(f"a worker can't use its keystore: {fault}", "see docs/keystore.md, Refused logins")
     if not liveness.reconciled():
         yield Fault(
             "this vertex signs nothing yet, because keystore and database have not been compared",

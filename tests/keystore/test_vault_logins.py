@@ -8,6 +8,7 @@ from django.core.management import call_command
 
 from keys.keystore_watch import check_keystore
 from keystore import KeystoreUnavailable, keystore, opening
+from reshare import doctor
 from tests.keystore.providers import MASTER, Vault
 from tests.keystore.vault_server import Fault, refusal
 from vertex import health, liveness
@@ -125,7 +126,7 @@ def test_readiness_shows_a_keystore_while_it_fails(vault, monkeypatch):
     revoke(vault)
     assert not check_keystore(failed_before=False)
     assert health.Readiness().failing() == ["keystore"]
-    assert "VERTEX_VAULT_SECRET_ID" in liveness.keystore_fault()
+    assert any("keystore_retry" in fault.what for fault in doctor.CHECKS["processes"]())
     vault.tokens.add("worker")
     assert check_keystore(failed_before=True)
     assert health.Readiness().failing() == []
