@@ -68,9 +68,10 @@ class RoleGuard:
 
     def _check(self, store: redis.Redis) -> None:
         if int(store.get(self._failures) or 0) >= MAX_FAILURES:
+            wait = _minutes(store.ttl(self._failures))
             raise LoginRefused(
                 f"{MAX_FAILURES} logins to Vault have failed, and one more could lock the role. Check "
-                f"VERTEX_VAULT_ROLE_ID and VERTEX_VAULT_SECRET_ID. The next login is in {_minutes(store.ttl(self._failures))}"
+                f"VERTEX_VAULT_ROLE_ID and VERTEX_VAULT_SECRET_ID. The next login is in {wait}"
             )
         if (refusal := store.get(self._refusal)) and (pause := store.ttl(self._pause)) >= 0:
             raise _refusal(str(refusal), pause)
