@@ -33,10 +33,10 @@ def database(text: str) -> dict[str, Any]:
     for number, name in enumerate(options, 1):
         if name not in known:
             raise InputError(f"has an option that libpq doesn't know at place {number} of its query")
-    # The library drops an empty option, and takes the first of two.
+    # The library drops an empty option and one outside the query, and takes the first of two.
     modes = re.findall(r"[?&]sslmode(?:=([^&]*))?(?=&|$)", text)
-    if len(set(modes)) > 1 or any(mode not in _SSL_MODES for mode in modes):
-        raise InputError(f"must have one sslmode: {', '.join(_SSL_MODES)}")
+    if any(mode not in _SSL_MODES or mode != options.get("sslmode") for mode in modes):
+        raise InputError(f"must have one sslmode in its query: {', '.join(_SSL_MODES)}")
     return entry | {"HOST": unquote(entry["HOST"])}  # in the URL a socket directory is written as %2Frun%2Fpostgresql
 
 

@@ -52,7 +52,9 @@ SPELLINGS = {
     "one_line": {text: text for text in ("Acme Corp", "Société", "pa$$word", "it's", "a#b", "a,b=c", "0123")},
     "Secret": {text: text for text in (LONG, f"${LONG}", f"{LONG}'", f"{LONG}#=,")} | {"x" * 31: NO},
     "Secrets": each((f"{LONG},{KEY}", f"{LONG} , {KEY},", f"{LONG}\n\n{KEY}", f"'{LONG}','{KEY}'"), [LONG, KEY])
-    | each((",", f"{LONG},short", f"{LONG} {KEY}", f"{LONG};{KEY}", f"# the key of alpha\n{KEY}"), NO),
+    | each(
+        (",", f"{LONG},short", f"{LONG} {KEY}", f"{LONG};{KEY}", f"# the key of alpha\n{KEY}", f"#{LONG}\n{KEY}"), NO
+    ),
     "path": {"/srv/a b": "/srv/a b", "keystore": "keystore", "~/keystore": NO, "-----BEGIN CERTIFICATE-----": NO},
     "certificate_file": {"/dev/null": "/dev/null", "/nonexistent": NO, "/": NO, __file__: NO},
     "http_url": _NO_URLS
@@ -83,7 +85,8 @@ SPELLINGS = {
     | {"postgresql://u:%2F$@%2Frun:5/v": _DATABASE | {"PASSWORD": "/$", "HOST": "/run", "PORT": 5}}
     | {"postgresql://u:p@h/v?sslmode=verify-full": _DATABASE | {"OPTIONS": {"sslmode": "verify-full"}}}
     | each(("h/v", "mysql://u:p@h/v", "postgresql://u:p@h", "postgresql://h:x/v", "postgresql://u:1/b@h/v"), NO)
-    | each(("postgresql://h/v?ssl=true", "postgresql://h/v?sslmode=", "postgresql://h/v?sslmode=full"), NO),
+    | each(("postgresql://h/v?ssl=true", "postgresql://h/v?sslmode=", "postgresql://h/v?sslmode=full"), NO)
+    | each(("postgresql://h/v&sslmode=require", "postgresql://h/v?sslmode=disable&sslmode=require"), NO),
 }
 # Spellings that no setting accepts.
 NEVER = ("${VERTEX_A_VARIABLE_THAT_NOTHING_REPLACED}", "1 # on", "“1”", "1\u200b", "1\x1b[0m", "\udcff", "a\0")

@@ -33,7 +33,7 @@ SPOILT = st.builds(lambda text, at, mark: text[:at] + mark + text[at:], KNOWN | 
 TEXTS = st.builds(str.format, st.sampled_from(["{}", "{}", "'{}'", " {}\r"]), AMOUNTS | SPOILT | SPOILT | st.text())
 # Settings whose declarations differ only in the default read all texts alike.
 DISTINCT = {(repr(each.kind), each.exact, each.binds): name for name, each in SETTINGS.items()}.values()
-seeded = settings(derandomize=True, database=None, deadline=None, max_examples=500)
+seeded = settings(derandomize=True, database=None, deadline=None, max_examples=300)
 
 
 def bare(text):

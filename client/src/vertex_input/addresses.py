@@ -50,7 +50,7 @@ def keys_by_host(text: str) -> dict[str, str]:
     keys: dict[str, str] = {}
     for number, item in enumerate(values.phrases(text), 1):
         host, _, key = map(values.unquoted, item.partition("="))
-        if not key or re.search(r"[\s;]\S+=[^=]", key):
+        if not key or re.search(r"[\s;][^\s;=]+=[^=]", key):
             raise InputError(f"must have the form host=key,host=key, but entry {number} has not")
         _host(host, number)
         if keys.setdefault(host, key) != key:

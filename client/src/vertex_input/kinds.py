@@ -104,7 +104,7 @@ class Secrets:
         if not secrets or min(map(len, secrets)) < self.shortest:
             raise InputError(f"needs at least one key, each of at least {self.shortest} characters")
         for secret in secrets:
-            if secret.startswith("# "):
+            if secret.startswith("#") and re.search(r"\s", text):
                 raise InputError("contains a comment (#), which would be a key: remove it")
             if sum(len(part) >= self.shortest for part in re.split(r"[\s;]", secret)) > 1:
                 raise InputError("has a space or a semicolon between keys: separate them with commas")
