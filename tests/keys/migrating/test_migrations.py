@@ -17,7 +17,7 @@ from audit.models import Decision, Deletion, Segment
 from audit.services import OperatorAnswer
 from keys import stopping
 from keys.accounts.operators import GROUPS, groups_ensure
-from keys.models import ApiKey, KeyShare, Operator, Policy, Statement
+from keys.models import ApiKey, CountedRequest, KeyShare, Operator, Policy, Statement
 from keys.policies.as_approval import approval_of, approvals
 from keys.policies.check import Denied, policy_check
 from keys.services import users
@@ -38,7 +38,8 @@ def store_statement(version: int, kind: str) -> None:
 
 
 def repeat(name: str) -> bool:
-    """Repeat the signature of an approval in another room, and return whether it passes."""
+    """Repeat the signature of an approval in another room, as after more than 7 days. Return whether it passes."""
+    CountedRequest.objects.all().delete()
     return passes(KeyShare.objects.get(), **APPROVALS[name][2], room_uuid=KEY)
 
 
