@@ -174,7 +174,7 @@ def test_key_waits_for_the_decision_and_keeps_its_name(quorum: Quorum) -> None:
     key = quorum.find(key.public_key)
     for progress in quorum.move([key], "b", "d", timeout=100):
         if len(progress.undecided) == 3:
-            with pytest.raises(QuorumError, match="the move .* of this key waits for operators"):
+            with pytest.raises(QuorumError, match=r"the move .* of this key waits for operators"):
                 quorum.reshare(key, ["a", "d"], 2)
         approve(quorum, progress)
     assert progress.stages == {"moved": 1}
