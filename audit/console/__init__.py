@@ -112,7 +112,7 @@ class ReadOnlyAdmin(ModelAdmin):
     def matches(self, text: str) -> Q:
         """Return the condition for the rows that have each word of `text` in one of the `search_fields`."""
         found = Q()
-        for word in text.split():
+        for word in dict.fromkeys(text.split()):
             forms = "|".join(pattern(each) for each in spellings(word))
             found &= reduce(or_, (Q((f"{name}__regex", forms)) for name in self.search_fields))
         return found

@@ -206,7 +206,7 @@ def _named(text: str) -> Q:
     so a text with accents or punctuation is compared with every name.
     """
     if not (stored_id(text) or re.fullmatch(r"[A-Za-z0-9\s]+", text, re.ASCII)):
-        return Q(*(("name__regex", pattern(word)) for word in text.replace(",", " ").split() or [text]))
+        return Q(*(("name__regex", pattern(word)) for word in set(text.replace(",", " ").split()) or [text]))
     words = " & ".join(re.findall(r"[A-Za-z0-9]+", text))
     return Q(SearchVectorExact(NAME_WORDS, SearchQuery(f"{words}:*", search_type="raw", config="simple")))
 
