@@ -25,6 +25,7 @@ from audit.services.agreement import Agreement, Step
 from audit.services.events import record
 from audit.services.people import APPROVE, OPERATOR, PROPOSE, check_may, check_permission, check_signed
 from vertex.errors import ApiError
+from vertex.postgres.rows import database_time
 
 LIFE = timedelta(days=7)  # a proposal that nobody approves expires after this time
 State = Decision.State
@@ -251,7 +252,7 @@ def _propose(decision: Decision, answer: OperatorAnswer, agreement: Agreement) -
 
 
 def _end(decision: Decision, state: Decision.State, answer: OperatorAnswer) -> None:
-    decision.state, decision.decided_by, decision.decided_at = state, answer.actor, timezone.now()
+    decision.state, decision.decided_by, decision.decided_at = state, answer.actor, database_time()
     decision.reason = answer.reason or decision.reason
     decision.save()
 
