@@ -30,7 +30,7 @@ from keys.sessions.relays import relay, resolve
 from keys.sessions.rooms import ROOM_REFUSALS, Room, RoomRefused, group_of, join, refused_error, size_range
 from keys.shares.session_keys import session_material_destroy
 from keys.stopping import check_running
-from keystore import KeystoreUnavailable
+from keystore import KeystoreClosed, KeystoreUnavailable
 from mpc.errors import Blame
 from mpc.hello import HELLO_ROUND
 from relay.client import Joined, RelayRefused, RelayUnavailable
@@ -275,8 +275,8 @@ def session_fail(
     if lease is not None and handler_of(session).durable:
         try:
             session_material_destroy(session)
-        except KeystoreUnavailable:
-            if session.data_key is not None:
+        except (KeystoreUnavailable, KeystoreClosed):
+            if session.data_key is not None:  # a session without a key can end without its keystore
                 raise
     guard = Q(fence=lease.fence) if lease else Q(state__in=UNSTARTED, lease_until=None)
     ended: dict[str, Any] = {"state": State.FAILED, "finished_at": Now(), "lease_until": None, "fence": F("fence") + 1}
