@@ -41,6 +41,7 @@ def test_row_is_written_and_read_as_django_does_it(db: None) -> None:
     insert(row)
     [whole], [partial] = select(Operation, "true", []), select(Operation, "true", [], without="arguments")
     assert partial.get_deferred_fields() == {"arguments"}
+    row.created_at = whole.created_at  # the database's clock has set it
     assert values(row) == values(Operation.objects.get()) == values(whole) == values(partial)
 
 
