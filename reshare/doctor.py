@@ -154,7 +154,7 @@ def _people() -> Iterator[Fault]:
     approvers = Operator.objects.filter(is_active=True, groups__name="approver").count()
     if settings.VERTEX_TWO_PERSON and approvers < 2:
         yield Fault(
-            f"only {approvers} approvers can sign in, but every decision needs two",
+            f"only {approvers} approvers can sign in, so decisions wait whenever one is absent or owns the API user",
             "add approvers: `vertex ensure_operators`",
         )
 
