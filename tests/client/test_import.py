@@ -181,7 +181,7 @@ def test_prompt_hides_the_key(run, monkeypatch):
 def test_key_given_as_an_argument_is_refused_and_not_printed(run):
     for more in ([known.WIF], ["--file", known.WIF], ["--key-format", known.WIF]):
         ran = run(vertices(), *WORDS, *more)
-        assert (ran.exit_code, known.WIF[:12] in ran.output) == (2, False)
+        assert (ran.exit_code, known.WIF[:8] in ran.output) == (2, False)
 
 
 def test_second_import_must_be_asked_for(run):

@@ -107,7 +107,7 @@ def to_hex(name: str, given: bytes) -> str:
 
 def shown(text: str) -> str:
     """Return a wrong value for an error message. Of a long one return only the start, because it may be a secret."""
-    return printable(text if len(text) <= MAX_SHOWN else f"{text[:10]}…")
+    return printable(text if len(text) <= MAX_SHOWN else f"{text[:6]}…")
 
 
 def printable(text: str) -> str:
