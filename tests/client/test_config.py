@@ -1,6 +1,8 @@
 """Tests of the client's configuration file, which must not contain tokens."""
 
+from collections.abc import Iterator
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 from typer.testing import CliRunner
@@ -8,6 +10,7 @@ from vertex_client import Vertex
 from vertex_client.cli.app import app
 from vertex_client.config import ConfigError, load, write_private
 
+from deploy import init
 from tests.client.vertices import Memory, ok
 
 GOOD = """
@@ -23,12 +26,20 @@ timeout = 5.0
 
 
 @pytest.fixture
-def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def open_folder() -> Iterator[Path]:
+    """A folder that other users can enter, unlike `tmp_path`."""
+    with TemporaryDirectory(dir="/tmp") as name:
+        Path(name).chmod(0o755)
+        yield Path(name)
+
+
+@pytest.fixture
+def folder(open_folder: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("A_TOKEN", "from-the-environment")
-    write_private(tmp_path / "b.token", "from-a-file")
-    write_private(tmp_path / "b.admin", "admin-from-a-file")
-    (tmp_path / "good.toml").write_text(GOOD)
-    return tmp_path
+    write_private(open_folder / "b.token", "from-a-file")
+    write_private(open_folder / "b.admin", "admin-from-a-file")
+    (open_folder / "good.toml").write_text(GOOD)
+    return open_folder
 
 
 def test_tokens_come_from_the_environment_and_from_files(folder: Path) -> None:
@@ -82,7 +93,6 @@ def test_bad_configuration_is_refused(name: str, folder: Path) -> None:
     (folder / "private").mkdir(mode=0o700)
     (folder / "private" / "link").symlink_to(folder / "open")
     write_private(folder / "empty", "")
-    folder.chmod(0o755)
     with pytest.raises(ConfigError, match=message) as raised:
         load(folder / "bad.toml")
     assert SECRET not in str(raised.value)
@@ -97,12 +107,14 @@ def test_files_saved_on_windows_mean_the_same(encoding: str, folder: Path, monke
     assert (a.api_key, b.api_key, b.timeout) == ("from-the-environment", "from-a-file", 120)
 
 
-def test_token_in_a_private_directory_is_accepted(tmp_path: Path) -> None:
-    (tmp_path / "secrets").mkdir(mode=0o700)
-    (tmp_path / "secrets" / "admin_token").write_text("admin\n")
-    (tmp_path / "secrets" / "admin_token").chmod(0o644)
-    (tmp_path / "client.toml").write_text(A + "admin_token_file = 'secrets/admin_token'")
-    assert load(tmp_path / "client.toml")["a"].access.admin_token == "admin"
+def test_admin_token_that_init_wrote_is_accepted(open_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("django.contrib.auth.hashers.PBKDF2PasswordHasher.iterations", 1)
+    monkeypatch.chdir(open_folder)
+    assert init.main(["relay", "relay", "--url", "https://relay.test", "--vertex", "a"]) == 0
+    options = ["--url", "https://a.test", "--name", "a", "--relay", "relay/vertices/a.json", "--operator", "ann ben"]
+    assert init.main(["vertex", "a", *options]) == 0
+    Path("client.toml").write_text(A + "admin_token_file = 'a/secrets/admin_token'\nca_file = 'a/secrets/certificate'")
+    assert load(Path("client.toml"))["a"].access.admin_token == Path("a/secrets/admin_token").read_text().strip()
 
 
 def test_users_create_writes_the_token_files_that_the_configuration_names(

@@ -172,12 +172,13 @@ def _token(folder: Path, table: Mapping[str, Any], kind: str) -> str | None:
 def read_private(path: Path) -> str:
     """Return the one value in a file. Raises ConfigError if it is empty, or if other users can read it.
 
-    The file's mode doesn't count if other users can't enter its directory. A vertex's `secrets/` are like that.
+    The file's mode doesn't count if other users can't enter a directory above it, such as that of a vertex.
     """
     with _located():
         value = read_value(path)
+    reachable = all(folder.stat().st_mode & 0o011 for folder in path.resolve().parents)
     # Windows has no modes. The advice is not `chmod`, because a vertex's containers may have to read this file.
-    if os.name == "posix" and path.stat().st_mode & 0o077 and path.resolve().parent.stat().st_mode & 0o011:
+    if os.name == "posix" and path.stat().st_mode & 0o077 and reachable:
         raise ConfigError(
             f"other users can read {path}: name a private copy (install -m 600 {shlex.quote(str(path))} COPY), "
             "or keep the file in a directory with mode 700"
