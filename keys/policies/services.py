@@ -194,10 +194,8 @@ def rules_attach_before_joining(
     received rules. `about` (an id) makes the names of policy and rules unique. Pass the same `made`, at first empty, to
     all calls of a move, so that a rule of many policies is stored once.
     """
-    joining = [_key(key_id) for key_id in keys]
-    policy = _received_policy(about, received, joining[0], made, actor)
-    for key in joining:
-        _attach(key, policy, actor)
+    joining = _keys(list(keys))
+    _attach_all(joining, _received_policy(about, received, joining[0], made, actor), actor)
 
 
 def _received_policy(
@@ -340,14 +338,19 @@ def _only_protects(before: UUID | None, policy: Policy | None) -> bool:
 
 
 def _attach(key: KeyShare, policy: Policy | None, actor: str) -> None:
-    before = key.policy_id
-    # Update all shares of this party, because a reshare may just have made a new one with the old policy.
-    KeyShare.objects.filter(identity_id=key.identity_id).update(policy=policy, received_policies=[])
-    if policy is not None:
-        _record("policy.attached", actor, str(key.id), policy=policy.id, before=before)
-    else:
-        _record("policy.detached", actor, str(key.id), before=before)
-    end_refused_sessions(KeyShare.objects.filter(identity_id=key.identity_id))
+    _attach_all([key], policy, actor)
+
+
+def _attach_all(keys: Sequence[KeyShare], policy: Policy | None, actor: str) -> None:
+    # Update all shares of each party, because a reshare may just have made a new one with the old policy.
+    shares = KeyShare.objects.filter(identity_id__in=[key.identity_id for key in keys])
+    shares.update(policy=policy, received_policies=[])
+    for key in keys:
+        if policy is not None:
+            _record("policy.attached", actor, str(key.id), policy=policy.id, before=key.policy_id)
+        else:
+            _record("policy.detached", actor, str(key.id), before=key.policy_id)
+    end_refused_sessions(shares)
 
 
 def _set_default(user: ApiUser, policy: Policy | None, actor: str) -> None:
@@ -384,10 +387,16 @@ def _named(arguments: Mapping[str, Any]) -> Policy | None:
 
 
 def _key(key_id: UUID) -> KeyShare:
-    """Return a key. Lock all shares of its party now, because a signature locks its share before the policies."""
-    list(KeyShare.objects.select_for_update(of=("self",)).filter(identity__shares=key_id).order_by("created_at"))
-    keys = KeyShare.objects.select_related("policy", "user__owner")
-    return get_or_refuse(keys, "key_id_not_exists", "there is no such key", id=key_id)
+    return _keys([key_id])[0]
+
+
+def _keys(ids: Collection[UUID]) -> list[KeyShare]:
+    """Return keys. Lock all shares of their parties now, because a signature locks its share before the policies."""
+    list(KeyShare.objects.select_for_update(of=("self",)).filter(identity__shares__in=ids).order_by("created_at"))
+    keys = list(KeyShare.objects.select_related("policy", "user__owner").filter(id__in=ids).order_by("created_at"))
+    if len(keys) < len(ids):
+        raise ApiError("key_id_not_exists", "there is no such key")
+    return keys
 
 
 def _user(user_id: UUID) -> ApiUser:

@@ -7,7 +7,7 @@ import httpx
 import pytest
 from vertex_client import AsyncQuorum, Key, Share
 from vertex_client.answers import NewKey
-from vertex_client.quorum.moving import _Plan
+from vertex_client.quorum.moving import MoveProgress, _Plan
 
 from tests.client.vertices import Cluster, Memory, ok, refusal
 from tests.keys.policies.written import paying
@@ -73,6 +73,16 @@ def test_policy_of_more_than_100_rules_is_sent_in_parts() -> None:
     rules = [{"name": str(number), "kind": "operator_approval", "parameters": {}} for number in range(101)]
     [keys], _ = ask(1, rules)
     assert ([len(policy["rules"]) for policy in keys[0]["policies"]], rules_in(keys)) == ([100, 1], rules)
+
+
+def test_key_that_the_joining_vertex_refuses_to_create_is_a_failure() -> None:
+    async def move(quorum: AsyncQuorum) -> list[MoveProgress]:
+        shares = tuple(Share(name, "k", f"id-{name}", "active") for name in "ac")
+        return [each async for each in quorum.move([Key("ed25519", "11", 2, shares, ("id-a", "id-c"))], "c", "d")]
+
+    joining = {"/moves": {"results": [], "next": None}, "/ed25519/create": refusal(400, "bad_request_params")}
+    last = Cluster(a={}, c={}, d=joining).run(move)[-1]
+    assert (last.stages, "d: bad_request_params" in last.failures["11"]) == ({"failed": 1}, True)
 
 
 def test_grants_as_a_mapping_are_refused_before_they_are_sent() -> None:
