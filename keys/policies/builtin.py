@@ -318,5 +318,5 @@ KINDS: dict[str, BuiltIn] = {
 # The kinds of rules that have a parameter, by the parameter's name.
 KINDS_WITH: dict[str, list[str]] = {}
 for _kind in KINDS.values():
-    for _name in _kind.Parameters().fields:
+    for _name in _kind.Parameters().get_fields():
         KINDS_WITH.setdefault(_name, []).append(_kind.name)
