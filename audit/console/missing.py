@@ -10,8 +10,8 @@ _NAMED = 5  # maximum number of operators that a sentence names
 
 
 def missing(agreement: Agreement) -> str:
-    """Return a sentence that names the people whose answer the decision still needs. Empty if one answer suffices."""
-    if not settings.VERTEX_TWO_PERSON:
+    """Return a sentence that names the people whose answer is still needed. Empty if any one operator can decide."""
+    if agreement.people == 2 and not settings.VERTEX_TWO_PERSON:
         return ""
     if agreement.people == 2 and agreement.first is None:
         return "Missing: an approver and a second operator, in either order."

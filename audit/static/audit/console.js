@@ -17,9 +17,9 @@ document.addEventListener("click", async (event) => {
         localStorage.setItem("theme", theme.dataset.theme);
         showTheme();
     }
-    // Identifiers copy their full value.
+    // Identifiers copy their full value. A whole one that is part of a link opens the link.
     const id = event.target.closest("[data-copy]");
-    if (!id || !navigator.clipboard) return;
+    if (!id || id.matches("a .vx-whole") || !navigator.clipboard) return;
     event.preventDefault();
     await navigator.clipboard.writeText(id.dataset.copy);
     id.classList.add("vx-copied");

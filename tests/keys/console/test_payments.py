@@ -73,6 +73,7 @@ def test_payment_is_the_heading_of_its_page_and_of_its_line_in_lists(key: KeySha
         page = visible(answer)
         assert [text for text in (*texts, message.hex()) if text not in page] == []
         assert ("ETH" in page) == ("ETH" in heading)
+    assert "Missing: an approver, such as approver." in visible(client_of("operator").get("/console/"))
     for path in ("/console/", "/console/audit/decision/"):
         page = visible(client.get(path))
         assert [heading for _, heading, _ in PAYMENTS if heading not in page] == []
