@@ -18,12 +18,12 @@ COMPANIES = ("alpha", "beta", "gamma")
 
 
 def documented() -> list[str]:
-    """Return three groups of commands from docs/production.md: those that start the companies, generate a key, and
-    sign.
+    """Return four groups of commands from docs/production.md: those that start the companies, configure the client,
+    reshare a new key, and sign after the deletions.
     """
     text = (CHECKOUT / "docs/production.md").read_text()
     blocks = re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
-    assert len(blocks) == 3
+    assert len(blocks) == 4
     return blocks
 
 
@@ -53,6 +53,7 @@ def directory(image: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator
     installations = [Installation(directory / name) for name in ("relay", *COMPANIES)]
     try:
         run("bash", "-euo", "pipefail", "-c", start, env=as_docker(directory))
+        (directory / "certificates").write_text("".join(f"{each.secret('certificate')}\n" for each in installations))
         os.environ["SSL_CERT_FILE"] = str(directory / "certificates")
         keep_bridges()
         for each in installations:
