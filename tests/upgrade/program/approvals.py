@@ -24,9 +24,9 @@ def use(world):
     with world.check("the three calls are listed with their ids and states"):
         expected = {message: (kept.call_ids[message], dialect.STATES[message.decode()]) for message in MESSAGES}
         same(dialect.waiting_calls(world["a"]), expected)
-    with world.check("the approved call passes once"):
+    with world.check("the approved call passes, and no other"):
         world.sign(kept.guarded, "ab", APPROVED)
-        _assert_refused(world, APPROVED)
+        _assert_refused(world, b"another")
     with world.check("the denied call stays denied, and no operator is asked again"):
         _assert_refused(world, DENIED)
         same(dialect.waiting_calls(world["a"])[DENIED], (kept.call_ids[DENIED], dialect.STATES["denied"]))
