@@ -22,11 +22,11 @@ class WatchedToken:
 
     def __init__(self, file):
         self.file, self.added_flags, self.after_login = file, TokenFlag(0), lambda: None
-        self.library = pkcs11.lib(SOFTHSM)
+        self.module = pkcs11.lib(SOFTHSM)
         file.touch()
 
     def get_token(self, token_label):
-        token = self.library.get_token(token_label=token_label)
+        token = self.module.get_token(token_label=token_label)
 
         def open_session(rw, user_pin=None):
             with self.file.open("a") as file:
@@ -39,7 +39,7 @@ class WatchedToken:
         return SimpleNamespace(flags=token.flags | self.added_flags, open=open_session)
 
     def reinitialize(self):
-        self.library.reinitialize()
+        self.module.reinitialize()
 
     @property
     def logins(self):
@@ -108,7 +108,7 @@ def test_changed_pin_costs_one_login_and_its_file_is_read_again(token, tmp_path,
 
     def change_pin(old, new):
         token.reinitialize()
-        with token.library.get_token(token_label="three").open(rw=True, user_pin=old) as session:
+        with token.module.get_token(token_label="three").open(rw=True, user_pin=old) as session:
             session.set_pin(old, new)
         token.reinitialize()
 

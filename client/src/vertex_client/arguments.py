@@ -27,12 +27,12 @@ def switch(name: str, given: object) -> bool:
 
 def seconds(name: str, given: object) -> float:
     """Return the seconds in a number, or in a text such as `30` or `2min`."""
-    if isinstance(given, Real) and not isinstance(given, bool) and float(given) >= 0:
+    if not isinstance(given, bool) and isinstance(given, Real) and float(given) >= 0:
         return float(given)
     return _read(name, values.duration, given)
 
 
-def wait(name: str, given: float | str) -> float:
+def wait(name: str, given: object) -> float:
     """Return the seconds to wait, like `seconds`. A negative number is a deadline that has passed."""
     return 0.0 if isinstance(given, Real) and float(given) < 0 else seconds(name, given)
 
@@ -98,11 +98,11 @@ def from_hex(name: str, text: str) -> bytes:
         raise InputError(f"{name} has an odd number of digits: write two for each byte") from None
 
 
-def to_hex(name: str, given: bytes) -> str:
+def to_hex(name: str, given: object) -> str:
     """Return bytes in hex. Refuse text, which could be the message itself or its hex digits."""
     if isinstance(given, str) or not hasattr(given, "hex"):
         raise InputError(f"{name} must be bytes: convert text with .encode() or bytes.fromhex()")
-    return given.hex()
+    return str(given.hex())
 
 
 def shown(text: str) -> str:
