@@ -4,21 +4,21 @@ An unknown field is ignored, unless the caller probably expects an effect from i
 synonym of a known field, if it stands at the wrong level, or if only another route knows it.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from functools import cached_property, lru_cache
+from functools import cached_property
 from itertools import islice
 from typing import Any, ClassVar
 
 from rest_framework import serializers
 
-from keys.request_synonyms import FREE_FORM, SYNONYMS
-from vertex_input.names import LONGEST, letters, near_miss
+from keys.request_hints import is_own_data, may_refer, wrapped
+from keys.request_spellings import Names
+from keys.request_synonyms import SYNONYMS
 
 MAX_UNKNOWN = 100  # unknown fields in one object
 MAX_ITEMS = 1000  # items that are compared with a field beside their list; longer lists are refused anyway
-WRAPPER_DEPTH = 3  # levels of an unknown object in which known fields are searched
-_letters = lru_cache(maxsize=256)(letters)
+_OWN_DATA = "Put your own data into `metadata`."
 _EMPTY: tuple[Any, ...] = (None, "", [], {})
 
 
@@ -27,46 +27,22 @@ class Unsupported:
     """A field that a request doesn't have, but from which a caller would expect an effect.
 
     It is refused with `message`, unless its value is empty or in `harmless`. Text is compared in lower case.
+    It also passes beside the field and value in `true_with`.
     """
 
     message: str
     harmless: tuple[Any, ...] = ()
+    true_with: tuple[str, str] | None = None
 
-    def refuses(self, value: Any) -> bool:
-        """Return whether the value asks for something that would not happen."""
+    def refuses(self, value: Any, data: Mapping[str, Any]) -> bool:
+        """Return whether the value, sent with `data`, asks for something that would not happen."""
+        if self.true_with and str(data.get(self.true_with[0])).strip().lower() == self.true_with[1]:
+            return False
         return (value.strip().lower() if isinstance(value, str) else value) not in (*_EMPTY, *self.harmless)
 
 
-NO_DRY_RUN = Unsupported(
-    "This call has no dry run. POST /policies/evaluate tries the rules without an effect.", (False, "false", "0", "no")
-)
-
-
-class Names:
-    """A set of field names, which are also found by a near miss or a synonym."""
-
-    def __init__(self, names: Iterable[str], synonyms: Mapping[str, str]) -> None:
-        self.names = frozenset(names)
-        self._plain = {letters(name): name for name in self.names}
-        # One slip keeps the first or the last letter, and nearly the length. This spares most comparisons.
-        self._outlines = {(len(each) + more, each[at]) for each in self._plain for more in (-1, 0, 1) for at in (0, -1)}
-        self._synonyms = {letters(each): name for name in sorted(self.names) for each in synonyms.get(name, "").split()}
-
-    def spelt(self, given: str) -> str | None:
-        """Return the name that `given` is, or of which it is a near miss."""
-        if given in self.names:
-            return given
-        typed = _letters(given[:LONGEST])
-        possible = (len(typed), typed[:1]) in self._outlines or (len(typed), typed[-1:]) in self._outlines
-        return near_miss(given, self.names) if possible else None
-
-    def plain(self, given: str) -> str | None:
-        """Return the name that differs from `given` at most in case and separators."""
-        return self._plain.get(_letters(given[:LONGEST]))
-
-    def meant(self, given: str) -> str | None:
-        """Return the name that `given` is, or of which it is a near miss or a synonym."""
-        return self.plain(given) or self._synonyms.get(_letters(given[:LONGEST])) or self.spelt(given)
+OFF = (False, "false", "0", "no")
+NO_DRY_RUN = Unsupported("This call has no dry run. POST /policies/evaluate tries the rules without an effect.", OFF)
 
 
 class RequestSerializer(serializers.Serializer[Any]):
@@ -78,6 +54,8 @@ class RequestSerializer(serializers.Serializer[Any]):
     * `unsupported`: fields that other routes know, and that this one must not drop.
     * `inside`: for a field that is a plain dictionary, the names that belong into it.
     * `harmless`: names that are ignored although they look like a known one.
+    * `references`: a field of ids whose absence takes protection away. While it is empty, no unknown field may hold an
+      id, a list or an object.
     * `closed`: whether every unknown field is refused.
     """
 
@@ -85,6 +63,7 @@ class RequestSerializer(serializers.Serializer[Any]):
     unsupported: ClassVar[Mapping[str, Unsupported]] = {"dry_run": NO_DRY_RUN}
     inside: ClassVar[Mapping[str, Collection[str]]] = {}
     harmless: ClassVar[Collection[str]] = ()
+    references: ClassVar[str | None] = None
     closed: ClassVar[bool] = False
 
     def to_internal_value(self, data: Any) -> Any:
@@ -110,20 +89,43 @@ class RequestSerializer(serializers.Serializer[Any]):
         if meant := self.known.meant(name):
             held = {meant: value} if meant in data and str(data[meant]) == str(value) else data  # a query has only text
             return f"Send `{meant}` in {place}." if self._is_lost(meant, value, held, name) else None
-        return self._unsupported_fault(name, value) or self._level_fault(name, value, data)
+        fault = self._unsupported_fault(name, value, data) or self._level_fault(name, value, data)
+        return fault or self._hint_fault(name, value, data, f" in {place}")
 
     def _fault(self, name: str, data: Mapping[str, Any]) -> str | None:
         value = data[name]
         if name in self._unsupported:
-            return self._unsupported_fault(name, value)
+            return self._unsupported_fault(name, value, data)
         if meant := self.known.meant(name):
             lost = self.closed or self._is_lost(meant, value, data, name)
             return f"Unknown field. Its name is `{meant}`." if lost else None
-        fault = self._unsupported_fault(name, value) or self._level_fault(name, value, data)
+        fault = self._unsupported_fault(name, value, data) or self._level_fault(name, value, data)
         fault = fault or self._wrapper_fault(name, data)
         if fault is None and self.closed:
             return f"Unknown field. The fields are: {', '.join(self.fields)}."
-        return fault
+        return fault or self._hint_fault(name, value, data)
+
+    def _hint_fault(self, name: str, value: Any, data: Mapping[str, Any], place: str = "") -> str | None:
+        """Return why a field is refused that may be meant for a protecting one, or that contains such a field."""
+        if is_own_data(name):
+            return None
+        for given, held in ((name, value), *islice(wrapped(name, value), MAX_UNKNOWN)):
+            if advice := self._hint_advice(given, held, data, place):
+                return f"Unknown field. {advice} {_OWN_DATA}"
+        if self.references and not data.get(self.references) and may_refer(name, value):
+            return f"Unknown field. If it is meant for `{self.references}`, send that{place}. {_OWN_DATA}"
+        return None
+
+    def _hint_advice(self, name: str, value: Any, data: Mapping[str, Any], place: str) -> str | None:
+        if meant := self.known.hinted(name, value):
+            lost = data.get(meant) in _EMPTY and value not in _EMPTY and not self.fields[meant].required
+            return f"If it is meant for `{meant}`, send that{place}." if lost else None
+        for field, names in self._inner.items():
+            if meant := names.hinted(name, value):
+                items = data.get(field)
+                held = isinstance(items, list) and all(isinstance(i, dict) and i.get(meant) for i in items[:MAX_ITEMS])
+                return None if held else f"It is like `{meant}`. {self._inward(meant, field)}"
+        return self._refusal(self._unsupported_names.hinted(name, value), value, data)
 
     def _is_lost(self, meant: str, value: Any, data: Mapping[str, Any], name: str = "") -> bool:
         """Return whether a value for the field `meant` would be lost, because it was sent under `name` or elsewhere.
@@ -145,16 +147,20 @@ class RequestSerializer(serializers.Serializer[Any]):
                 return True
         return False
 
-    def _unsupported_fault(self, name: str, value: Any) -> str | None:
-        meant = self._unsupported_names.meant(name)
-        return self._unsupported[meant].message if meant and self._unsupported[meant].refuses(value) else None
+    def _unsupported_fault(self, name: str, value: Any, data: Mapping[str, Any]) -> str | None:
+        return self._refusal(self._unsupported_names.meant(name), value, data)
+
+    def _refusal(self, meant: str | None, value: Any, data: Mapping[str, Any]) -> str | None:
+        if meant is None or meant in self.harmless or not self._unsupported[meant].refuses(value, data):
+            return None
+        return self._unsupported[meant].message
 
     def _level_fault(self, name: str, value: Any, data: Mapping[str, Any]) -> str | None:
         for field, names in self._inner.items():
             if meant := names.meant(name):
                 return self._inward(meant, field) if self._is_lost_inside(field, meant, value, data, name) else None
         for child in self._children.values():
-            if fault := child._unsupported_fault(name, value):
+            if fault := child._unsupported_fault(name, value, data):
                 return fault
         if value is not None and self._outer is not None and (meant := self._outer.known.spelt(name)):
             return f"Send `{meant}` one level further out."
@@ -167,13 +173,13 @@ class RequestSerializer(serializers.Serializer[Any]):
         return f"Send `{meant}` inside {'each item of ' if hasattr(self.fields[field], 'min_length') else ''}`{field}`."
 
     def _wrapper_fault(self, name: str, data: Mapping[str, Any]) -> str | None:
-        for given, value in islice(_wrapped(name, data[name], WRAPPER_DEPTH), MAX_UNKNOWN):
+        for given, value in islice(wrapped(name, data[name]), MAX_UNKNOWN):
             if (meant := self.known.plain(given)) and self._is_lost(meant, value, data):
                 return f"Unknown field, which contains `{meant}`. Send `{meant}` without this wrapper."
             for field, names in self._inner.items():
                 if (meant := names.plain(given)) and value is not None and not self._is_required_inside(field, meant):
                     return f"Unknown field, which contains `{meant}`. {self._inward(meant, field)}"
-            if (meant := self._unsupported_names.plain(given)) and self._unsupported[meant].refuses(value):
+            if (meant := self._unsupported_names.plain(given)) and self._refusal(meant, value, data):
                 return f"Unknown field, which contains `{meant}`. {self._unsupported[meant].message}"
         return None
 
@@ -213,13 +219,3 @@ class RequestSerializer(serializers.Serializer[Any]):
 
     def _joined(self, table: str) -> dict[str, Any]:
         return {name: each for base in type(self).__mro__[::-1] for name, each in vars(base).get(table, {}).items()}
-
-
-def _wrapped(name: str, value: Any, levels: int) -> Iterator[tuple[str, Any]]:
-    """Yield the fields inside the value of an unknown field. Of a list only the first item is searched."""
-    if isinstance(value, list) and value:
-        value = value[0]
-    if levels and isinstance(value, dict) and letters(name) not in FREE_FORM:
-        for inner in value.items():
-            yield inner
-            yield from _wrapped(*inner, levels - 1)

@@ -7,6 +7,7 @@ SYNONYMS: dict[str, str] = {
     "chain_code": "chain_code_hex",
     "deletions_required": "deletions required_deletions min_deletions deletions_needed",
     "derivation_path": "path hd_path key_path bip32_path bip44_path derive_path deriv_path derivation child_path",
+    "dry_run": "simulate simulation preview test_mode validate_only check_only",
     "events": "event_types event_type event_names enabled_events topics",
     "expected_pubkey": "expected_public_key expected_key expected_pk expected_address",
     "expires_in": "expires expires_at expires_after expire expiry expiration expires_in_seconds lifetime ttl valid_for",
@@ -27,6 +28,7 @@ SYNONYMS: dict[str, str] = {
     "parameters": "params arguments args",
     "policies": "policy policy_ids",
     "policy_id": "policy policy_uuid policy_name default_policy default_policy_id",
+    "prehashed": "prehash hashed is_hashed is_hash is_digest already_hashed skip_hash no_hash",
     "private_key": "priv_key secret_key",
     "pubkey": "public_key",
     "public_key": "pubkey expected_pubkey",
@@ -34,6 +36,7 @@ SYNONYMS: dict[str, str] = {
     "room_uuid": "room room_id",
     "rule_id": "rule",
     "rules": "rule_ids rule_id rules_ids rule_uuids rule_list rule_names",
+    "scope": "scopes read_only permissions",
     "sign_requests": "requests",
     "statement_hash": "statement statement_digest hash",
     "subject": "subject_id key_id",
@@ -44,3 +47,26 @@ SYNONYMS: dict[str, str] = {
 
 # Fields that hold the caller's own data. Their content is never taken for a field at the wrong level.
 FREE_FORM = frozenset({"metadata", "meta", "annotations", "labels", "tags", "context", "trace", "comment"})
+# A name that begins or ends with one of these words is the caller's own too, whatever its other words are.
+OWN_FIRST_WORDS = frozenset({"trace", "span", "request", "correlation", "idempotency", "client"})
+OWN_LAST_WORDS = FREE_FORM | {"comments", "note", "notes", "memo", "description", "reason", "version"}
+
+# Fields without which a call has less protection, or uses another key. Their names and synonyms are also found among
+# further words, as in `ttl_seconds`. So are the words given here.
+PROTECTING: dict[str, str] = {
+    "chain_ids": "",
+    "derivation_path": "child bip32 bip44 address_index account_index key_index",
+    "dry_run": "",
+    "expected_pubkey": "",
+    "expires_in": "validity valid_until duration max_age",
+    "max_fee": "",
+    "max_value": "",
+    "max_value_per_day": "",
+    "policies": "",
+    "policy_id": "policies",
+    "prehashed": "",
+    "recipients": "",
+    "rules": "ruleset",
+    "scope": "",
+    "tweak": "",
+}

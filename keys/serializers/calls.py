@@ -19,7 +19,7 @@ from keys.request_fields import (
     StrictUUIDField,
     TweakField,
 )
-from keys.request_names import RequestSerializer, Unsupported
+from keys.request_names import OFF, RequestSerializer, Unsupported
 from keys.serializers.rooms import NO_POLICY, NOT_COMPARED, IdListMixin, QuorumField, RoomSerializer, RoomSizeField
 from vertex.errors import ApiError
 
@@ -61,6 +61,10 @@ class SignSerializer(RoomSerializer):
 
 
 class EcdsaSignSerializer(SignSerializer):
+    unsupported = {
+        "prehashed": Unsupported("If `msg` is a hash already, set `hash_algo` to `none`.", OFF, ("hash_algo", "none"))
+    }
+
     hash_algo = HashAlgoField(choices=sorted(HASH_ALGOS))
 
 

@@ -14,10 +14,10 @@ from keys.request_fields import (
     StrictIntegerField,
     StrictUUIDField,
 )
-from keys.request_names import RequestSerializer, Unsupported
+from keys.request_names import OFF, RequestSerializer, Unsupported
 
 MAX_LIFE = 10 * 366 * 86_400  # the longest life of an API key with an expiry date, in seconds
-NO_SCOPE = Unsupported("A user's API key has no scope. Restrict the user with a default policy instead.")
+NO_SCOPE = Unsupported("A user's API key has no scope. Restrict the user with a default policy instead.", OFF)
 
 
 class CreateUserSerializer(RequestSerializer):

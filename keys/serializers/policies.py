@@ -85,6 +85,8 @@ class GrantsOfPolicySerializer(PolicyIdSerializer):
 
 
 class PolicySerializer(ChangeSerializer):
+    references = "rules"
+    synonyms = {"rules": "denies deny conditions"}
     unsupported = _CONTENT | _HOLDERS
 
     name = NameField(max_length=MAX_NAME)
@@ -110,6 +112,8 @@ class KeyIdSerializer(RequestSerializer):
 
 
 class PolicyOfUserSerializer(ChangeSerializer):
+    references = "policy_id"
+    synonyms = {"policy_id": "default"}
     unsupported = _CONTENT | _HOLDERS
 
     user_id = StrictUUIDField()

@@ -13,7 +13,9 @@ from rest_framework.exceptions import ParseError, UnsupportedMediaType, Validati
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from keys.request_names import MAX_UNKNOWN, Names, RequestSerializer
+from keys.request_names import MAX_UNKNOWN, RequestSerializer
+from keys.request_spellings import Names
+from keys.request_verdicts import check_verdict
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, PREFER
 from vertex.requests import DROPPED_HEADERS
@@ -62,6 +64,9 @@ def check_request(view: APIView, request: Request) -> None:
         _check_outside(wanted.query, _unread_body(request), request.query_params.dict(), "the query")
     if wanted.headers and wanted.body is not None:
         _check_idempotency_key(request, _object(request.data))
+    if wanted.body is not None and "statement_hash" in wanted.body.known.names:  # a vote
+        check_verdict(request.path, _object(request.data))
+        check_verdict(request.path, request.query_params.dict())
 
 
 def _check_query(request: Request, wanted: Declared) -> None:

@@ -43,7 +43,16 @@ HARMLESS = {
     "note": "payroll",
     "description": "payroll",
     "trace_id": "7",
-    "request_id": "7",
+    "request_id": "3f2b8c1e-6a4d-4e0b-9c7a-5d1e2f3a4b5c",
+    "client_version": "1.2",
+    "client_name": "shop",
+    "policy_description": "payroll",
+    "file_path": "invoices/7.json",
+    "input_index": 1,
+    "simulation_id": 7,
+    "tx_hash": "ab",
+    "ticket": "OPS-7",
+    "tags": ["payroll"],
     "correlationId": "7",
     "id": 7,
     "timestamp": 1700000000,
@@ -51,7 +60,7 @@ HARMLESS = {
     "vertex": "0",
     "scheme": "ecdsa",
     "dry_run": False,
-    "metadata": {"name": "invoice", "reason": "rent", "derivation_path": [0], "rules": [], "limit": 1},
+    "metadata": {"name": "invoice", "reason": "rent", "derivation_path": [0], "rules": [], "limit": 1, "approve": 0},
 }
 
 
@@ -183,3 +192,17 @@ def test_every_route_refuses_a_near_miss_and_a_field_in_the_wrong_part(alice, ad
             assert answer(body=name)["err_msg"] == f"{name}: Send `{name}` in the query.", path
         elif method == "POST":
             assert answer(query=name)["err_msg"] == f"{name}: Send `{name}` in the JSON body.", path
+
+
+def test_every_vote_refuses_a_field_that_says_the_opposite(admin):
+    yes = ({"approve": True}, {"decision": "Approve"}, {"rejected": False})
+    no = ({"approve": False}, {"approved": "false"}, {"decision": "reject"}, {"deny": 1}, {"data": {"vote": "no"}})
+    votes = [path for _, path, _, wanted in operations() if wanted.body and "statement_hash" in wanted.body.fields]
+    assert len(votes) > 10
+    for path in votes:
+        same, opposite = (no, yes) if path.endswith(("reject", "deny", "abort")) else (yes, no)
+        for body in opposite:
+            assert "says the opposite" in admin.call(f"POST {path}", body).content.decode(), (path, body)
+        agreeing = {name: value for each in same for name, value in each.items()}
+        assert "says the opposite" not in admin.call(f"POST {path}", HARMLESS | agreeing).content.decode(), path
+    assert "says the opposite" in admin.call(f"POST /decisions/{uuid4()}/approve?approve=false").json()["err_msg"]

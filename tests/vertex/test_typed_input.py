@@ -29,6 +29,24 @@ REFUSED = [
     ("POST /ecdsa/sign", SIGN | {"path": "m/7"}, "Its name is `derivation_path`"),
     ("POST /ecdsa/sign", SIGN | {"taproot_tweak": "ab" * 32}, "Only BIP340"),
     ("POST /ecdsa/sign", SIGN | {"expected_public_key": "02" * 33}, "doesn't compare"),
+    *(
+        ("POST /ecdsa/sign", ROOM | ITEM | typed, "`derivation_path`")
+        for typed in (
+            {"options": {"path": "m/1"}},
+            {"derivation_index": 1},
+            {"addressIndex": 0},
+            {"child_index": 1},
+            {"derivaton_pth": [1]},
+            {"wallet": "m/44/60"},
+            {"derivation_path": None, "signing_path": [1]},
+        )
+    ),
+    ("POST /ecdsa/batch-sign", BATCH | {"child_index": 1}, "inside each item of `sign_requests`"),
+    ("POST /ecdsa/batch-sign", BATCH | {"options": {"path": "m/1"}}, "inside each item of `sign_requests`"),
+    ("POST /ecdsa/sign", ROOM | ITEM | {"prehashed": True}, "`hash_algo` to `none`"),
+    ("POST /ecdsa/sign", SIGN | {"simulate": True}, "no dry run"),
+    ("POST /ecdsa/sign", SIGN | {"options": {"simulate": True}}, "no dry run"),
+    ("POST /ecdsa/sign", SIGN | {"is_dry_run": True}, "no dry run"),
     ("POST /ecdsa/sign", SIGN | {"dryRun": True}, "no dry run"),
     ("POST /ecdsa/sign", SIGN | {"options": {"dry_run": True}}, "no dry run"),
     ("POST /ecdsa/sign?dry-run=true", SIGN, "no dry run"),
@@ -57,6 +75,8 @@ REFUSED = [
     ("POST /ecdsa/import/import-key-share-recipient", KEYGEN | {"chain_code": "11" * 32}, "import/key-importer"),
     ("POST /ecdsa/export/full", ROOM | {"export_to": IDS[0], "derivation_path": [0]}, "root key"),
     ("POST /api-keys", {"ttl": 60}, "Its name is `expires_in`"),
+    *(("POST /api-keys", {name: 1}, "`expires_in`") for name in ("expires_in_days", "keyExpiry", "ttl_seconds")),
+    ("POST /api-keys", {"read_only": True}, "no scope"),
     ("POST /api-keys", {"scopes": ["read"]}, "no scope"),
     ("POST /webhooks", HOOK | {"events": {"share.active": False}}, "must be a JSON list"),
     ("POST /webhooks", HOOK | {"event_types": ["x"]}, "Its name is `events`"),
@@ -64,7 +84,23 @@ REFUSED = [
     ("GET /keys?page=2", None, "follow `next`"),
     ("GET /keys?limit=1&limit=2", None, "given twice"),
 ]
+OTHER = UUID[:-1] + "0"
+DEFAULT, CREATE = "POST /admin/policies/set-default-user-policy", "POST /admin/policies/create-policy"
+RULE = {"name": "x", "kind": "ethereum", "parameters": {"chain_ids": [1], "max_value": "1"}}
 REFUSED_FOR_ADMINS = [
+    *(
+        (DEFAULT, {"user_id": UUID, name: OTHER}, "`policy_id`")
+        for name in ("new_policy_id", "policies", "user_policy_id", "id", "default")
+    ),
+    (DEFAULT, {"user_id": UUID, "default": "strict"}, "`policy_id`"),
+    (f"{DEFAULT}?id={OTHER}", {"user_id": UUID}, "`policy_id`"),
+    *((CREATE, {"name": "x", name: [UUID]}, "`rules`") for name in ("policy_rules", "ruleset", "conditions", "denies")),
+    (CREATE, {"name": "x", "rules": [], "checks": [{"kind": "ethereum"}]}, "`rules`"),
+    ("POST /admin/policies/add-built-in-rule", RULE | {"max_value_per_week": "1"}, "inside `parameters`"),
+    (f"GET /admin/generate-api-key?user_id={UUID}&expires_in_hours=1", None, "`expires_in`"),
+    (f"GET /admin/generate-api-key?user_id={UUID}&read_only=true", None, "no scope"),
+    (f"GET /admin/generate-api-key?user_id={UUID}", {"ttl_seconds": 60}, "send that in the query"),
+    ("GET /admin/create-user?expires_in_days=1", None, "doesn't expire"),
     (f"GET /admin/generate-api-key?user_id={UUID}&expires_in=3.000", None, "only with digits"),
     (f"GET /admin/generate-api-key?user_id={UUID}", {"expires_in": 60}, "Send `expires_in` in the query"),
     ("GET /admin/create-user?expires_in=60", None, "doesn't expire"),
@@ -103,6 +139,8 @@ ORDINARY = [
     ("POST /ecdsa/sign", SIGN, {"hash_algo": "SHA256 ", "derivation_path": "m/0/1\n"}),
     ("POST /ecdsa/sign", SIGN, {"comment": "rent", "message": "rent", "public_key": "02", "metadata": {"tweak": 1}}),
     ("POST /ecdsa/sign", SIGN, {"tweak": None, "dry_run": False, "derivationPath": [0, 1]}),
+    ("POST /ecdsa/sign", SIGN, {"address_index": 1, "simulate": False, "prehashed": False}),
+    ("POST /ecdsa/sign", SIGN | {"hash_algo": "none", "msg": "11" * 32}, {"prehashed": True}),
     ("POST /ed25519/sign", EDDSA, {"hash_algo": "None", "tweak": ""}),
     ("POST /ecdsa/batch-sign", BATCH, {"hash_algo": "sha256", "derivation_path": None, "message": "payroll"}),
     ("POST /ecdsa/keygen", KEYGEN, {"keygen_id": IDS[2], "others_keygen_ids": [f"{IDS[0]}\n", IDS[1]]}),
