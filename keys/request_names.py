@@ -45,20 +45,19 @@ OFF = (False, "false", "0", "no")
 NO_DRY_RUN = Unsupported("This call has no dry run. POST /policies/evaluate tries the rules without an effect.", OFF)
 
 
+# The base of every serializer of a body, a query or an object inside a body.
+# It has no docstring, because the OpenAPI document would show it for each subclass that has none.
+#
+# Subclasses may set these attributes. The tables of all base classes are joined.
+#
+# * `synonyms`: for a field, further names that are refused with the field's name, separated by spaces.
+# * `unsupported`: fields that other routes know, and that this one must not drop.
+# * `inside`: for a field that is a plain dictionary, the names that belong into it.
+# * `harmless`: names that are ignored although they look like a known one.
+# * `references`: a field of ids whose absence takes protection away. While it is empty, no unknown field may hold an
+#   id, a list or an object.
+# * `closed`: whether every unknown field is refused.
 class RequestSerializer(serializers.Serializer[Any]):
-    """The base of every serializer of a body, a query or an object inside a body.
-
-    Subclasses may set these attributes. The tables of all base classes are joined.
-
-    * `synonyms`: for a field, further names that are refused with the field's name, separated by spaces.
-    * `unsupported`: fields that other routes know, and that this one must not drop.
-    * `inside`: for a field that is a plain dictionary, the names that belong into it.
-    * `harmless`: names that are ignored although they look like a known one.
-    * `references`: a field of ids whose absence takes protection away. While it is empty, no unknown field may hold an
-      id, a list or an object.
-    * `closed`: whether every unknown field is refused.
-    """
-
     synonyms: ClassVar[Mapping[str, str]] = {}
     unsupported: ClassVar[Mapping[str, Unsupported]] = {"dry_run": NO_DRY_RUN}
     inside: ClassVar[Mapping[str, Collection[str]]] = {}
