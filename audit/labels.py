@@ -75,7 +75,8 @@ def named(value: str, names: Mapping[str, str]) -> SafeString | str:
 
 def name_and_id(value: str, names: Mapping[str, str]) -> SafeString:
     """Return HTML with an object's name, if it has one, and its whole id."""
-    if not names or value not in names:  # `names` is "" if the template has no such variable
+    # `names` is "" if the template has no such variable. A user without a name is called by its id.
+    if not names or names.get(value, value) == value:
         return whole(value)
     return format_html('<b class="vx-name">{}</b> {}', names[value], whole(value))
 

@@ -204,6 +204,10 @@ class DecisionAdmin(ReadOnlyAdmin):
         decision_kind = page.decision_kind if page else DECISION_KINDS[decision.kind] if decision else None
         summary = summary_of(statement)
         others = {name: value for name, value in statement.items() if summary is None or name != summary.replaces}
+        if isinstance(call := others.get("request"), dict):  # show the key's id once
+            others["request"] = {
+                name: value for name, value in call.items() if (name, value) != ("key_id", others.get("key_id"))
+            }
         context = {
             **self.admin_site.each_context(request),
             "title": "Decision",

@@ -290,3 +290,11 @@ def test_event_list_names_the_newest_sealed_segment() -> None:
     assert "Events 1 to 4711 were moved to files" in page
     assert f'<a href="{segments}">audit-1-4711.jsonl</a>' in page
     assert "ab" * 32 in client.get(segments).content.decode()
+
+
+def test_enter_in_a_field_decides_nothing() -> None:
+    """Enter presses a form's first submit button. If that is disabled, browsers don't send the form."""
+    decide = page_text(client_of("operator"), ready_deletion()).partition('id="decide"')[2]
+    buttons = re.findall(r'<button type="submit"[^>]*>', decide)
+    assert buttons[0] == '<button type="submit" disabled hidden>'
+    assert 'value="confirm"' in buttons[-1]

@@ -151,3 +151,14 @@ def test_daily_limit_names_the_coin_of_its_chain(key: KeyShare) -> None:
     key.policy.rules.create(name="l", kind="ethereum", parameters={"max_value_per_day": str(10**18), "chain_ids": [56]})
     page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
     assert "1.5 BNB in all, if each of the 3 vertices allows 1 BNB" in page
+
+
+def test_key_and_user_without_names_are_shown_once(key: KeyShare) -> None:
+    KeyShare.objects.update(name="")
+    key = KeyShare.objects.get(id=key.id)
+    key.user.name = str(key.user_id)
+    key.user.save()
+    with pytest.raises(ApiError):
+        policy_check(key=key, action="sign", fields={"key_id": str(key.id), "msg": b"hello", "hash_algo": "sha256"})
+    facts = visible(client_of("approver").get(page_of(Decision.objects.get()), follow=True), "dl")
+    assert [facts.count(str(each)[:8]) for each in (key.id, key.user_id)] == [1, 1], facts
