@@ -50,6 +50,7 @@ class Count:
     seconds: int
     amount: int
     limit: int
+    unit: str = "calls"
 
 
 @dataclass(frozen=True)
@@ -202,7 +203,7 @@ class Ethereum(BuiltIn):
         limit = parameters.get("max_value_per_day")
         if call.action != "sign" or limit is None:
             return None
-        return Count(DAY, parse_transaction(call.message or b"").cost, int(limit))
+        return Count(DAY, parse_transaction(call.message or b"").cost, int(limit), "wei")
 
 
 def _against(transaction: Transaction, parameters: dict[str, Any]) -> Any:

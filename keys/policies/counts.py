@@ -7,6 +7,7 @@ import json
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from functools import cached_property
 from uuid import UUID
 
@@ -90,7 +91,11 @@ class LimitExceeded(Exception):
     """The error for a call that would exceed the limit of a rule."""
 
     def __init__(self, usage: Usage, claim: Count) -> None:
-        super().__init__(f"this call would exceed the limit of {claim.limit} in {claim.seconds} seconds")
+        unit = claim.unit.removesuffix("s") if claim.limit == 1 else claim.unit
+        period = "a day" if claim.seconds == DAY else f"in {claim.seconds} seconds"
+        ends = datetime.fromtimestamp((usage.now // claim.seconds + 1) * claim.seconds, UTC)
+        again = f"the count begins again at {ends:%Y-%m-%d %H:%M:%S} UTC"
+        super().__init__(f"this call would exceed the limit of {claim.limit} {unit} {period}; {again}")
         self.usage = usage
 
 

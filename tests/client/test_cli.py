@@ -139,6 +139,16 @@ def test_advice_is_about_the_cause_alone(monkeypatch: pytest.MonkeyPatch) -> Non
     assert [line for line in ran.err.splitlines() if line[0] == "→"] == [f"→ {failures.NEXT_STEPS['reshare_conflict']}"]
 
 
+def test_repetition_is_advised_only_if_a_party_did_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+    for message, is_advised in {
+        "round 1: 2 messages from other parties did not arrive in time": True,
+        "timed out before round 0: not all 3 parties joined room r in time; nothing was changed": True,
+        "aborted, nobody is to blame: a private key must not be 0 or 1": False,
+    }.items():
+        ran = Ran(monkeypatch, Scripted(keys=VertexError("executor_result", message)), "keys")
+        assert ("once all parties answer" in ran.err) == is_advised, message
+
+
 def test_failures_are_printed_as_json(monkeypatch: pytest.MonkeyPatch) -> None:
     error = QuorumError("keys", {"a": VertexError("share_erased", "gone", 400)}, {})
     ran = Ran(monkeypatch, Scripted(keys=error), "--json", "keys")

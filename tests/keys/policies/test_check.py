@@ -92,6 +92,20 @@ def test_large_counts_are_exact(key: KeyShare) -> None:
             use(amount)
 
 
+def test_refusal_by_a_limit_names_the_unit_and_the_next_period(key: KeyShare) -> None:
+    call, rate = GuardedCall.from_fields(key, "refresh", {}), rule("rate", calls=1, seconds=60)
+    for claim, limit, time in (
+        (Count(86_400, 6, 5, "wei"), "5 wei a day", "1970-01-03 00:00:00"),
+        (Count(60, 3, 2), "2 calls in 60 seconds", "1970-01-02 01:01:00"),
+        (Count(60, 2, 1), "1 call in 60 seconds", "1970-01-02 01:01:00"),
+    ):
+        with pytest.raises(counts.LimitExceeded) as refused:
+            counts.use_up([counts.Usage(call, rate, claim, now=90_001)])
+        assert (
+            str(refused.value) == f"this call would exceed the limit of {limit}; the count begins again at {time} UTC"
+        )
+
+
 def test_parallel_calls_do_not_exceed_a_limit(vertex: Vertex) -> None:
     rate = rule("rate", calls=3, seconds=366 * 86_400)
     # Two shares of one key with a policy each, so that the locks of the policies don't make the calls wait.

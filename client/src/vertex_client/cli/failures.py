@@ -102,7 +102,8 @@ def print_failures(console: Console, failures: Mapping[str, VertexError], as_jso
         console.print(f"{name}: {error}" if name else str(error))
     unadvised = [error for error in failures.values() if UNTRUSTED not in error.err_msg]
     err_types = dict.fromkeys(error.err_type for error in unadvised if error.err_type in NEXT_STEPS)
-    if len(err_types) > 1:
-        err_types.pop("executor_result", None)  # caused by another party's error, whose advice is enough
+    # A vertex reports a party's silence as "not … in time". Any other error is the cause, and waiting doesn't mend it.
+    if len(err_types) > 1 or any(" in time" not in error.err_msg for error in unadvised):
+        err_types.pop("executor_result", None)
     for err_type in err_types:
         console.print(f"→ {NEXT_STEPS[err_type]}")
