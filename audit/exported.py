@@ -2,13 +2,15 @@
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from audit import chain
-from audit.files import UnreadableInput, entries_in, heads_in, open_parts, read_heads, read_key
+from audit.files import Events, UnreadableInput, heads_in, open_parts, read_heads, read_key
 from audit.heads import OWN, SEEN, Head, PublicKey
 from audit.passkeys import SignatureCheck
+from vertex_input.inputs import Lines
 from vertex_input.values import unquoted
 
 __all__ = ["BEGINNING", "Checks", "Report", "UnreadableInput", "parse_claim", "read_heads", "read_key", "verify_files"]
@@ -43,6 +45,18 @@ class Checks:
             keys = self.witness_keys if head.format == SEEN else (self.key,) if self.key else ()
             if keys:
                 head.check(keys)
+
+    @contextmanager
+    def reading(self, parts: Iterable[Lines], own: Iterable[Head]) -> Iterator[Events]:
+        """Yield the events in files. If a line is not JSON, raise UnreadableInput, unless a forgery is found."""
+        events = Events(parts, self.after.seq)
+        try:
+            yield events
+        except UnreadableInput:
+            if events.damage:
+                self.check_signatures(own)
+            raise
+        events.refuse_damage()
 
     def verify(self, entries: Iterable[chain.Entry], own: Iterable[Head]) -> "Report":
         """Check the hash chain of the events, and all signed heads against it. Raise Broken for the first bad event."""
@@ -84,12 +98,15 @@ def verify_files(paths: Sequence[Path], checks: Checks) -> Report:
     """
     parts = open_parts(paths)
     own = heads_in(parts)
-    report = checks.verify(entries_in(parts), own)
-    if report.seq == checks.after.seq:
-        raise chain.Broken(report.seq + 1, "is missing: the file holds no event")
-    if checks.key is not None and not own:
-        raise chain.Broken(report.seq, "no signed head follows: the file was cut, or exported before a head was signed")
-    checks.check_signatures(own)
+    with checks.reading(parts, own) as events:
+        report = checks.verify(events, own)
+        if report.seq == checks.after.seq:
+            raise chain.Broken(report.seq + 1, "is missing: the file holds no event")
+        if checks.key is not None and not own:
+            events.refuse_damage()
+            cause = "the file was cut, or exported before a head was signed"
+            raise chain.Broken(report.seq, f"no signed head follows: {cause}")
+        checks.check_signatures(own)
     return report
 
 

@@ -4,8 +4,8 @@ The log consists of JSON lines: events in order, and signed heads. A head is an 
 vertex. The log can be in several files, such as sealed segments. A segment's first line states its format. Files
 without that line have format 1.
 
-A bad line in a file that is recognisably a log breaks the log. So a forger can't make a changed log look unreadable
-by adding a line.
+A line that is not JSON is probably an accident, so the log is neither intact nor forged. The other lines are still
+checked, so that such a line hides no forgery in them.
 """
 
 import json
@@ -18,7 +18,7 @@ from typing import TypeVar
 from audit import chain
 from audit.heads import OWN, PREFIX, Head, PublicKey
 from vertex_input.errors import InputError
-from vertex_input.inputs import Lines, name_of, read_input
+from vertex_input.inputs import Lines, is_json, name_of, not_json, read_input
 
 T = TypeVar("T")
 # Upper limit for a line's length in characters. An event has at most 64 KiB of data, besides its other fields.
@@ -47,32 +47,68 @@ def open_parts(paths: Iterable[Path]) -> list[Lines]:
 
 
 def heads_in(parts: Iterable[Lines]) -> tuple[Head, ...]:
-    """Return the signed heads in a log. After a bad line, skip the rest of the file. `entries_in` reports this line."""
+    """Return the signed heads in a log. After a bad line, skip the rest of the file. `Events` reports this line."""
     heads: list[Head] = []
     for part in parts:
         with suppress(ValueError, UnreadableInput):
-            heads.extend(_parse(n, line, Head.from_line) for n, line in _lines(part) if line.startswith(PREFIX))
+            lines = ((n, line) for n, line in _lines(part) if line.startswith(PREFIX) and is_json(line))
+            heads.extend(_parse(n, line, Head.from_line) for n, line in lines)
     return tuple(heads)
 
 
-def entries_in(parts: Iterable[Lines]) -> Iterator[chain.Entry]:
-    """Yield the events in a log. Raise Broken for a line that can't be read, UnreadableInput for a newer format."""
-    last = 0
-    for part in parts:
-        try:
-            for number, line in _lines(part):
+class Events:
+    """The events in the files of a log that begins after event number `after`.
+
+    Lines that are not JSON are skipped, and `damage` describes the first. Iteration raises Broken for other bad lines.
+    It raises UnreadableInput for a newer format, and if events may be in the skipped lines.
+    """
+
+    def __init__(self, parts: Iterable[Lines], after: int) -> None:
+        self.damage = ""
+        self._parts, self._last = parts, after
+        self._skipped = False  # whether a line was skipped since the last event
+
+    def __iter__(self) -> Iterator[chain.Entry]:
+        rest: tuple[int, bytes] | None = None  # the end of the chain that follows lost events
+        for entry in self._read():
+            if self._skipped and entry.seq > self._last + 1:
+                rest = entry.seq - 1, entry.previous
+            if rest is None:
+                yield entry
+            else:
+                rest = chain.verify([entry], after=rest)
+            self._last, self._skipped = entry.seq, False
+        if rest is not None or self._skipped:
+            self.refuse_damage()
+
+    def refuse_damage(self) -> None:
+        """Raise UnreadableInput if a line was skipped."""
+        if self.damage:
+            raise UnreadableInput(f"{self.damage}. So the log was NOT verified: get a new copy")
+
+    def _read(self) -> Iterator[chain.Entry]:
+        for part in self._parts:
+            try:
+                yield from self._entries(part)
+            except InputError as error:
+                self._skip(str(error))
+            except ValueError as error:
+                raise chain.Broken(self._last + 1, f"can't be read: {error}, in {part.name}") from error
+
+    def _entries(self, part: Lines) -> Iterator[chain.Entry]:
+        for number, line in _lines(part):
+            try:
                 if line.startswith(PREFIX):
                     _parse(number, line, Head.from_line)
-                    continue
-                entry = _parse(number, line, chain.Entry.from_line)
-                yield entry
-                last = entry.seq
-        except InputError as error:
-            if isinstance(error.__cause__, OSError):
-                raise UnreadableInput(str(error)) from error
-            raise chain.Broken(last + 1, f"can't be read: {error}") from error
-        except ValueError as error:
-            raise chain.Broken(last + 1, f"can't be read: {error}, in {part.name}") from error
+                else:
+                    yield _parse(number, line, chain.Entry.from_line)
+            except ValueError:
+                if is_json(line):
+                    raise
+                self._skip(not_json(part.name, number))
+
+    def _skip(self, damage: str) -> None:
+        self.damage, self._skipped = self.damage or damage, True
 
 
 def read_heads(path: Path) -> tuple[Head, ...]:
@@ -120,6 +156,8 @@ def _answers(text: str) -> list[Head]:
 
 def _parse(number: int, line: str, parse: Callable[[str], T]) -> T:
     """Parse a line. Raise ValueError, which names the line's number."""
+    if not line.isascii():
+        raise ValueError(f"line {number}: not ASCII text")
     try:
         return parse(line)
     except ValueError as error:
@@ -129,15 +167,13 @@ def _parse(number: int, line: str, parse: Callable[[str], T]) -> T:
 def _lines(part: Lines) -> Iterator[tuple[int, str]]:
     """Yield each line's number and text. Skip blank lines, and the line that states the format.
 
-    Raise ValueError for a line that is not ASCII, and UnreadableInput for a newer format.
+    Raise UnreadableInput for a newer format.
     """
     for number, line in part:
         stated = _FORMAT.match(line)  # in any line, because files may have been joined
         if stated and int(stated[1]) > SEGMENT_FORMAT:
             known = f"this release reads format {SEGMENT_FORMAT}"
             raise UnreadableInput(f"{part.name} has format {stated[1]}, and {known}: upgrade Vertex")
-        if not line.isascii():
-            raise ValueError(f"line {number}: not ASCII text")
         if line != SEGMENT_HEADER:
             yield number, line
 

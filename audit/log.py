@@ -8,7 +8,7 @@ from django.db import DataError
 
 from audit import chain, selectors
 from audit.exported import Checks, Report
-from audit.files import entries_in, heads_in, open_parts
+from audit.files import heads_in, open_parts
 from audit.heads import Head
 from audit.models import AuditHead, Event
 
@@ -46,10 +46,11 @@ def verify_table(checks: Checks, segments: Sequence[Path] = ()) -> Report:
             heads.append(_head(row))
         except chain.Broken as broken:
             bad = bad or broken
-    report = checks.verify(joined(entries_in(parts), _entries()), heads)
-    if bad is not None:
-        raise bad
-    checks.check_signatures(heads)
+    with checks.reading(parts, heads) as sealed:
+        report = checks.verify(joined(sealed, _entries()), heads)
+        if bad is not None:
+            raise bad
+        checks.check_signatures(heads)
     return report
 
 

@@ -48,9 +48,18 @@ def add_checks(parser: ArgumentParser, *, key: str) -> None:
 
 
 def checks_of(
-    *, key: Path | None, after: str | None, head: list[str], against: list[Path], witness_key: list[Path]
+    *,
+    key: Path | None,
+    after: str | None,
+    head: list[str],
+    against: list[Path],
+    witness_key: list[Path],
+    key_option: str = "--key",
 ) -> Checks:
     """Return the keys and heads that the command's options name. Raise UnreadableInput if one of them can't be read."""
+    for option, paths in {key_option: [key] if key else [], "--against": against, "--witness-key": witness_key}.items():
+        if Path() in paths:  # an empty argument becomes the current directory
+            raise UnreadableInput(f"{option} names no file: check whether a variable in the command is empty")
     return Checks(
         key=read_key(key) if key else None,
         witness_keys=tuple(read_key(path) for path in witness_key),

@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from reshare.services.verify_moves import BadProof, Decided, NewerProof, Verdict, verify_numbered
+from reshare.services.verify_moves import BadProof, Decided, Mismatch, NewerProof, Verdict, verify_numbered
 from vertex.standalone import Failed, run
 from vertex_input.errors import InputError
-from vertex_input.inputs import Lines
+from vertex_input.inputs import Lines, is_json, not_json
 
 HELP = "Check the decisions and receipts of moved keys. Name each key with an old share that may still exist."
 _MARKS = ('"move_id"', '"vertex-moves/')  # a file without any of these is no proof
@@ -47,16 +47,44 @@ def _verified(file: Path) -> tuple[list[Decided], list[Verdict]]:
             raise InputError(f"{lines.name} {cause}: name the output of `vertex-client proof`")
     except InputError as error:
         raise _unchecked(error) from error
+    readable = _JsonLines(lines)
     try:
-        return verify_numbered(lines)
-    except (NewerProof, BadProof, InputError) as error:
-        if isinstance(error, NewerProof) or isinstance(error.__cause__, OSError):
-            raise _unchecked(error) from error
-        # A damaged line counts as forged, so that a forger can't make a changed proof look unreadable.
+        result = verify_numbered(readable)
+    except NewerProof as error:
+        raise _unchecked(error) from error
+    except BadProof as error:
+        if isinstance(error, Mismatch) and readable.may_lack_lines:
+            readable.refuse_damage()
         raise Failed(_visible(f"the file is not correct: {error}")) from error
+    readable.refuse_damage()
+    return result
 
 
-def _unchecked(error: Exception) -> Failed:
+class _JsonLines:
+    """The lines of a proof that are JSON. They are checked in any case, so that other lines hide no forgery in them."""
+
+    def __init__(self, lines: Lines) -> None:
+        self.may_lack_lines = False
+        self._lines, self._damage = lines, ""
+
+    def __iter__(self) -> Iterator[tuple[int, str]]:
+        try:
+            for number, line in self._lines:
+                if is_json(line):
+                    yield number, line
+                else:
+                    self._damage = self._damage or not_json(self._lines.name, number)
+                    self.may_lack_lines |= "{" in line or not line.isascii()
+        except InputError as error:
+            self._damage, self.may_lack_lines = self._damage or str(error), True
+
+    def refuse_damage(self) -> None:
+        """Raise Failed if a line was skipped."""
+        if self._damage:
+            raise _unchecked(f"{self._damage}. So the proof was NOT verified: get a new copy")
+
+
+def _unchecked(error: Exception | str) -> Failed:
     return Failed(f"the file was not checked: {error}\nnothing was verified: don't rely on this proof", 2)
 
 

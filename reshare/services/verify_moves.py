@@ -31,6 +31,10 @@ class BadProof(ValueError):
     """The error for a file that contradicts itself, or contains an invalid signature."""
 
 
+class Mismatch(BadProof):
+    """The error for moves and keys that don't belong together. A lost line has the same effect."""
+
+
 @dataclass(frozen=True)
 class Decided:
     """A decision about a move, as the file states it. `statement_hash` is also in the event log."""
@@ -64,6 +68,7 @@ def verify_numbered(lines: Iterable[tuple[int, str]]) -> tuple[list[Decided], li
     moves: list[tuple[Decided, list[dict[str, Any]]]] = []  # joined files can have a move twice
     facts: dict[str, list[dict[str, Any]]] = {}
     verdicts: dict[str, Verdict] = {}
+    stray = ""
     for number, line in lines:
         try:
             entry = json.loads(line)
@@ -73,16 +78,19 @@ def verify_numbered(lines: Iterable[tuple[int, str]]) -> tuple[list[Decided], li
                 moves.append((_decided(entry["move_id"], entry["decision"]), facts[entry["move_id"]]))
                 continue
             shown = entry["key"]["facts"]
-            facts[entry["move_id"]].append(shown)
             verdict = _verdict(shown, entry["receipts"])
+            if entry["move_id"] in facts:
+                facts[entry["move_id"]].append(shown)
+            else:
+                stray = stray or f"line {number}: the line of its move {entry['move_id']!r} is missing"
             # A refresh keeps the parties, so only `gid` tells the shares before it from those after it.
             shares = json.dumps([shown["public_key"], shown["old"], shown["gid"]])
             if shares not in verdicts or len(verdict.missing) < len(verdicts[shares].missing):
                 verdicts[shares] = verdict
         except (LookupError, TypeError, AttributeError, ValueError, RecursionError, ProtocolError) as error:
             raise BadProof(f"line {number}: {_cause(error)}") from error
-    if not moves:
-        raise BadProof("it contains no move")
+    if stray or not moves:
+        raise Mismatch(stray or "it contains no move")
     for decided, shown_facts in moves:
         _check_shown(decided, shown_facts)
     return list(dict.fromkeys(decided for decided, _ in moves)), list(verdicts.values())
@@ -100,7 +108,7 @@ def _check_shown(decided: Decided, facts: list[dict[str, Any]]) -> None:
     with suppress(ValueError):  # such facts have no hash
         if chain.statement_hash({"keys": facts}).hex() == decided.all_facts:
             return
-    raise BadProof(f"move {decided.move}: operators were not shown exactly these keys")
+    raise Mismatch(f"move {decided.move}: operators were not shown exactly these keys")
 
 
 def _check_format(name: str) -> None:

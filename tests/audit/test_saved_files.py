@@ -98,14 +98,48 @@ def test_junk_does_not_hide_a_changed_event(run, saved, junk):
     assert (code, "event 1: was changed" in printed) == (1, True)
 
 
-def test_junk_in_a_log_fails_the_check(run, saved):
-    for data in (b"<html>\n" + LOG.encode(), LOG.encode() + b"\xff\n", LOG.encode().replace(b"actor", b"act\0r")):
-        assert run(saved(data))[0] == 1
+def test_log_joined_by_copy_is_intact(run, saved):
+    assert run(saved(LOG.encode() + b"\x1a"), "--key", KEY) == run(STORED, "--key", KEY)
+
+
+def test_line_that_is_no_json_leaves_the_log_unverified(run, saved):
+    wrapped = "".join(f"{line[at : at + 120]}\n" for line in LOG.splitlines() for at in range(0, len(line), 120))
+    for data, line in (
+        (b"Container a Running\n" + LOG.encode(), 1),
+        (wrapped.encode(), 2),
+        (LOG[:-50].encode(), 7),
+        (LOG.encode() + LOG.encode("utf-16"), 8),
+        (LOG.encode().replace(b"actor", b"act\0r"), 2),
+        (LOG.replace('"seq":2,', '"seq":2').encode(), 3),
+    ):
+        code, printed = run(saved(data), "--key", KEY)
+        assert (code, f"line {line} " in printed, "the log was NOT verified" in printed) == (2, True, True), printed
+
+
+def test_forgery_is_found_behind_a_line_that_is_no_json(run, saved):
+    lines = LOG.splitlines()
+    for forged, finding in (
+        (CHANGED.splitlines(), "event 1: was changed"),
+        (lines[:3] + lines[4:], "event 3: is missing"),
+        (lines[:3] + lines[6:], "event 3: is no longer there"),
+        ([lines[1][:50], lines[2], lines[3].replace('"actor":"', '"actor":"x')], "event 3: was changed"),
+        ([*lines[:6], lines[6].replace('"signature":"30', '"signature":"31'), "end"], "is not signed by this key"),
+    ):
+        code, printed = run(saved("\n".join(["Container a Running", *forged]).encode()), "--key", KEY)
+        assert (code, finding in printed) == (1, True), printed
+
+
+def test_option_with_an_empty_file_name_is_named(run):
+    for option in ("--key", "--against", "--witness-key"):
+        code, printed = run(STORED, option, "")
+        assert (code, f"{option} names no file" in printed) == (2, True)
+    with pytest.raises(CommandError, match="--pubkey names no file"):
+        call_command("audit_verify", "--pubkey", "", file=STORED)
 
 
 def test_line_past_the_limit_is_named(run, saved):
     code, printed = run(saved(LOG.encode() + b"x" * 262_145))
-    assert (code, "line 8 is longer than the limit of 262,144 characters" in printed) == (1, True)
+    assert (code, "line 8 is longer than the limit of 262,144 characters" in printed) == (2, True)
 
 
 def test_missing_package_is_not_reported_as_a_forgery():

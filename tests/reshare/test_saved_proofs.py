@@ -55,9 +55,22 @@ def test_unreadable_proof_is_neither_correct_nor_forged(run, tmp_path):
 
 
 def test_junk_in_a_proof_fails_the_check(run):
-    for data in (b"<html>\n" + PROOF.encode(), PROOF.encode() + b"\xff\n", PROOF.encode() + b"[" * 100_000):
+    for data in (b"<html>\n" + CHANGED.encode(), CHANGED.encode() + b"\xff\n", PROOF.encode() + b"[" * 100_000):
         assert run(data)[0] == 1
     assert run(CHANGED.encode() + b'{"format": "vertex-moves/2"}\n')[0] == 1
+
+
+def test_line_that_is_no_json_leaves_the_proof_unverified(run):
+    assert run(PROOF.encode() + b"\x1a") == run(STORED)
+    for data, line in (
+        (b"Container a Running\n" + PROOF.encode(), 1),
+        (f"{PROOF[:120]}\n{PROOF[120:]}".encode(), 1),
+        (PROOF[:-120].encode(), 2),
+        (PROOF.encode() + PROOF.encode("utf-16"), 3),
+    ):
+        code, printed = run(data)
+        assert (code, f"line {line} " in printed, "the proof was NOT verified" in printed) == (2, True, True), printed
+    assert run(b"Container a Running\n" + PROOF.replace('"name": "', '"name": "not shown: ').encode())[0] == 1
 
 
 def test_repeated_move_hides_no_key_that_operators_were_not_shown(run):

@@ -39,7 +39,9 @@ class Command(BaseCommand):
         **options: Any,
     ) -> None:
         try:
-            checks = checks_of(key=key, after=after, head=head, against=against, witness_key=witness_key)
+            checks = checks_of(
+                key=key, after=after, head=head, against=against, witness_key=witness_key, key_option="--pubkey"
+            )
             report = log.verify_table(checks, segments) if file is None else verify_files([*segments, file], checks)
         except chain.Broken as error:
             raise CommandError(f"the audit log failed the check: {error}") from error

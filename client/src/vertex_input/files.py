@@ -15,6 +15,7 @@ from vertex_input.values import unquoted
 
 MAX_FILE = 4 << 20  # bytes of a file that is read whole
 MAX_LINE = 16 << 20  # characters of one line
+CTRL_Z = "\x1a"  # `copy a+b` on Windows ends a file with it
 
 # UTF-32 comes first, because its little-endian mark begins like that of UTF-16.
 MARKS = (
@@ -64,7 +65,7 @@ def lines_of(file: io.BufferedReader, name: str, limit: int = MAX_LINE) -> Itera
                 raise InputError(f"{name}, line {number} is longer than the limit of {limit:,} characters")
             _check_text(line, name, number)
             # Files that were joined with `cat` have a mark at the start of each part.
-            if line := line.removeprefix("\ufeff").strip():
+            if line := line.removeprefix("\ufeff").removesuffix(CTRL_Z).strip():
                 yield number, line
     except UnicodeError:
         raise _damaged(name) from None
@@ -79,7 +80,7 @@ def decode(data: bytes, name: str) -> str:
         text = data.decode(encoding_of(data), "surrogateescape")
     except UnicodeError:
         raise _damaged(name) from None
-    text = text.replace("\r\n", "\n").replace("\r", "\n")
+    text = text.removesuffix(CTRL_Z).replace("\r\n", "\n").replace("\r", "\n")
     _check_text(text, name, 1)
     return text
 
@@ -101,7 +102,9 @@ def _opened(path: Path) -> Iterator[io.BufferedReader]:
 def _check_text(text: str, name: str, first_line: int) -> None:
     """Refuse NUL, and the surrogates that stand for bytes which are not UTF-8."""
     if "\0" in text:
-        raise InputError(f"{name} is not text, or is UTF-16 without a byte-order mark: save it as UTF-8")
+        line = first_line + text.count("\n", 0, text.index("\0"))
+        place = f"{name}, line {line}" if line > 1 else name
+        raise InputError(f"{place} is not text, or is UTF-16 without a byte-order mark: save it as UTF-8")
     try:
         text.encode()
     except UnicodeEncodeError as error:

@@ -60,6 +60,22 @@ def parse_json(text: str, name: str) -> Any:
         raise InputError(f"{name} is nested too deeply") from None
 
 
+def is_json(line: str) -> bool:
+    """Return whether a line is a JSON object or array. A piece of a wrapped line can be a number or a string."""
+    try:
+        return isinstance(json.loads(line), dict | list)
+    except json.JSONDecodeError:
+        return False
+    except (ValueError, RecursionError):  # a huge number or deep nesting, which no accident makes
+        return True
+
+
+def not_json(name: str, number: int) -> str:
+    """Return the message about a line that is not JSON, with the likely causes."""
+    causes = "another program's output got into the file, or lines were wrapped or cut"
+    return f"{name}, line {number} is not JSON: probably {causes}"
+
+
 class Lines:
     """The lines of an input, which can be read more than once. A pipe is therefore copied to a temporary file.
 
