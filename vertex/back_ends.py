@@ -21,6 +21,10 @@ def database(text: str) -> dict[str, Any]:
     """Return Django's entry in `DATABASES` for a URL. Raise InputError, which repeats no part of the URL."""
     if text.partition("://")[0].lower() not in environ.Env.POSTGRES_FAMILY or re.search(r"[\t\r\n]", text):
         raise InputError(_FORM)
+    # The library reads a `#` in the password, but then decodes no `%40` in it. Elsewhere it drops the rest of the URL.
+    login, _, place = text.rpartition("@")
+    if "#" in place or ("#" in login and "%" in login):
+        raise InputError(_FORM)
     try:
         with warnings.catch_warnings(action="ignore"):  # a warning would show the password
             entry: dict[str, Any] = environ.Env.db_url_config(text)

@@ -115,10 +115,11 @@ def _use_placeholders() -> None:
     """Replace the settings in the environment, so that a missing or invalid one can't keep the apps from loading."""
     from vertex.variables import SETTINGS  # the standalone commands start faster without its libraries
 
-    misspelt = dict(mistyped(SETTINGS, os.environ))
     for name in list(os.environ):
-        if name.removesuffix("_FILE") in SETTINGS or name in misspelt:
+        if name.removesuffix("_FILE") in SETTINGS:
             del os.environ[name]
+    for name in dict(mistyped(SETTINGS, os.environ)):
+        del os.environ[name]
     os.environ.update(PLACEHOLDERS)
 
 

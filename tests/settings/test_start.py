@@ -47,6 +47,10 @@ REFUSED = {
     "a short secret key": ({"VERTEX_SECRET_KEY": "a"}, "VERTEX_SECRET_KEY must have at least 32"),
     "a missing file": ({"VERTEX_MASTER_KEY_FILE": "/nonexistent"}, "_KEY_FILE names a file that can't be read"),
     "a singular": ({"VERTEX_PASSKEY": "1"}, "'VERTEX_PASSKEY' is no setting: write VERTEX_PASSKEYS"),
+    "a longer word": ({"VERTEX_APPROVAL_LIFETIME": "60"}, "is no setting: write VERTEX_APPROVAL_LIFE,"),
+    "a further word": ({"VERTEX_RATE_LIMIT": "10/min"}, "'VERTEX_RATE_LIMIT' is no setting: write VERTEX_RATE,"),
+    "a # beside an escape": ({"DATABASE_URL": "postgresql://u:a#b%40@h/x"}, "DATABASE_URL must have the form"),
+    "a # after the password": ({"DATABASE_URL": "postgresql://u:a@h/x#y"}, "DATABASE_URL must have the form"),
     "a marked name": ({"\ufeffVERTEX_NAME": "a"}, "'\\ufeffVERTEX_NAME' is no setting: write VERTEX_NAME"),
     "a mistyped file": ({"VERTEX_PASSKEYS_FLIE": "/a"}, "write VERTEX_PASSKEYS_FILE"),
     "a name that was replaced by the default": ({"VERTEX_NAME": "$HOST"}, "looks like the name of another variable"),
@@ -76,6 +80,35 @@ def test_variables_of_other_programs_are_ignored():
     links = ("VERTEX_PORT", "VERTEX_RELAY_PORT", "VERTEX_PORT_8000_TCP", "VERTEX_SERVICE_HOST", "REDIS_PORT")
     others = ("DATABASE_URI", "VERTEX_IMAGE", "VERTEX_CLIENT_CONFIG", "VERTEX_APP_PASSWORD", "VERTEX_A_ADMIN_TOKEN")
     assert load(**dict.fromkeys((*links, *others), "tcp://192.0.2.1:8000"))["VERTEX_TWO_PERSON"] is True
+
+
+def test_longer_name_that_may_belong_to_a_script_causes_only_a_warning(caplog):
+    harmless = ("VERTEX_NAMESPACE", "VERTEX_NAME_SERVICE_HOST", "VERTEX_RATE_PORT_80_TCP", "VERTEX_BACKUP_PASSWORD")
+    load(**dict.fromkeys(harmless, "a"), VERTEX_RATE="10/min", VERTEX_RATE_LIMIT="a")
+    assert caplog.messages == []
+    load(VERTEX_BACKUP_DIR="a", VERTEX_ADMIN_TOKEN_ALPHA=SECRET)
+    assert caplog.messages == [
+        "'VERTEX_ADMIN_TOKEN_ALPHA' is no setting and is ignored: check whether you meant VERTEX_ADMIN_TOKEN",
+        "'VERTEX_BACKUP_DIR' is no setting and is ignored: check whether you meant VERTEX_BACKUP",
+    ]
+
+
+def test_line_of_an_env_file_is_no_value(tmp_path):
+    for start in ("VERTEX_ADMIN_TOKEN=", "export VERTEX_ADMIN_TOKEN=", "VERTEX_ADMIN_TOKEN = "):
+        (tmp_path / "token").write_text(f"{start}{SECRET}\n")
+        message = refusal(VERTEX_ADMIN_TOKEN_FILE=str(tmp_path / "token"))
+        assert ("begins with its own name" in message, SECRET in message) == (True, False)
+
+
+def test_ctrl_z_is_ignored_unless_stored_data_may_depend_on_it(tmp_path):
+    (tmp_path / "secret").write_text(f"{SECRET}\r\n\x1a")
+    assert load(VERTEX_ADMIN_TOKEN_FILE=str(tmp_path / "secret"))["VERTEX_ADMIN_TOKEN"] == SECRET
+    assert "VERTEX_LITERAL" in refusal(VERTEX_SECRET_KEY="", VERTEX_SECRET_KEY_FILE=str(tmp_path / "secret"))
+
+
+def test_database_password_may_contain_a_number_sign():
+    database = load(DATABASE_URL="postgresql://u:SEK#RET@127.0.0.1:1/x")["DATABASES"]["default"]
+    assert [database[part] for part in ("PASSWORD", "HOST", "PORT", "NAME")] == ["SEK#RET", "127.0.0.1", 1, "x"]
 
 
 def test_value_that_stored_data_depends_on_changes_only_by_the_operators_decision(tmp_path):

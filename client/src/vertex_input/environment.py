@@ -21,6 +21,10 @@ _PLACEHOLDER = re.compile(r"\$\{[A-Za-z_][^{}]*\}|\$\([A-Za-z_]\w*\)")
 _ADDED_WORDS = re.compile(r"_(ENABLED?|REQUIRED?|SECONDS)(?=_|$)", re.IGNORECASE)
 # Scripts that call several vertices have variables such as VERTEX_A_ADMIN_TOKEN.
 _ONE_OF_SEVERAL = re.compile(r"[A-Z]+(_[A-Z0-9]|[0-9])_")
+# Kubernetes' service links, and variables of the compose files and of deployment scripts.
+_HARMLESS = re.compile(r".*_(SERVICE_(HOST|PORT\w*)|PORT(_[0-9]+_\w+)?)|VERTEX_(NAMESPACE\w*|BACKUP_PASSWORD(_FILE)?)")
+# Settings after which scripts name variables of their own, such as VERTEX_BACKUP_DIR.
+_COMMON_WORDS = ("VERTEX_NAME", "VERTEX_BACKUP", "VERTEX_KEYSTORE", "VERTEX_EXPORT", "VERTEX_DEBUG")
 
 
 @dataclass(frozen=True)
@@ -66,6 +70,9 @@ class Environment:
                 self.problems[name] = str(error)
         for name, meant in mistyped(settings, variables):
             self.problems[name] = f"{name!a} is no setting: write {meant}, or remove it"
+        for name, meant in _extended(settings, variables):
+            if name not in self.problems:
+                self.warnings.append(f"{name!a} is no setting and is ignored: check whether you meant {meant}")
 
     def __call__(self, name: str) -> Any:
         return self.values[name]
@@ -122,16 +129,27 @@ def one_line(text: str) -> str:
 
 
 def mistyped(settings: Mapping[str, Setting], variables: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield each variable whose name is a near miss of a setting's name, with that name."""
+    """Yield each variable whose name is a near miss of a setting's name, or surely extends it, with that name."""
+    # Scripts keep further secrets under names such as VERTEX_ADMIN_TOKEN_ALPHA.
+    unsure = {name for name, setting in settings.items() if setting.secret or name in _COMMON_WORDS}
+    longer = {name: meant for name, meant in _extended(settings, variables) if meant not in unsure}
     known = {*settings, *(f"{name}_FILE" for name in settings)}
     for name in sorted(variables.keys() - known):
         shortened = _ADDED_WORDS.sub("", name)
-        meant = shortened if shortened in known else near_miss(shortened, known)
+        meant = shortened if shortened in known else near_miss(shortened, known) or longer.get(name)
         if meant is None or _ONE_OF_SEVERAL.match(name):
             continue
         # A required setting that is set was not mistyped. So DATABASE_URI then belongs to another program.
         base = meant.removesuffix("_FILE")
         if settings[base].default is not REFUSED or not variables.keys() & {base, f"{base}_FILE"}:
+            yield name, meant
+
+
+def _extended(settings: Mapping[str, Setting], variables: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield each variable whose name is that of an unset setting with a suffix, and the name of this setting."""
+    for name in sorted(variables):
+        meant = max((each for each in settings if name.startswith(each)), key=len, default=None)
+        if meant and not variables.keys() & {meant, f"{meant}_FILE"} and not _HARMLESS.fullmatch(name):
             yield name, meant
 
 
@@ -146,21 +164,22 @@ def _file_of(name: str, variables: Mapping[str, str]) -> Path | None:
 
 
 def _saved(name: str, path: Path, *, keep_mark: bool) -> str:
-    """Return the text in a setting's file. With `keep_mark`, the byte-order mark of UTF-8 stays."""
+    """Return the text in a setting's file. With `keep_mark`, the byte-order mark of UTF-8 and Ctrl-Z stay."""
     try:
         data = files.read_bytes(path)
         text = files.decode(data, str(path))
     except InputError as error:
         raise InputError(f"{name}_FILE {about_file(path, error)}") from None
     mark = "\ufeff" if keep_mark and data.startswith("\ufeff".encode()) else ""
-    return (mark + text).strip()
+    end = files.CTRL_Z if keep_mark and data.endswith(files.CTRL_Z.encode()) else ""
+    return (mark + text + end).strip()
 
 
 def _value(name: str, setting: Setting, written: str, variables: Mapping[str, str], *, is_literal: bool) -> Any:
     if re.search("[\ud800-\udfff]", written):
         raise InputError(f"{name} is not text in UTF-8")
     text = written if is_literal else values.unquoted(written)
-    if not is_literal and (flaw := _flaw(setting, written, variables)):
+    if not is_literal and (flaw := _flaw(name.partition(" ")[0], setting, written, variables)):
         remedy = f". If it has been in use exactly like this, name the setting in {LITERAL} instead"
         raise InputError(f"{name} {flaw}{remedy if setting.exact or setting.binds else ''}")
     if not text and setting.empty is not REFUSED:
@@ -171,11 +190,13 @@ def _value(name: str, setting: Setting, written: str, variables: Mapping[str, st
         raise InputError(f"{name} {error}") from None
 
 
-def _flaw(setting: Setting, written: str, variables: Mapping[str, str]) -> str | None:
+def _flaw(name: str, setting: Setting, written: str, variables: Mapping[str, str]) -> str | None:
     """Return the reason why a text is no value of any kind, and the remedy. Return None if there is none."""
     text = values.unquoted(written)
     if not text:
         return "is empty: give it a value" if setting.empty is REFUSED else None
+    if re.match(rf"(export\s+)?{name}\s*=", text):
+        return "begins with its own name and `=`: keep only the value"
     if setting.binds and "\ufeff" in written:
         return "has a byte-order mark: save it as UTF-8 without one"
     if (setting.exact or setting.binds) and text != written.removeprefix("\ufeff"):
