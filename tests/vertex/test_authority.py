@@ -119,7 +119,8 @@ def test_every_kind_of_decision_by_two_people_has_a_listed_route() -> None:
 def test_everything_that_the_console_can_change_is_listed() -> None:
     found = set()
     for model, page in admin.site._registry.items():
-        namespaces = [vars(each) for each in type(page).__mro__ if each.__module__.split(".")[0] in APPS]
+        namespaces = [set(vars(each)) for each in type(page).__mro__ if each.__module__.split(".")[0] in APPS]
+        namespaces[-1].remove("changelist_view")  # that of the common base only refuses bad searches
         changing_routes = {
             name for names in namespaces for name in names if name.endswith("_view") or name == "save_model"
         }
