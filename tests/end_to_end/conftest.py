@@ -35,7 +35,9 @@ QUIET = (
 def cluster(cluster_servers: Servers, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Three running vertices, and an OpenID provider."""
     run_dir = tmp_path_factory.mktemp("cluster")
-    with run_server_in_thread(user_claims=[User(sub="people-4711")]) as provider:
+    with run_server_in_thread(
+        user_claims=[User(sub="people-4711", claims={"groups": ["operator", "approver"]})]
+    ) as provider:
         settings = {
             "VERTEX_ALLOWED_HOSTS": f"127.0.0.1,localhost,{HOST}",
             "VERTEX_WEBHOOK_HOSTS": "hooks.example",
