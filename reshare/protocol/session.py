@@ -107,7 +107,13 @@ class ReshareHandler(SessionHandler):
         Return this party's PROMISED receipt, or b"" if this party does not deal.
         """
         row = session.reshare
-        _check_may_deal(session)
+        try:
+            _check_may_deal(session)
+        except ApiError:
+            # The other parties have all hellos too, and need the votes of old parties to abort the attempt.
+            if row.old_share is not None:
+                self._store_attempt(session, lease, hello, run=Run.FAILED)
+            raise
         self._store_attempt(session, lease, hello, run=Run.HELLO)
         row = _read_row(session)
         me = bytes(row.identity.public)

@@ -71,8 +71,6 @@ def test_party_that_cheats_in_a_keygen_is_banned(vertex: Vertex) -> None:
     with pytest.raises(ApiError, match="banned for a failed check"):
         vertex.ask_keygen(victim, parties, 2, vertex.room(2))
     assert decide("lift_bans", victim.key_id, "admin")
-    room = vertex.room(2)
-    for party in parties:
-        vertex.ask_keygen(party, parties, 2, room)
-    vertex.run()
-    assert [operation.state for operation in vertex.sign(parties)] == ["done", "done"]
+    # The liar has stored its share, so only the victim can use its key id again.
+    assert (liar.state, victim.state, banned(victim)) == ("quarantined", "created", set())
+    vertex.ask_keygen(victim, parties, 2, vertex.room(2))

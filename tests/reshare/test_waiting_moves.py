@@ -68,7 +68,7 @@ def test_move_stops_a_reshare_that_waits_for_its_parties(vertex: Vertex) -> None
     move = ask(a, wanted(a, old, [a, b, d]))
     rows.append(joining_request(**request_fields(vertex, d, room), **quorum))
     first, *_ = run_all(vertex, rows)
-    assert first.state == "failed"
+    assert [row.state for row in rows] == ["aborted"] * 3
     assert str(move.id) in first.session.error["err_msg"]
     assert [party.state for party in old] == ["active", "active"]
     assert not KeyShare.objects.filter(state="quarantined").exists()

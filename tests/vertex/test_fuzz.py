@@ -20,7 +20,7 @@ from pytest_django import Settings
 
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import BoxKey, KeyShare, Operation, PartyIdentity
-from keys.sessions import rooms, services
+from keys.sessions import relays, rooms, services
 from keys.views import rooms as views
 from mpc.identity import encode_keygen_id
 from reshare.models import Reshare
@@ -113,7 +113,7 @@ class World:
 def world(alice: Api, monkeypatch: pytest.MonkeyPatch, settings: Settings) -> World:
     settings.VERTEX_WEBHOOK_HOSTS = settings.VERTEX_RULE_HOSTS = ["rules.example"]
     relay = MemoryRelay()
-    for module in (services, rooms, views):
+    for module in (services, relays, rooms, views):
         monkeypatch.setattr(module, "relay", lambda url: relay)
     monkeypatch.setattr(
         services.connection, "close", lambda: None

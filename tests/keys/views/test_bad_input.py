@@ -335,6 +335,7 @@ def test_key_id_that_is_no_uuid_is_answered_like_an_unknown_key(
     alice: Api, admin: Api, monkeypatch: pytest.MonkeyPatch, route: str, for_admins: bool
 ) -> None:
     monkeypatch.setattr(services, "relay", lambda url: MemoryRelay())
+    monkeypatch.setattr("keys.sessions.relays.relay", lambda url: MemoryRelay())
     monkeypatch.setattr(operations, "wait_for", lambda operation_id, seconds: None)  # don't wait for the batch
     BoxKey.objects.create(public=AnswerKey().public, sealed_secret=b"sealed", data_key="none")
 

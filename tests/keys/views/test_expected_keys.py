@@ -28,6 +28,7 @@ def started(monkeypatch):
     """A mock in place of the services that start a protocol."""
     service = Mock()
     monkeypatch.setattr(services, "relay", lambda url: MemoryRelay())
+    monkeypatch.setattr("keys.sessions.relays.relay", lambda url: MemoryRelay())
     monkeypatch.setattr(key_import, "generation_open", service)
     monkeypatch.setattr(key_import, "seal_to_workers", lambda *parts: b"sealed")
     monkeypatch.setattr(exports, "export_request", service)
