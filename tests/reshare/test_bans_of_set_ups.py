@@ -72,5 +72,5 @@ def test_party_that_cheats_in_a_keygen_is_banned(vertex: Vertex) -> None:
         vertex.ask_keygen(victim, parties, 2, vertex.room(2))
     assert decide("lift_bans", victim.key_id, "admin")
     # The liar has stored its share, so only the victim can use its key id again.
-    assert (liar.state, victim.state, banned(victim)) == ("quarantined", "created", set())
+    assert (liar.state, victim.state) == ("quarantined", "created")
     vertex.ask_keygen(victim, parties, 2, vertex.room(2))

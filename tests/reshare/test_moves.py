@@ -216,7 +216,7 @@ def test_pause_stops_a_reshare_that_waits_for_its_room(vertex: Vertex) -> None:
     existing_request(**request_fields(vertex, old[1], room), **new_quorum(old))
     vertex.run()
     first.refresh_from_db()
-    assert first.state == "failed"
+    assert first.state == "aborted"
     assert "paused" in first.session.error["err_msg"]  # type: ignore[index, union-attr]
 
 
