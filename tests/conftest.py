@@ -1,5 +1,6 @@
 """Hooks for all tests. PostgreSQL and Redis are started by the plugin `tests.servers`, which pyproject.toml loads."""
 
+import pytest
 from django.apps import apps
 from django.db import connection, transaction
 from django.test import TransactionTestCase
@@ -24,3 +25,10 @@ def empty_tables(case: TransactionTestCase) -> None:
 
 
 TransactionTestCase._fixture_teardown = empty_tables
+
+
+@pytest.fixture(scope="session")
+def django_db_modify_db_settings(django_db_modify_db_settings: None) -> None:
+    """Empty the pool before the test database is made. Its connections lead to the database of the settings."""
+    connection.close()
+    connection.close_pool()
