@@ -13,7 +13,7 @@ from urllib.parse import unquote
 import jsonschema_rs
 from django.urls import Resolver404, URLPattern, URLResolver, get_resolver, resolve
 
-from vertex.openapi_views import document
+from node.openapi_views import document
 
 
 @cache

@@ -1,1 +1,1 @@
-"""The Django project of one vertex: settings, URLs, Celery and the conventions of its REST API."""
+"""The Django project of one vertex: settings, Celery and the conventions of its REST API."""

@@ -273,5 +273,5 @@ class TokenScheme(OpenApiAuthenticationExtension):
 class MetricsTokenScheme(TokenScheme):
     """The description of the metrics token in the `Authorization` header."""
 
-    target_class = "vertex.metrics.MetricsTokenAuthentication"
+    target_class = "node.metrics.MetricsTokenAuthentication"
     name = "metrics"

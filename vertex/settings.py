@@ -156,6 +156,8 @@ INSTALLED_APPS = [
     "audit",
     "keys",
     "reshare",
+    "node",
+    "console",
 ]
 
 MIDDLEWARE = [
@@ -171,12 +173,12 @@ MIDDLEWARE = [
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
 
-ROOT_URLCONF = "vertex.urls"
+ROOT_URLCONF = "node.urls"
 WSGI_APPLICATION = "vertex.wsgi.application"
 TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",
-        "DIRS": [BASE_DIR / "vertex" / "templates"],
+        "DIRS": [BASE_DIR / "console" / "templates"],  # these replace templates of Django and Unfold
         "APP_DIRS": True,
         "OPTIONS": {
             "context_processors": [
@@ -211,6 +213,7 @@ LOGIN_REDIRECT_URL = "/console/"
 
 # --- Celery: no results and no retries, because a periodic sweep repeats lost work ---------------------------------
 CELERY_BROKER_URL = back_ends.broker_url(REDIS_URL)
+CELERY_IMPORTS = ["node.worker"]
 CELERY_TASK_IGNORE_RESULT = True
 CELERY_TASK_ACKS_LATE = False
 CELERY_TASK_SERIALIZER = "json"
@@ -291,7 +294,7 @@ _WRITABLE = BASE_DIR if (BASE_DIR / "manage.py").exists() else Path()  # never s
 STATIC_ROOT = env("VERTEX_STATIC_ROOT") or str(_WRITABLE / "staticfiles")
 WHITENOISE_USE_FINDERS = True
 WHITENOISE_AUTOREFRESH = False
-_ICON = f"{STATIC_URL}audit/icon.svg"
+_ICON = f"{STATIC_URL}console/icon.svg"
 UNFOLD = {
     "SITE_TITLE": "Vertex",
     "SITE_HEADER": "Vertex",
@@ -300,7 +303,7 @@ UNFOLD = {
     "SITE_FAVICONS": [{"rel": "icon", "type": "image/svg+xml", "href": _ICON}],
     "SHOW_HISTORY": False,
     "ACCOUNT": {"navigation": [{"title": "Your account", "link": "/console/account/"}]},
-    "DASHBOARD_CALLBACK": "reshare.overview.overview",
+    "DASHBOARD_CALLBACK": "console.pages.overview.overview",
 }
 
 LOG_LEVEL: str = env("VERTEX_LOG_LEVEL")

@@ -17,10 +17,10 @@ from audit.services import AliasEvent, DecisionKind, Question
 from keys import clock
 from keys.models import ApiKey, KeyShare, Rule
 from keys.policies.as_approval import approval_event
-from keys.policies.ethereum import NotATransaction, describe, parse_transaction
 from keys.policies.request import GuardedCall
 from keys.selectors import public_key_hex
 from mpc.hashing import TH
+from transactions.ethereum import NotATransaction, describe, parse_transaction
 from vertex.errors import ApiError
 
 State = Decision.State

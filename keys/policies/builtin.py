@@ -12,12 +12,12 @@ from typing import Any, ClassVar
 from rest_framework import serializers
 
 from keys.message_digest import HASH_ALGOS
-from keys.policies.ethereum import NotATransaction, Transaction, Unsupported, parse_transaction
 from keys.policies.fields import MAX_LIST, AddressField, ClockField, TimeZoneField, WeiField, choices_field
 from keys.policies.request import ACTIONS, GuardedCall
 from keys.policies.windows import WEEKDAYS, is_open
 from keys.request_fields import HexField, StrictBooleanField, StrictIntegerField, StrictListField
 from keys.request_names import RequestSerializer
+from transactions.ethereum import NotATransaction, Transaction, Unsupported, parse_transaction
 
 DAY = 86_400
 # For each parameter, other names that people give it.

@@ -9,8 +9,8 @@ from zoneinfo import available_timezones
 
 from rest_framework import serializers
 
-from keys.policies.ethereum import checksum_address
 from keys.request_fields import HexField, StrictCharField, StrictChoiceField, StrictListField
+from transactions.ethereum import checksum_address
 from vertex_input.names import near_miss
 
 MAX_LIST = 1000  # items of one list in a rule

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from keys.policies.ethereum import NotATransaction, Transaction, parse_transaction
+from transactions.ethereum import NotATransaction, Transaction, parse_transaction
 
 
 def transaction_in(message: bytes, hash_algo: str | None) -> Transaction | None:

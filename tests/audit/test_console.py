@@ -12,9 +12,9 @@ from django.test import Client
 from django.urls import reverse
 from pytest_django import Settings
 
-from audit.labels import badge, short
 from audit.models import Deletion, Event, Segment
 from audit.services import deletion_mark, record, statement_hash
+from console.toolkit.labels import badge, short
 from tests.audit.console import PASSWORD, client_of
 from tests.audit.shown import KEY_ID, PARTIES, RID, keygen_id_of, open_deletion, ready_deletion
 from vertex.rates import Rate

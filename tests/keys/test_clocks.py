@@ -13,7 +13,7 @@ from keys.models import Operation, WebhookEndpoint
 from keys.services.keygen import keygen_request
 from keys.sessions.rooms import Room
 from keys.webhooks.events import queue_deliveries
-from reshare import clock_check, doctor
+from node import clock_check, doctor
 from vertex.postgres.rows import insert, new
 
 

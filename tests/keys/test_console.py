@@ -10,8 +10,8 @@ from django.test import Client
 from django.urls import reverse
 from django.utils import timezone
 
-from audit.console import FirstRows
 from audit.models import Decision, Event
+from console.toolkit.admins import FirstRows
 from keys.accounts.tokens import principal_of
 from keys.models import (
     ApiKey,

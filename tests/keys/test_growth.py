@@ -16,7 +16,7 @@ from cluster.bench.rows import Size, examples, multiply
 from keys.models import Operation
 from keys.services.users import api_key_create
 from keys.sessions.worker import run_next_session
-from reshare.management.commands import listen
+from node.management.commands import listen
 from tests.audit.console import client_of
 from tests.life import Party, Vertex, in_parallel
 from vertex.postgres import rows as written

@@ -28,7 +28,7 @@ from keys.services import signing, users
 from keys.sessions.lease import Lease
 from keys.sessions.services import room_full
 from mpc.errors import Abort
-from reshare.management.commands import listen
+from node.management.commands import listen
 from tests.api import Api, error_of
 
 pytestmark = pytest.mark.django_db(transaction=True)

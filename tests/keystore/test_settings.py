@@ -67,7 +67,7 @@ def test_worker_refuses_a_keystore_of_another_database(provider: Provider, use: 
 def test_worker_does_not_start_if_its_keystore_is_unusable(
     provider: Provider, use: Callable[[Provider], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from vertex.celery import _worker_init
+    from node.worker import _worker_init
 
     use(provider)
     vertex_identity.ensure_node()

@@ -8,10 +8,10 @@ from django.core.management import call_command
 
 from keys.keystore_watch import check_keystore
 from keystore import KeystoreUnavailable, keystore, opening
-from reshare import doctor
+from node import doctor, health
 from tests.keystore.providers import MASTER, Vault
 from tests.keystore.vault_server import Fault, refusal
-from vertex import health, liveness
+from vertex import liveness
 
 LOGIN = "POST auth/approle/login"
 COUNTER_RESET = 15 * 60  # Vault forgets failed logins after so many seconds without one

@@ -95,7 +95,7 @@ def test_migrate_creates_the_tables(installed: Installed, empty_database: dict[s
 
 def test_static_files_are_collected_in_the_current_folder(installed: Installed, empty_database: dict[str, str]) -> None:
     installed.ok("vertex collectstatic --no-input", empty_database)
-    assert "audit/console.css" in files_below(installed.folder / "staticfiles")
+    assert "console/console.css" in files_below(installed.folder / "staticfiles")
 
 
 def test_image_is_built_from_the_same_wheel_without_a_checkout(

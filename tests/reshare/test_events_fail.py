@@ -553,7 +553,8 @@ TESTED_ELSEWHERE = {
 def test_every_event_in_the_source_is_tested() -> None:
     # Skip `action=` in database queries, because they record no event.
     literal = re.compile(r'(?:(?<!Q\()(?<!unattended\()action=|_record\(\s*)"([a-z_]+\.[a-z_.]+)"')
-    sources = [path for app in ("audit", "keys", "reshare") for path in (CHECKOUT / app).rglob("*.py")]
+    apps = ("audit", "keys", "reshare", "node", "console")
+    sources = [path for app in apps for path in (CHECKOUT / app).rglob("*.py")]
     recorded = {
         action
         for path in sources

@@ -13,12 +13,12 @@ from pytest_django import Settings
 from audit.models import Deletion
 from keys import stopping
 from keys.models import ApiUser, KeyShare, Operation
+from node import health
 from reshare.models import Reshare
 from tests.audit.console import PASSWORD, client_of
 from tests.decided import decide
 from tests.life import Vertex
 from tests.reshare.attempts import Attempt, old_quorum
-from vertex import health
 
 
 @pytest.fixture(autouse=True)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.surface.entries import REQUIRES, Line
 
-APPS = ("vertex", "keystore", "keys", "reshare", "audit")
+APPS = ("vertex", "keystore", "keys", "reshare", "audit", "node", "console")
 ACTION = re.compile(r"[a-z_]+\.[a-z_]+")
 
 
@@ -72,7 +72,7 @@ def _actions(checkout: Path) -> Iterator[str]:
     yield from (f"reshare.{step.name.replace(' ', '_')}" for step in TABLE)
     yield from (f"reshare.{kind.lower()}" for kind in Kind)
     if (checkout / "audit" / "sentences.py").exists():
-        from audit.sentences import SENTENCES
+        from console.toolkit.sentences import SENTENCES
 
         yield from SENTENCES
 

@@ -10,8 +10,9 @@ import pytest
 import redis
 
 from mpc import params
+from node import health
 from tests.api import Api, error_of
-from vertex import health, liveness
+from vertex import liveness
 from vertex.version import VERSION
 
 

@@ -6,9 +6,8 @@ from threading import Thread
 
 import pytest
 
+from node import doctor, health
 from relay.client import Relay, RelayRefused
-from reshare import doctor
-from vertex import health
 
 # What each relay answers to `GET /version`, and to `GET /relay/exchanges` with the API key.
 RELAYS = {

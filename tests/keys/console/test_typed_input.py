@@ -14,9 +14,9 @@ from django.urls import reverse
 from audit import selectors
 from audit.models import Decision, Deletion, Event
 from audit.services import record
+from console.pages.reshares import ReceiptsForm
 from keys.models import ApiUser, KeyShare, Operator, PartyName, Policy, ProtocolSession, Rule, WebhookDelivery
 from mpc.identity import encode_keygen_id
-from reshare.admin import ReceiptsForm
 from reshare.models import Move, Reshare
 from tests.audit.console import client_of
 from tests.audit.shown import RID, ready_deletion

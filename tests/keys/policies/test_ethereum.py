@@ -7,10 +7,10 @@ import pytest
 
 from keys.models import KeyShare
 from keys.policies.builtin import KINDS, Count
-from keys.policies.ethereum import MAX_ITEMS, MAX_SIZE, NotATransaction, checksum_address, parse_transaction
 from keys.policies.request import GuardedCall
 from tests import vectors
 from tests.keys.policed import Fields, validated_parameters
+from transactions.ethereum import MAX_ITEMS, MAX_SIZE, NotATransaction, checksum_address, parse_transaction
 
 TO = bytes.fromhex("35" * 20)
 ETHER = 10**18

@@ -23,7 +23,7 @@ from keys.models import PeerHead, Receipt
 from keys.receipts import audit_heads, receipts
 from keystore import keystore
 from mpc.identity import encode_keygen_id
-from reshare.management.commands import listen
+from node.management.commands import listen
 from tests.audit.logged import as_owner, rechain
 from tests.life import Vertex, in_parallel
 from tests.mpc.simulator import identity

@@ -16,9 +16,9 @@ from cryptography.x509.oid import NameOID
 
 from keys.sessions import relays
 from keys.sessions.worker import api_error
+from node import health
 from relay.client import RelayUnavailable
 from tests.relay.test_client import GOOD, FakeRelay, exchange, exchanged
-from vertex import health
 from vertex.errors import ApiError
 from vertex.outbound import relay_authorities, relay_trust
 

@@ -8,8 +8,8 @@ import pytest
 from django.db import OperationalError
 
 from audit.models import Event, Refusal
-from audit.sentences import names_for, sentence
 from audit.services import events
+from console.toolkit.sentences import names_for, sentence
 from keys.models import ApiKey, KeyShare
 from tests.api import Api, error_of
 from tests.keys.policed import UUID, bind, rule

@@ -1,0 +1,43 @@
+"""The pages of models, which Django's admin finds through this module."""
+
+from django.contrib import admin
+from django.contrib.auth.models import Group
+
+from console.pages.decisions import DecisionAdmin
+from console.pages.deletions import DeletionAdmin
+from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
+from console.pages.moves import MoveAdmin
+from console.pages.payments import payment_summary
+from console.pages.people import ApiKeyAdmin, ApiUserAdmin, OperatorAdmin
+from console.pages.policies import PolicyAdmin, RuleAdmin
+from console.pages.reshares import ReshareAdmin
+from console.pages.sessions import ProtocolSessionAdmin
+from console.pages.shares import KeyShareAdmin
+from console.pages.stopping import StopAdmin
+from console.pages.webhooks import WebhookDeliveryAdmin, WebhookEndpointAdmin
+from console.toolkit import summaries
+
+__all__ = [
+    "ApiKeyAdmin",
+    "ApiUserAdmin",
+    "AuditHeadAdmin",
+    "DecisionAdmin",
+    "DeletionAdmin",
+    "EventAdmin",
+    "KeyShareAdmin",
+    "MoveAdmin",
+    "OperatorAdmin",
+    "PolicyAdmin",
+    "ProtocolSessionAdmin",
+    "ReshareAdmin",
+    "RuleAdmin",
+    "SegmentAdmin",
+    "StopAdmin",
+    "WebhookDeliveryAdmin",
+    "WebhookEndpointAdmin",
+]
+
+summaries.register(payment_summary)
+
+# Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
+admin.site.unregister(Group)

@@ -1,0 +1,239 @@
+"""The console page on which operators confirm or reject a change, and the list of all decisions."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from django.contrib import admin, messages
+from django.core.exceptions import ObjectDoesNotExist, PermissionDenied
+from django.db import transaction
+from django.db.models import Model
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+from django.urls import URLPattern, path, reverse
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
+from unfold.decorators import display
+
+from audit.models import Decision
+from audit.names import names_of
+from audit.searching import stored_id
+from audit.services.agreement import Agreement, Step
+from audit.services.decisions import (
+    DECISION_KINDS,
+    DecisionKind,
+    Question,
+    decide,
+    open_proposal,
+    reject,
+    statement_hash,
+)
+from audit.services.people import APPROVE, PROPOSE
+from console.toolkit.admins import KnownValuesFilter, ReadOnlyAdmin, names_on
+from console.toolkit.decision_form import DecisionForm, actor_of
+from console.toolkit.labels import badge, facts
+from console.toolkit.missing import missing, next_step
+from console.toolkit.sentences import actor_name
+from console.toolkit.summaries import summary_of
+from vertex.errors import ApiError
+
+State = Decision.State
+
+
+def current_question(kind: DecisionKind, subject: str, arguments: Mapping[str, Any]) -> tuple[Question | None, str]:
+    """Return the current facts of a decision, or None and the reason why there is nothing to confirm."""
+    try:
+        with transaction.atomic():
+            return kind.question(subject, arguments), ""
+    except ApiError as error:
+        return None, error.message
+
+
+def agreement_on(kind: DecisionKind, question: Question | None, proposal: Decision | None) -> Agreement:
+    """Return the answers so far. A proposal about other facts than the current ones doesn't count."""
+    if question is None:
+        return Agreement(kind.people, (), proposal)
+    same = proposal is not None and statement_hash(question.statement) == bytes(proposal.statement_hash)
+    return Agreement(kind.people, question.involved, proposal if same else None)
+
+
+class DecisionPage:
+    """The content of a decision's page for one HTTP request: the facts, the form, and the operator's answer."""
+
+    def __init__(self, request: HttpRequest, *, kind: str, subject: str) -> None:
+        self.request, self.subject = request, subject
+        self.decision_kind = DECISION_KINDS[kind]
+        self.proposal = open_proposal(kind=kind, subject=subject)
+        self.arguments = self.proposal.arguments if self.proposal is not None else {}
+        self.question, self.closed = current_question(self.decision_kind, subject, self.arguments)
+        self.agreement = agreement_on(self.decision_kind, self.question, self.proposal)
+        self.changed = self.proposal is not None and self.agreement.proposal is None
+        self.form = DecisionForm(request, kind=kind, subject=subject, question=self.question)
+        self.may_decide = request.user.has_perm(APPROVE if self.decision_kind.people == 1 else PROPOSE)
+
+    def handle_post(self) -> HttpResponse | None:
+        """Carry out the operator's answer, and return a redirect. Return None for a GET or an invalid answer."""
+        if self.request.method != "POST":
+            return None
+        if not self.may_decide:
+            raise PermissionDenied
+        if self.form.confirms_with and self.form.is_valid() and self.form.is_confirmed():
+            try:
+                messages.success(self.request, self._decided())
+            except ApiError as error:
+                messages.error(self.request, f"Nothing was decided: {error}.")
+        elif self.request.user.is_authenticated:
+            return None
+        return HttpResponseRedirect(self.request.path)  # reload this page with the current facts
+
+    def _decided(self) -> str:
+        answer, kind = self.form.answer(), self.decision_kind.name
+        if self.form.cleaned_data["decision"] == "reject":
+            reject(kind=kind, subject=self.subject, answer=answer)
+            return "Rejected."
+        decision = decide(kind=kind, subject=self.subject, answer=answer, arguments=self.arguments)
+        proposed = "Proposed: another operator must approve what you were shown."
+        return proposed if decision.state == State.PROPOSED else self.decision_kind.done
+
+    def context(self) -> dict[str, Any]:
+        """Return the variables for the template `console/parts/decision.html`."""
+        step, refusal = next_step(self.agreement, actor_of(self.request)) if self.question else (None, "")
+        return {
+            "agreement": self.agreement,
+            "missing": missing(self.agreement) if self.question else "",
+            "may_confirm": step is not None,
+            "takes_over": step is Step.PROPOSE and self.agreement.first is not None,
+            "refusal": refusal,
+            "decision_kind": self.decision_kind,
+            "proposal": self.proposal,
+            "changed": self.changed,
+            "question": self.question,
+            "closed": self.closed,
+            "form": self.form,
+            "questions": self.form.questions() if self.may_decide else {},
+            "may_reject": self.proposal is not None or self.decision_kind.may_reject(self.subject),
+            "may_decide": self.may_decide,
+        }
+
+
+def decision_url(kind: str, subject: str) -> str:
+    """Return the URL of the console page on which operators decide about the object with the id `subject`."""
+    return reverse("admin:audit_decision_about", args=[kind, subject])
+
+
+@admin.register(Decision)
+class DecisionAdmin(ReadOnlyAdmin):
+    """The console's list of all decisions, the newest first. Each row links to the decision's page."""
+
+    empty_text = "Proposals of operators, and calls that need an operator, appear here."
+    list_display = ["title", "about", "state_badge", "asked", "proposed", "decided", "created_at"]
+    list_filter = ["state", ("kind", KnownValuesFilter)]
+    known_values = {"kind": DECISION_KINDS}
+    search_fields = [
+        *("id", "subject", "asked_by", "proposed_by", "decided_by"),
+        *("statement__key_id", "statement__rid", "statement__transaction__to"),
+    ]
+    search_help_text = "Id, operator or recipient"
+    ordering = ["-created_at"]
+
+    @display(description="decision", ordering="kind")
+    def title(self, decision: Decision) -> SafeString | str:
+        if (summary := summary_of(decision.statement)) is not None:
+            warnings = format_html_join("", '<small class="vx-warning">{}</small>', zip(summary.warnings))
+            return format_html('<span class="vx-summary">{}{}</span>', summary.heading, warnings)
+        return DECISION_KINDS[decision.kind].title if decision.kind in DECISION_KINDS else decision.kind
+
+    def ids_in(self, decision: Decision) -> Iterable[str]:
+        return decision.subject, decision.asked_by, decision.proposed_by or "", decision.decided_by or ""
+
+    @display(description="about")
+    def about(self, decision: Decision) -> str:
+        return names_on(decision).get(decision.subject, "–")
+
+    @display(description="asked by", ordering="asked_by")
+    def asked(self, decision: Decision) -> SafeString | str:
+        return actor_name(decision.asked_by, names_on(decision))
+
+    @display(description="proposed by", ordering="proposed_by")
+    def proposed(self, decision: Decision) -> SafeString | str:
+        return actor_name(decision.proposed_by, names_on(decision))
+
+    @display(description="decided by", ordering="decided_by")
+    def decided(self, decision: Decision) -> SafeString | str:
+        return actor_name(decision.decided_by, names_on(decision))
+
+    @display(description="state", ordering="state")
+    def state_badge(self, decision: Decision) -> SafeString:
+        return badge("waits" if decision.state == State.PROPOSED else decision.state)
+
+    def get_urls(self) -> list[URLPattern]:
+        about = self.admin_site.admin_view(self.about_view)
+        return [path("about/<str:kind>/<str:subject>/", about, name="audit_decision_about"), *super().get_urls()]
+
+    def about_view(self, request: HttpRequest, kind: str, subject: str) -> HttpResponse:
+        """Show a decision's page, and carry out the operator's answer."""
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        if kind not in DECISION_KINDS or "\0" in subject:
+            raise Http404
+        if (stored := stored_id(subject)) not in (None, subject):  # another spelling would get a proposal of its own
+            return HttpResponseRedirect(decision_url(kind, str(stored)))
+        try:
+            page = DecisionPage(request, kind=kind, subject=subject)
+        except (ValueError, ObjectDoesNotExist) as error:  # `subject` is not an id, or no row has this id
+            raise Http404 from error
+        last = Decision.objects.filter(kind=kind, subject=subject, decided_at__isnull=False).order_by("-decided_at")
+        return page.handle_post() or self._page(request, page, page.proposal or last.first())
+
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        decision: Model | None = self.get_object(request, object_id)
+        if not self.has_view_permission(request, decision):
+            raise PermissionDenied
+        if not isinstance(decision, Decision) or decision.kind not in DECISION_KINDS:
+            raise Http404
+        if decision.state == State.PROPOSED:
+            return HttpResponseRedirect(decision_url(decision.kind, decision.subject))
+        return self._page(request, None, decision)
+
+    def _page(self, request: HttpRequest, page: DecisionPage | None, decision: Decision | None) -> HttpResponse:
+        """Show the current facts if there is something to decide, else the facts of the past decision."""
+        statement = page.question.statement if page and page.question else decision.statement if decision else {}
+        mentioned = (*self.ids_in(decision), *(str(each) for each in statement.values())) if decision else ()
+        names = names_of([*mentioned, page.subject if page else ""])
+        decision_kind = page.decision_kind if page else DECISION_KINDS[decision.kind] if decision else None
+        summary = summary_of(statement)
+        others = {name: value for name, value in statement.items() if summary is None or name != summary.replaces}
+        if isinstance(call := others.get("request"), dict):  # show the key's id once
+            others["request"] = {
+                name: value for name, value in call.items() if (name, value) != ("key_id", others.get("key_id"))
+            }
+        context = {
+            **self.admin_site.each_context(request),
+            "title": "Decision",
+            "opts": self.opts,
+            "media": self.media,
+            "decision_kind": decision_kind,
+            "past": decision if decision is not None and decision.state != State.PROPOSED else None,
+            "summary": summary,
+            "facts": [*(summary.facts if summary else ()), *facts(others, names=names)],
+            "names": names,
+            "about": names.get(page.subject if page else decision.subject if decision else "", ""),
+            **(page.context() if page else {}),
+        }
+        return TemplateResponse(request, "console/decision.html", context)
+
+
+def links(subjects: dict[str, str]) -> list[dict[str, Any]]:
+    """Return links to the decisions that operators can make now. `subjects` maps kinds of decisions to objects' ids."""
+    found = []
+    for kind, subject in subjects.items():
+        decision_kind = DECISION_KINDS[kind]
+        question, _ = current_question(decision_kind, subject, {})
+        if question is None:
+            continue
+        agreement = agreement_on(decision_kind, question, open_proposal(kind=kind, subject=subject))
+        link = format_html('<a class="vx-button" href="{}">{}</a>', decision_url(kind, subject), decision_kind.title)
+        people = {"proposed_by": agreement.first, "missing": missing(agreement)}
+        found.append({"kind": kind, "decision_kind": decision_kind, "link": link, **people})
+    return found

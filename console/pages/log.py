@@ -1,0 +1,128 @@
+"""Read-only console pages of the event log, its signed heads and its sealed segments."""
+
+import json
+import re
+from collections.abc import Iterable
+from typing import Any
+
+from django.contrib import admin
+from django.contrib.auth import get_user_model
+from django.db.models import Q
+from django.http import HttpRequest, HttpResponse
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+from unfold.decorators import display
+
+from audit import selectors
+from audit.models import AuditHead, Event, Segment
+from audit.models.events import BY_PEOPLE
+from audit.searching import bytes_of, rows_of_attempt, spellings, whole_pattern
+from audit.services.people import OPERATOR
+from console.toolkit.admins import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmin, names_on
+from console.toolkit.labels import short
+from console.toolkit.period import PeriodFilter
+from console.toolkit.sentences import SENTENCES, ids_of, names_for, sentence
+
+
+@admin.register(Event)
+class EventAdmin(GrowingAdmin):
+    list_display = ["seq", "what", "time_utc", "hash_short"]
+    list_filter = [("action", KnownValuesFilter), PeriodFilter]
+    known_values = {"action": sorted(SENTENCES)}
+    list_display_links = ["seq"]
+    search_fields = ["action", "subject", "actor"]
+    search_help_text = "Id, operator, action or number"
+    ordering = ["-seq"]
+    fields = ["seq", "time_utc", "what", "action", "actor", "subject", "data_text", "previous_hex", "hash_hex"]
+    list_before_template = "console/parts/chain.html"
+
+    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        seq, digest = selectors.chain_head()
+        chain = {
+            "seq": seq,
+            "hash": digest.hex(),
+            "head": selectors.last_head(),
+            "segment": selectors.last_segment(),
+        }
+        return super().changelist_view(request, {**(extra_context or {}), "chain": chain})
+
+    def ids_in(self, event: Event) -> Iterable[str]:
+        return ids_of(event)
+
+    def matches(self, text: str) -> Q:
+        """Return the condition for the events that a search finds.
+
+        `text` is an action, an event's number (to see the events before it too) or hash, a subject or an operator.
+        The id of a reshare attempt (`rid`) finds the events of the reshare and of its deletions.
+        """
+        if text.lower() in SENTENCES:
+            return Q(action=text.lower())
+        if re.fullmatch(r"[0-9]{1,15}", text):
+            return Q(seq__lte=int(text))
+        operators = get_user_model().objects.filter(username__regex=whole_pattern(re.sub(f"(?i)^{OPERATOR}", "", text)))
+        names = {*spellings(text), OPERATOR + text, *(OPERATOR + each.get_username() for each in operators)}
+        if (digest := bytes_of(text)) is None:
+            return Q(subject__in=names) | Q(BY_PEOPLE, actor__in=names)
+        deletions = selectors.deletions(attempt=digest.hex()).values_list("pk", flat=True)
+        rows = (*rows_of_attempt(text, "reshare.Reshare"), *deletions)
+        return Q(subject__in=[*names, *map(str, rows)]) | Q(hash=digest)
+
+    @display(description="time (UTC)")
+    def time_utc(self, event: Event) -> SafeString:
+        return format_html('<span class="vx-one-line">{}</span>', f"{event.time:%Y-%m-%d %H:%M:%S}")
+
+    @display(description="what happened")
+    def what(self, event: Event) -> SafeString:
+        names = names_on(event) or names_for([event])
+        return format_html('{} <small class="vx-soft">{}</small>', sentence(event, names), event.action)
+
+    @display(description="hash")
+    def hash_short(self, event: Event) -> SafeString:
+        return short(bytes(event.hash).hex())
+
+    @display(description="data")
+    def data_text(self, event: Event) -> SafeString:
+        return format_html('<pre class="vx-pre">{}</pre>', json.dumps(event.data, indent=2, ensure_ascii=False))
+
+    @display(description="previous hash")
+    def previous_hex(self, event: Event) -> SafeString:
+        return format_html("<code>{}</code>", bytes(event.previous).hex())
+
+    @display(description="hash")
+    def hash_hex(self, event: Event) -> SafeString:
+        return format_html("<code>{}</code>", bytes(event.hash).hex())
+
+
+@admin.register(AuditHead)
+class AuditHeadAdmin(ReadOnlyAdmin):
+    empty_text = "A head is signed when GET /audit/head asks for it. Fetch heads often, and keep them elsewhere."
+    list_display = ["seq", "time", "hash_short"]
+    ordering = ["-pk"]
+    fields = ["seq", "time", "statement", "signature_hex"]
+
+    @display(description="hash")
+    def hash_short(self, head: AuditHead) -> SafeString:
+        return short(bytes(head.hash).hex())
+
+    @display(description="signature (ES256, DER)")
+    def signature_hex(self, head: AuditHead) -> SafeString:
+        return format_html("<code>{}</code>", bytes(head.signature).hex())
+
+
+@admin.register(Segment)
+class SegmentAdmin(ReadOnlyAdmin):
+    list_display = ["file", "first", "last", "sealed_at", "sha256_short"]
+    ordering = ["-last"]
+    fields = ["file", "first", "last", "sealed_at", "sha256_hex", "hash_hex"]
+
+    @display(description="SHA-256 of the file")
+    def sha256_short(self, segment: Segment) -> SafeString:
+        return short(bytes(segment.sha256).hex())
+
+    @display(description="SHA-256 of the file")
+    def sha256_hex(self, segment: Segment) -> SafeString:
+        return format_html("<code>{}</code>", bytes(segment.sha256).hex())
+
+    @display(description="hash of the last event")
+    def hash_hex(self, segment: Segment) -> SafeString:
+        return format_html("<code>{}</code>", bytes(segment.hash).hex())

@@ -1,0 +1,193 @@
+"""The console's first page: what needs a decision, what is late, whether the vertex is well, and how much it signs."""
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any
+
+from django.db.models import Count, Q, QuerySet
+from django.db.models.functions import TruncHour
+from django.http import HttpRequest
+from django.urls import reverse
+from django.utils import timezone
+from django.utils.html import format_html
+from django.utils.text import capfirst
+
+from audit.models import Decision, Deletion
+from audit.names import names_of
+from audit.services.decisions import DECISION_KINDS
+from audit.services.people import PROPOSE
+from console.pages.decisions import agreement_on, current_question, decision_url
+from console.toolkit.decision_form import actor_of
+from console.toolkit.drawings import Chart, bar_chart
+from console.toolkit.missing import missing, next_step
+from console.toolkit.sentences import actor_name
+from console.toolkit.summaries import summary_of
+from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
+from node.health import CHECKS, readiness
+from reshare.models import Reshare
+from reshare.selectors import progress
+
+_IN_USE = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
+_SHOWN = 20  # maximum number of entries in a list
+_HOURS = 24
+_COUNTED = 1_000  # maximum number of keys that the page counts
+_PATIENCE = timedelta(seconds=10)  # the page shows calls that have waited longer than this for other parties
+PARTS = {
+    "database": ("Database", "does not answer"),
+    "redis": ("Redis", "does not answer"),
+    "relay": ("Relay", "does not answer: no protocol can run"),
+    "reconciled": (
+        "Reconciliation",
+        "the keystore is not yet compared with the database: wait, or read a worker's log",
+    ),
+    "keystore": ("Keystore", "fails at a worker: run vertex doctor there"),
+    "worker": ("Workers", "none is running: nothing is signed"),
+    "listen": ("Listener", "is not running: start vertex listen"),
+}
+ALARMS = {
+    "hung": "has had no result for too long",
+    "deletions_overdue": "old shares should be gone by now",
+    "two_faces": "a party signed statements that contradict each other",
+    "restored": "this vertex's keystore was restored from an older copy",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Item:
+    """A line of the page: what it is about, why it is there, since when, and the page on which to act."""
+
+    title: str
+    about: str
+    detail: str
+    since: datetime
+    url: str
+    mine: bool = True  # false if the signed-in operator has proposed this already, or may not decide it
+    warnings: Sequence[str] = ()
+    missing: str = ""  # a sentence about the people whose answer is still needed
+
+
+def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
+    """Add the page's content to the template's context. Django's admin calls this for its first page."""
+    if not request.user.has_perm("audit.view_decision"):  # the operator is in no group, so has no rights
+        return context | {"title": "Overview", "outsider": True}
+    decisions = sorted(_decisions(request), key=lambda item: (not item.mine, item.since))
+    failing = readiness.failing()
+    return context | {
+        "title": "Overview",
+        "decisions": decisions,
+        "late": _late(),
+        "reshares": _running(),
+        "stopped": Stop.objects.first(),
+        "health": [(*PARTS[name], name not in failing) for name in CHECKS],
+        "signed": _signed(),
+        "keys": KeyShare.objects.filter(state__in=_IN_USE)[: _COUNTED + 1].count(),
+        "counted": _COUNTED,
+    }
+
+
+def _decisions(request: HttpRequest) -> Iterator[Item]:
+    """Yield what operators can decide now."""
+    proposals = Decision.objects.filter(state=Decision.State.PROPOSED).order_by("created_at")[:_SHOWN]
+    yield from _proposals(proposals, request)
+    may_propose = request.user.has_perm(PROPOSE)
+    yield from _old_shares({each.subject for each in proposals}, may_propose)
+    yield from _suspended_shares(may_propose)
+
+
+def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[Item]:
+    """Yield the open proposals, and the calls of API users that wait for an operator."""
+    names = names_of(each for proposal in proposals for each in (proposal.subject, proposal.asked_by))
+    for each in proposals:
+        kind = DECISION_KINDS.get(each.kind)
+        if kind is None:
+            continue
+        question, closed = current_question(kind, each.subject, each.arguments)
+        agreement = agreement_on(kind, question, each)
+        step, _ = next_step(agreement, actor_of(request))
+        who, verb = (each.proposed_by, "proposed this") if each.proposed_by else (each.asked_by, "asks for this")
+        detail = format_html("{} {}", "You" if who == actor_of(request) else actor_name(who, names), verb)
+        url = _deletion_url(each.subject) if each.kind == "deletion" else decision_url(each.kind, each.subject)
+        summary = summary_of(each.statement)
+        yield Item(
+            title=summary.heading if summary else kind.title,
+            about=names.get(each.subject, ""),
+            detail=detail,
+            since=agreement.proposed_at or each.created_at,
+            url=url,
+            mine=step is not None,
+            warnings=summary.warnings if summary else (),
+            missing=missing(agreement) if question else f"It can only be rejected: {closed}.",
+        )
+
+
+def _old_shares(proposed: Collection[str], may_propose: bool) -> Iterator[Item]:
+    """Yield this vertex's old shares whose deletion nobody has proposed yet, although it is possible."""
+    ready = Deletion.objects.filter(own=True, state=Deletion.State.PENDING, ready_at__isnull=False)
+    deletions = [each for each in ready.order_by("ready_at")[:_SHOWN] if str(each.pk) not in proposed]
+    names = names_of(str(each.key_id) for each in deletions)
+    for each in deletions:
+        about, detail = names.get(str(each.key_id), ""), "All new shares are stored. The old one may be deleted"
+        since = each.ready_at or each.created_at
+        yield Item("Delete the old share?", about, detail, since, _deletion_url(each.pk), may_propose)
+
+
+def _suspended_shares(may_propose: bool) -> Iterator[Item]:
+    """Yield shares that can't sign until an operator has decided about them."""
+    waiting = KeyShare.objects.filter(~Q(suspended="") | ~Q(received_policies=[]), state__in=_IN_USE)
+    for share in waiting.order_by("created_at")[:_SHOWN]:
+        title = "Let this share act again?" if share.suspended else "Attach the old quorum's rules?"
+        detail = "It was restored and signs nothing" if share.suspended else "It signs nothing without them"
+        url = reverse("admin:keys_keyshare_change", args=[share.pk])
+        yield Item(title, share.title, detail, share.created_at, url, may_propose)
+
+
+def _deletion_url(deletion: Any) -> str:
+    return reverse("admin:audit_deletion_change", args=[deletion])
+
+
+def _late() -> list[Item]:
+    """Return reshares with alarms, and calls that have waited for other parties for longer than `_PATIENCE`."""
+    rows = Reshare.objects.exclude(alarms=[]).order_by("created_at")[:_SHOWN]
+    names = names_of(str(row.pk) for row in rows)
+    late = [
+        Item(
+            capfirst(names[str(row.pk)]),
+            "",
+            capfirst("; ".join(ALARMS.get(alarm, alarm) for alarm in row.alarms)),
+            row.created_at,
+            reverse("admin:reshare_reshare_change", args=[row.pk]),
+        )
+        for row in rows
+    ]
+    waiting = ProtocolSession.objects.filter(
+        finished_at=None, state__in=("joining", "waiting"), created_at__lt=timezone.now() - _PATIENCE
+    )
+    for session in waiting.select_related("share").order_by("created_at")[:_SHOWN]:
+        url = reverse("admin:keys_protocolsession_change", args=[session.pk])
+        text = f"{session.kind.capitalize()} waits for other parties"
+        late.append(
+            Item(text, session.share.title, f"{session.room_size or 'All'} must join its room", session.created_at, url)
+        )
+    return late
+
+
+def _running() -> list[dict[str, Any]]:
+    """Return the reshares that have no result yet, with their progress."""
+    rows = Reshare.objects.filter(state__in=[*Reshare.OPEN, Reshare.State.WAITING, Reshare.State.COMPLETE])
+    rows = rows.select_related("identity").order_by("-created_at")[:_SHOWN]
+    names = names_of(str(row.pk) for row in rows)
+    return [{"row": row, "name": names[str(row.pk)], **progress(row)} for row in rows]
+
+
+def _signed() -> dict[str, Any]:
+    """Return the number of successful signature calls in the last day, and a chart with a bar for each hour."""
+    calls = [f"{scheme}.{call}" for scheme in Scheme.values for call in ("sign", "batch-sign")]
+    now = timezone.now()
+    start = now.replace(minute=0, second=0, microsecond=0) - timedelta(hours=_HOURS - 1)
+    done = Operation.objects.filter(finished_at__gte=start, state=Operation.State.DONE, action__in=calls, parent=None)
+    hours = done.annotate(hour=TruncHour("finished_at")).values("hour").annotate(n=Count("pk")).order_by("hour")
+    counted = {each["hour"]: each["n"] for each in hours}
+    times = [start + timedelta(hours=hour) for hour in range(_HOURS)]
+    chart: Chart = bar_chart([(f"{time:%H}:00", counted.get(time, 0)) for time in times])
+    return {"chart": chart, "total": sum(counted.values()), "start": start}

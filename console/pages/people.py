@@ -1,0 +1,211 @@
+"""The console's pages for operators, API users and their tokens. A new token is shown only once."""
+
+from collections.abc import Callable
+from typing import Any
+
+from django.contrib import admin, messages
+from django.db.models import Model, QuerySet
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+from django.urls import reverse
+from django.utils import timezone
+from django.utils.html import format_html_join
+from django.utils.safestring import SafeString
+from unfold.decorators import display
+
+from audit.services.people import PROPOSE
+from console.pages.decisions import decision_url
+from console.toolkit.admins import ReadOnlyAdmin
+from console.toolkit.labels import badge
+from keys.accounts.operators import OperatorGroups, RemovePasskeys, operator_disable
+from keys.accounts.sessions import session_end
+from keys.models import ApiKey, ApiUser, ConsoleSession, Operator
+from keys.selectors import users_with_counts
+from keys.services import users
+from vertex.errors import ApiError
+
+
+def actor(request: HttpRequest) -> str:
+    """Return the name that the audit log uses for the operator who sent this request."""
+    return f"operator:{request.user.get_username()}"
+
+
+def token_page(request: HttpRequest, token: str, bearer: str, back: str) -> HttpResponse:
+    """Show a new token. Only this page can show it, because the token itself is stored nowhere."""
+    context = {
+        **admin.site.each_context(request),
+        "title": "A new token",
+        "token": token,
+        "bearer": bearer,
+        "back": back,
+    }
+    return TemplateResponse(request, "console/token.html", context)
+
+
+def for_each(request: HttpRequest, chosen: QuerySet[Any], service: Callable[[Any], None], done: str) -> None:
+    """Call a service for every chosen row. Show an ApiError as a message, and go on with the next row."""
+    for row in chosen:
+        try:
+            service(row)
+        except ApiError as error:
+            messages.error(request, f"{row}: {error}.")
+        else:
+            messages.success(request, f"{row}: {done}.")
+
+
+@admin.register(Operator)
+class OperatorAdmin(ReadOnlyAdmin):
+    list_display = ["username", "group_names", "state", "last_login"]
+    fields = ["username", "group_names", "state", "last_login", "date_joined"]
+    search_fields = ["username"]
+    actions = ["disable", "enable", "remove_passkeys"]
+
+    @display(description="groups")
+    def group_names(self, operator: Operator) -> SafeString:
+        return format_html_join(" ", "{}", ((badge(group.name),) for group in operator.groups.all()))
+
+    @display(description="state", ordering="is_active")
+    def state(self, operator: Operator) -> SafeString:
+        return badge("active" if operator.is_active else "disabled")
+
+    def has_propose_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm(PROPOSE)
+
+    @admin.action(description="Disable", permissions=["propose"])
+    def disable(self, request: HttpRequest, chosen: QuerySet[Operator]) -> None:
+        for_each(request, chosen, lambda operator: operator_disable(operator, actor=actor(request)), "disabled")
+
+    @admin.action(description="Enable again", permissions=["propose"])
+    def enable(self, request: HttpRequest, chosen: QuerySet[Operator]) -> HttpResponse | None:
+        return self._decide(request, chosen, OperatorGroups.name)
+
+    @admin.action(description="Remove lost passkeys", permissions=["propose"])
+    def remove_passkeys(self, request: HttpRequest, chosen: QuerySet[Operator]) -> HttpResponse | None:
+        return self._decide(request, chosen, RemovePasskeys.name)
+
+    def _decide(self, request: HttpRequest, chosen: QuerySet[Operator], kind: str) -> HttpResponse | None:
+        if len(chosen) == 1:
+            return HttpResponseRedirect(decision_url(kind, str(chosen[0].pk)))
+        messages.error(request, "Choose one operator.")
+        return None
+
+
+@admin.register(ConsoleSession)
+class ConsoleSessionAdmin(ReadOnlyAdmin):
+    """The list of open sessions at the console.
+
+    Operators see and end their own sessions. Operators with the permission `PROPOSE` see and end all sessions.
+    """
+
+    list_display = ["operator", "began_at", "address", "browser", "expire_date"]
+    fields = list_display
+    list_select_related = ["operator"]
+    search_fields = ["operator__username", "address"]
+    ordering = ["-began_at"]
+    actions = ["end"]
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[ConsoleSession]:
+        rows = super().get_queryset(request).filter(expire_date__gt=timezone.now(), operator__isnull=False)
+        return rows if request.user.has_perm(PROPOSE) else rows.filter(operator_id=request.user.pk)
+
+    @admin.action(description="End")
+    def end(self, request: HttpRequest, chosen: QuerySet[ConsoleSession]) -> None:
+        for_each(request, chosen, lambda session: session_end(session, actor=actor(request)), "ended")
+
+
+@admin.register(ApiUser)
+class ApiUserAdmin(ReadOnlyAdmin):
+    """The page of API users.
+
+    The operator who creates an API user becomes its owner, and can't approve deletions that this user requests.
+    """
+
+    list_display = ["name", "id_short", "owner", "default_policy", "share_count", "created_at"]
+    fields = ["name"]
+    search_fields = ["name", "id"]
+    actions = ["make_key", "delete_users"]
+
+    def has_add_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("keys.add_apiuser")
+
+    def has_add_key_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("keys.add_apikey")
+
+    def has_remove_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("keys.delete_apiuser")
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[ApiUser]:
+        return users_with_counts().select_related("owner", "default_policy")
+
+    def get_fields(self, request: HttpRequest, obj: Model | None = None) -> Any:
+        return self.fields if obj is None else ["name", "id_short", "owner", "default_policy", "created_at"]
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Model | None = None) -> Any:
+        return [] if obj is None else self.get_fields(request, obj)
+
+    def add_view(
+        self, request: HttpRequest, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        try:
+            return super().add_view(request, form_url, extra_context)
+        except ApiError as error:
+            messages.error(request, f"No user was made: {error}.")
+            return HttpResponseRedirect(request.path)
+
+    def save_model(self, request: HttpRequest, obj: ApiUser, form: Any, change: bool) -> None:
+        owner = Operator.objects.get(username=request.user.get_username())
+        user, token = users.user_create(name=obj.name, owner=owner, actor=actor(request))
+        obj.pk = user.pk
+        request.new_token = token  # type: ignore[attr-defined]
+
+    def response_add(self, request: HttpRequest, obj: ApiUser, post_url_continue: str | None = None) -> HttpResponse:
+        return token_page(request, request.new_token, obj.name, reverse("admin:keys_apiuser_changelist"))  # type: ignore[attr-defined]
+
+    @admin.action(description="Make a further API key", permissions=["add_key"])
+    def make_key(self, request: HttpRequest, chosen: QuerySet[ApiUser]) -> HttpResponse | None:
+        if len(chosen) != 1:
+            messages.error(request, "Choose one user.")
+            return None
+        user = chosen[0]
+        try:
+            users.api_key_propose(user_id=user.pk, actor=actor(request))
+            _, token = users.api_key_create(user_id=user.pk, actor=actor(request))
+        except ApiError as error:
+            messages.error(request, f"No key was made: {error}.")
+            return None
+        return token_page(request, token, user.name, reverse("admin:keys_apiuser_changelist"))
+
+    @admin.action(description="Delete users without key shares", permissions=["remove"])
+    def delete_users(self, request: HttpRequest, chosen: QuerySet[ApiUser]) -> None:
+        for_each(request, chosen, lambda user: users.user_delete(user_id=user.pk, actor=actor(request)), "deleted")
+
+    @display(description="shares")
+    def share_count(self, user: ApiUser) -> int:
+        return user.key_count  # type: ignore[attr-defined]
+
+
+@admin.register(ApiKey)
+class ApiKeyAdmin(ReadOnlyAdmin):
+    list_display = ["public_id", "bearer", "state", "created_at", "last_used_at", "expires_at", "revoked_at"]
+    fields = list_display
+    search_fields = ["public_id", "user__name", "operator__username"]
+    list_select_related = ["user", "operator"]
+    ordering = ["-created_at"]
+    actions = ["revoke"]
+
+    def has_revoke_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("keys.delete_apikey")
+
+    @admin.action(description="Revoke", permissions=["revoke"])
+    def revoke(self, request: HttpRequest, chosen: QuerySet[ApiKey]) -> None:
+        for_each(request, chosen, lambda key: users.api_key_revoke(api_key=key.pk, actor=actor(request)), "revoked")
+
+    @display(description="bearer")
+    def bearer(self, key: ApiKey) -> str:
+        return f"operator {key.operator.username}" if key.operator else str(key.user)
+
+    @display(description="state")
+    def state(self, key: ApiKey) -> SafeString:
+        if key.revoked_at:
+            return badge("revoked")
+        return badge("expired" if key.expires_at and key.expires_at <= timezone.now() else "active")

@@ -1,0 +1,210 @@
+"""Console pages about reshares: progress, open decisions, and a form for receipts of other vertices."""
+
+from typing import Any
+from uuid import UUID
+
+from django import forms
+from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
+from django.db.models import QuerySet
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+from django.urls import reverse
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
+from unfold.decorators import display
+from unfold.widgets import UnfoldAdminTextareaWidget
+
+from audit import searching
+from audit.models import Deletion
+from audit.names import names_of
+from audit.services.people import PROPOSE
+from console.pages.decisions import links
+from console.toolkit.admins import GrowingAdmin
+from console.toolkit.decision_form import actor_of
+from console.toolkit.drawings import Ring, ring
+from console.toolkit.labels import badge
+from keys.receipts.receipts import MAX_RECEIPTS, Bundle
+from reshare import selectors
+from reshare.models import Reshare
+from reshare.orders.decisions import CHOICES, suspended
+from reshare.services.receive_receipts import bundle_of, receive
+from vertex.errors import ApiError
+from vertex_input.values import items
+
+_TONES = {
+    "waiting": "gone",
+    "running": "busy",
+    "voting": "warn",
+    "committed": "busy",
+    "complete": "good",
+    "clean": "good",
+    "aborted": "bad",
+    "failed": "bad",
+    "superseded": "gone",
+}
+
+_PARTS = {"existing": "stays", "joining": "joins", "departing": "leaves"}
+_TITLES = {
+    ("deleted", True): "old share erased",
+    ("deleted", False): "old share exists",
+    ("stored", True): "new share stored",
+    ("stored", False): "new share not stored yet",
+}
+
+
+class ReceiptsForm(forms.Form):
+    """A form for the receipts that another vertex shows on its reshare page, in hex and one per line.
+
+    The first line is the signed description of the reshare attempt.
+    """
+
+    bundle = forms.CharField(
+        label="Receipts of another vertex",
+        max_length=4_000_000,
+        widget=UnfoldAdminTextareaWidget(attrs={"rows": 4, "spellcheck": "false"}),
+    )
+
+    def clean_bundle(self) -> Bundle:
+        lines = items(searching.cleaned(self.cleaned_data["bundle"]))
+        if not 0 < len(lines) <= MAX_RECEIPTS + 1:
+            raise forms.ValidationError(f"Paste the text of another vertex, with at most {MAX_RECEIPTS} receipts.")
+        preimage, *receipts = [_bytes_in(line, number) for number, line in enumerate(lines, 1)]
+        return Bundle(receipts, preimage or None)
+
+
+def _bytes_in(line: str, number: int) -> bytes:
+    try:
+        return b"" if line == "-" else bytes.fromhex(line.lower().removeprefix("0x"))
+    except ValueError as error:
+        text = f"Entry {number} is not hex. Copy the receipts as the other vertex shows them: in hex, one per line."
+        raise forms.ValidationError(text) from error
+
+
+def _rows_of_attempt(rid: bytes) -> dict[str, list[UUID]]:
+    """Return the ids of an attempt's reshares, keys, sessions and moves, for the searches of their lists."""
+    columns = {
+        "reshare.Reshare": ("id",),
+        "reshare.Move": ("moved__move",),
+        "keys.KeyShare": ("old_share", "new_share"),
+        "keys.ProtocolSession": ("session",),
+    }
+    rows = list(Reshare.objects.filter(rid=rid).values(*(name for names in columns.values() for name in names)))
+    return {label: [row[name] for row in rows for name in names if row[name]] for label, names in columns.items()}
+
+
+searching.register(_rows_of_attempt)
+
+
+def as_text(bundle: Bundle) -> str:
+    """Return receipts as the text that ReceiptsForm accepts.
+
+    The first line is `-` if the signed description of the attempt is unknown.
+    """
+    return "\n".join([bundle.preimage.hex() if bundle.preimage else "-", *(each.hex() for each in bundle.receipts)])
+
+
+@admin.register(Reshare)
+class ReshareAdmin(GrowingAdmin):
+    empty_text = "A reshare gives a key new parties or a new threshold. API users begin it at each of the parties."
+    list_display = ["title", "key", "state_badge", "alarm_badges", "role", "created_at"]
+    list_filter = ["state", "role"]
+    search_fields = ["id", "old_share", "new_share", "gid", "new_gid"]
+    search_help_text = "Id or rid of a reshare, or id of a key"
+    list_select_related = ["old_share", "new_share"]
+    ordering = ["-created_at"]
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[Reshare]:
+        rows = super().get_queryset(request).select_related("identity", "session", "old_share", "new_share")
+        return rows.defer("old_share__sealed_share", "new_share__sealed_share", "identity__sealed_secret", "hellos")
+
+    @display(description="reshare")
+    def title(self, row: Reshare) -> SafeString:
+        old = f"{row.old_threshold} of {len(row.old_parties)}" if row.old_threshold else "?"
+        new = f"{row.new_threshold} of {len(row.new_parties)}"
+        return format_html('<span class="vx-one-line">{} → {}</span>', old, new)
+
+    @display(description="state")
+    def state_badge(self, row: Reshare) -> SafeString:
+        return badge(row.state, _TONES[row.state])
+
+    @display(description="alarms")
+    def alarm_badges(self, row: Reshare) -> SafeString | str:
+        return format_html_join(" ", "{}", ((badge(alarm.replace("_", " "), "bad"),) for alarm in row.alarms)) or "–"
+
+    @display(description="key")
+    def key(self, row: Reshare) -> str:
+        return row.key_title
+
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        row = self.get_object(request, object_id)
+        if not self.has_view_permission(request, row):
+            raise PermissionDenied
+        if row is None:
+            raise Http404
+        if request.method != "POST":
+            return self._page(request, row)
+        if not request.user.has_perm(PROPOSE) or row.rid is None:
+            raise PermissionDenied
+        form = ReceiptsForm(request.POST)
+        if not form.is_valid():
+            return self._page(request, row, form)
+        try:
+            new = receive(rid=bytes(row.rid), bundle=form.cleaned_data["bundle"], actor=actor_of(request))
+            messages.success(request, f"{new} new receipts were verified and stored.")
+        except ApiError as error:
+            messages.error(request, f"No receipt was stored: {error}.")
+        return HttpResponseRedirect(request.path)
+
+    def _live(self, row: Reshare) -> dict[str, Any]:
+        """Return the template's variables for the part of the page that the browser refreshes regularly."""
+        deletion = Deletion.objects.filter(attempt=row.attempt, own=True).first() if row.attempt else None
+        detail = selectors.reshare_detail(row)
+        names = names_of(party["keygen_id"] for party in detail["parties"])
+        return {
+            "row": row,
+            "over": row.state in Reshare.OVER,
+            "suspended": suspended(row),
+            "state": badge(row.state, _TONES[row.state]),
+            "detail": detail,
+            "names": names,
+            "old_ring": _ring(detail, names, "old"),
+            "new_ring": _ring(detail, names, "new"),
+            "part": _PARTS[row.role],
+            "deletion": deletion,
+            "deletion_url": reverse("admin:audit_deletion_change", args=[deletion.pk]) if deletion else "",
+        }
+
+    def _page(self, request: HttpRequest, row: Reshare, form: ReceiptsForm | None = None) -> HttpResponse:
+        if "X-Vertex-Refresh" in request.headers:
+            return TemplateResponse(request, "console/parts/live.html", self._live(row))
+        form = form or ReceiptsForm()
+        choices = links(dict.fromkeys(CHOICES, str(row.id))) if row.rid is not None else []
+        context = {
+            **self.admin_site.each_context(request),
+            **self._live(row),
+            "title": "Reshare",
+            "opts": self.opts,
+            "media": self.media + form.media,
+            "choices": choices,
+            "unusual": row.alarms or form.errors or any(choice["proposed_by"] for choice in choices),
+            "receipts": selectors.receipt_lines(row),
+            "bundle": as_text(bundle_of(bytes(row.rid))) if row.rid is not None else "",
+            "form": form,
+            "may_carry": request.user.has_perm(PROPOSE) and row.rid is not None,
+        }
+        return TemplateResponse(request, "console/reshare.html", context)
+
+
+def _ring(detail: dict[str, Any], names: dict[str, str], which: str) -> Ring:
+    """Draw the old or the new quorum. A party is green if its old share is erased, or its new share stored."""
+    done = "deleted" if which == "old" else "stored"
+    parties = []
+    for number, party in enumerate(detail["parties"], 1):
+        if party[done] is not None:
+            tone = "good" if party[done] else "bad" if which == "new" and party["failed"] else "gone"
+            name = names.get(party["keygen_id"], party["keygen_id"])
+            parties.append((number, tone, f"{name}: {_TITLES[done, party[done]]}"))
+    return ring(detail[f"{which}_quorum"]["threshold"], parties)

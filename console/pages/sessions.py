@@ -1,0 +1,72 @@
+"""The console's page of protocol sessions. It loads no sealed secrets."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from django.contrib import admin
+from django.db.models import Q, QuerySet
+from django.http import HttpRequest
+from django.urls import reverse
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+from unfold.decorators import display
+
+from console.toolkit.admins import GrowingAdmin, KnownValuesFilter
+from console.toolkit.labels import short
+from keys.models import ProtocolSession
+
+
+class OutcomeFilter(admin.SimpleListFilter):
+    """A filter for the few sessions that are still open, and for those that failed."""
+
+    title, parameter_name = "outcome", "outcome"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> Iterable[tuple[str, str]]:
+        return ("open", "open"), ("failed", "failed")
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[ProtocolSession]) -> QuerySet[ProtocolSession]:
+        conditions = {"open": Q(finished_at=None), "failed": Q(error__isnull=False)}
+        return queryset.filter(conditions.get(self.value() or "", Q()))
+
+
+@admin.register(ProtocolSession)
+class ProtocolSessionAdmin(GrowingAdmin):
+    empty_text = "Each signature, key generation and reshare in which this vertex takes part appears here."
+    list_display = ["kind", "key", "state_badge", "room_short", "created_at", "finished_at"]
+    list_filter = [("kind", KnownValuesFilter), OutcomeFilter]
+    known_values = {"kind": ["export", "import", "keygen", "reshare", "sign"]}
+    search_fields = ["id", "room", "share"]
+    search_help_text = "Id, room or id of a key"
+    list_select_related = ["share"]
+    ordering = ["-created_at"]
+    fields = [
+        "kind",
+        "key",
+        "state_badge",
+        "round",
+        "relay",
+        "room_short",
+        "room_size",
+        "deadline",
+        "lease_until",
+        "problem",
+        "id",
+        "created_at",
+        "finished_at",
+    ]
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[ProtocolSession]:
+        return super().get_queryset(request).defer("sealed_seed", "share__sealed_share")
+
+    @display(description="problem")
+    def problem(self, session: ProtocolSession) -> str:
+        return session.error["err_msg"] if session.error else "none"
+
+    @display(description="room")
+    def room_short(self, session: ProtocolSession) -> SafeString:
+        return short(session.room)
+
+    @display(description="key")
+    def key(self, session: ProtocolSession) -> SafeString:
+        url = reverse("admin:keys_keyshare_change", args=[session.share_id])
+        return format_html('<a class="vx-link" href="{}">{}</a>', url, session.share.title)

@@ -1,0 +1,238 @@
+"""The console's page of key shares, with the banned parties and each share's older and newer generations.
+
+It loads no sealed secrets.
+"""
+
+import re
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Any
+from uuid import UUID
+
+from django.contrib import admin, messages
+from django.contrib.postgres.search import SearchQuery, SearchVectorExact
+from django.core.exceptions import PermissionDenied
+from django.db.models import Q, QuerySet
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+from django.urls import reverse
+from django.utils.html import format_html_join
+from django.utils.safestring import SafeString
+from rest_framework.exceptions import ValidationError
+from unfold.decorators import display
+
+from audit.names import names_of
+from audit.searching import bytes_of, pattern, stored_id, whole_pattern
+from audit.selectors import last_events
+from audit.services.people import PROPOSE
+from console.pages import spending
+from console.pages.decisions import links
+from console.toolkit.admins import GrowingAdmin
+from console.toolkit.decision_form import actor_of
+from console.toolkit.drawings import ring
+from console.toolkit.labels import badge, facts, short
+from console.toolkit.sentences import names_for, sentence
+from keys import selectors
+from keys.models import ApiUser, KeyShare, PartyName
+from keys.models.shares import NAME_WORDS
+from keys.names import party_name
+from keys.policies.services import received_rules_attach
+from keys.selectors import public_key_hex
+from keys.services import reactivation
+from keys.shares import bans
+from mpc.identity import encode_keygen_id
+from vertex.errors import ApiError
+
+MAX_PARTY_NAME = PartyName._meta.get_field("name").max_length or 0
+_MEANING = {
+    "created": "It exists here only by name. Its parties have not generated the key yet.",
+    "quarantined": "The share is stored, and can't sign yet: the other parties must store or erase theirs.",
+    "active": "",
+    "retiring": "The share is in use. A reshare is about to replace it.",
+    "superseded": "A newer share has replaced this one. It is about to be erased.",
+    "erased": "The share is erased. This vertex can't sign with it again.",
+    "parked": "The reshare that made this share was aborted. It is kept in case that other parties have completed it.",
+    "discarded": "The share was destroyed before it was ever used.",
+}
+_HISTORY = 200  # number of latest audit events that a key's page searches for events about the key
+
+
+@dataclass(frozen=True, slots=True)
+class PartyRow:
+    """A party of a key, as the key's page shows it in a picture and in a list."""
+
+    number: int
+    keygen_id: str
+    name: str
+    here: bool
+    banned: bool
+
+    @property
+    def tone(self) -> str:
+        return "bad" if self.banned else "busy" if self.here else "gone"
+
+
+@admin.register(KeyShare)
+class KeyShareAdmin(GrowingAdmin):
+    empty_text = "API users create and generate keys: make a user under “API users”, and give its key to your software."
+    list_display = ["title", "state_badge", "quorum", "user", "policy", "generation", "public", "created_at"]
+    list_filter = ["state", "scheme"]
+    search_fields = ["id", "user"]
+    search_help_text = "Name, id, public key or user"
+    list_select_related = ["user", "policy"]
+    ordering = ["-created_at"]
+
+    def matches(self, text: str) -> Q:
+        """Return the condition for keys with this id, public key or user, or with all words of `text` in their name."""
+        users = ApiUser.objects.filter(name__regex=whole_pattern(text)).values_list("pk", flat=True)
+        found = super().matches(text) | Q(user__in=list(users))
+        public = bytes_of(text) or b""
+        if len(public) in (32, 33):  # a BIP340 key is shown without its first byte
+            return found | Q(public_key__in=[public, b"\2" + public, b"\3" + public])
+        return found | _named(text)
+
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        share = self.get_object(request, object_id)
+        if not self.has_view_permission(request, share):
+            raise PermissionDenied
+        if share is None:
+            raise Http404
+        if request.method == "POST":
+            change = {"attach": self._attach_received, "names": self._name_parties}.get(request.POST.get("change", ""))
+            if change is None or not request.user.has_perm(PROPOSE):
+                raise PermissionDenied
+            return change(request, share)
+        return TemplateResponse(request, "console/key.html", self._context(request, share))
+
+    def _context(self, request: HttpRequest, share: KeyShare) -> dict[str, Any]:
+        shares = _lineage(share)
+        reshares = [row for each in shares for row in each.reshares_from.all()]
+        events = last_events(subjects=[str(each.pk) for each in (*shares, *reshares)], limit=_HISTORY)
+        signed = [event for event in events if event.action in ("sign.done", "sign.failed")][:8]
+        history = [event for event in events if not event.action.startswith("sign.")][:20]
+        banned = bans.describe_bans(share)
+        parties = _parties(share, {each["keygen_id"] for each in banned["parties"] if each["lifted_by"] is None})
+        names = names_for(history) | {str(share.user_id): share.user.name}
+        names |= {party.keygen_id: party.name for party in parties if party.name}
+        return {
+            **self.admin_site.each_context(request),
+            "title": share.title,
+            "opts": self.opts,
+            "media": self.media,
+            "original": share,
+            "share": share,
+            "state": self.state_badge(share),
+            "meaning": _MEANING[share.state],
+            "public_key": public_key_hex(share.scheme, share.public_key),
+            "parties": parties,
+            "names": names,
+            "ring": ring(share.threshold, [(each.number, each.tone, each.name or each.keygen_id) for each in parties]),
+            "lineage": self.lineage(shares) if len(shares) > 1 else "",
+            "exports": share.exports.order_by("created_at"),
+            "policies": [(share.policy, "this key"), (share.user.default_policy, "all keys of the user")],
+            "daily_limit": spending.daily_limit(share),
+            "address": spending.ethereum_address(share),
+            "signed": spending.with_payments(signed),
+            "history": [(event.time, sentence(event, names)) for event in history],
+            "received": [(policy, list(facts(policy))) for policy in share.received_policies],
+            "may_propose": request.user.has_perm(PROPOSE),
+            "bans": banned,
+            "restored": reactivation.pending_reactivation(share),
+            "choices": links({bans.KIND: str(share.id), reactivation.KIND: str(share.id)}),
+        }
+
+    @staticmethod
+    def _name_parties(request: HttpRequest, share: KeyShare) -> HttpResponse:
+        """Store the names that an operator gave to this key's parties."""
+        given = {each.keygen_id: request.POST.get(each.keygen_id) for each in _parties(share, set()) if not each.here}
+        names = {party: _printable(name) for party, name in given.items() if name is not None}
+        if any(len(name) > MAX_PARTY_NAME for name in names.values()):
+            messages.error(request, f"No name was stored: a name can have at most {MAX_PARTY_NAME} characters.")
+            return HttpResponseRedirect(request.path)
+        for party, name in names.items():
+            party_name(keygen_id=party, name=name, actor=actor_of(request))
+        messages.success(request, "The names are stored.")
+        return HttpResponseRedirect(request.path)
+
+    @staticmethod
+    def _attach_received(request: HttpRequest, share: KeyShare) -> HttpResponse:
+        try:
+            received_rules_attach(key_id=share.id, actor=actor_of(request))
+            messages.success(request, "Attached: this share signs under the rules of its old quorum.")
+        except (ApiError, ValidationError) as error:
+            messages.error(request, f"Nothing was attached: {error}")
+        return HttpResponseRedirect(request.path)
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[KeyShare]:
+        return super().get_queryset(request).defer("sealed_share")
+
+    @display(description="name")
+    def title(self, share: KeyShare) -> str:
+        return share.title
+
+    @display(description="state", ordering="state")
+    def state_badge(self, share: KeyShare) -> SafeString:
+        marks = [share.state, *(["suspended"] if share.suspended else [])]
+        marks += ["exported whole"] if share.exported_at else []
+        return format_html_join(" ", "{}", ((badge(mark),) for mark in marks))
+
+    @display(description="quorum")
+    def quorum(self, share: KeyShare) -> str:
+        return f"{share.threshold} of {len(share.parties)}" if share.threshold else "–"
+
+    @display(description="public key")
+    def public(self, share: KeyShare) -> SafeString | str:
+        return short(shown) if (shown := public_key_hex(share.scheme, share.public_key)) else "–"
+
+    @staticmethod
+    def lineage(shares: list[KeyShare]) -> SafeString:
+        return format_html_join(
+            " → ",
+            '<a class="vx-link" href="{}">generation {}</a> {}',
+            (
+                (reverse("admin:keys_keyshare_change", args=[other.pk]), other.generation, badge(other.state))
+                for other in shares
+            ),
+        )
+
+
+def _named(text: str) -> Q:
+    """Return the condition for keys whose name has all words of `text`.
+
+    Plain words and ids use the index of names. There only the last word's end may be missing, because PostgreSQL would
+    otherwise read each key with the most common word. The index depends on the database's locale for other characters,
+    so a text with accents or punctuation is compared with every name.
+    """
+    if not (stored_id(text) or re.fullmatch(r"[A-Za-z0-9\s]+", text, re.ASCII)):
+        return Q(*(("name__regex", pattern(word)) for word in set(text.replace(",", " ").split()) or [text]))
+    words = " & ".join(re.findall(r"[A-Za-z0-9]+", text))
+    return Q(SearchVectorExact(NAME_WORDS, SearchQuery(f"{words}:*", search_type="raw", config="simple")))
+
+
+def _printable(name: str) -> str:
+    return "".join(filter(str.isprintable, " ".join(name.split()))).strip()
+
+
+def _parties(share: KeyShare, banned: Collection[str]) -> list[PartyRow]:
+    """Return the parties of a key, numbered from 1 in the order of their x coordinates.
+
+    Before the key generation, only this vertex's party is known.
+    """
+    here = selectors.keygen_id(share)
+    ids = [encode_keygen_id(bytes.fromhex(party)) for party in share.parties] or [here]
+    names = names_of(ids)
+    return [PartyRow(n, each, names.get(each, ""), each == here, each in banned) for n, each in enumerate(ids, 1)]
+
+
+def _lineage(share: KeyShare) -> list[KeyShare]:
+    """Return the share's predecessors, oldest first, then the share, then its successors."""
+    ancestors: list[KeyShare] = []
+    seen: set[UUID] = set()
+    older = share.predecessor
+    while older is not None and older.pk not in seen:
+        seen.add(older.pk)
+        ancestors.insert(0, older)
+        older = older.predecessor
+    return [*ancestors, share, *share.successors.order_by("created_at")]

@@ -1,0 +1,43 @@
+"""The console's page of the emergency stop."""
+
+from typing import Any
+
+from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+
+from audit.services.people import PROPOSE
+from console.pages.decisions import decision_url
+from console.toolkit.admins import ReadOnlyAdmin
+from console.toolkit.decision_form import actor_of
+from keys import stopping
+from keys.models import Stop
+
+
+@admin.register(Stop)
+class StopAdmin(ReadOnlyAdmin):
+    """The page that shows whether the vertex is stopped, with a button to stop it.
+
+    It replaces Django's list of rows.
+    """
+
+    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        if request.method == "POST":
+            if not request.user.has_perm(PROPOSE):
+                raise PermissionDenied
+            stopping.stop(actor=actor_of(request), reason=request.POST.get("reason", ""))
+            messages.success(request, "The vertex is stopped.")
+            return HttpResponseRedirect(request.path)
+        context = {
+            **self.admin_site.each_context(request),
+            "title": "Emergency stop",
+            "opts": self.opts,
+            "media": self.media,
+            "stopped": Stop.objects.first(),
+            "may_stop": request.user.has_perm(PROPOSE),
+            "start_url": decision_url(stopping.Start.name, stopping.SUBJECT),
+        }
+        return TemplateResponse(request, "console/stop.html", context)

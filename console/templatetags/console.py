@@ -1,0 +1,51 @@
+"""``{% load console %}``: the menu, badges, names and identifiers in templates."""
+
+from typing import Any
+
+from django import template
+from django.conf import settings
+from django.db.models import Model
+from django.http import HttpRequest
+
+from audit.passkeys import is_at_ip_address
+from console.toolkit.labels import badge, name_and_id, short, whole
+from console.toolkit.menu import TITLES, Section, menu
+from console.toolkit.sentences import actor_name
+
+register = template.Library()
+register.filter("badge", badge)
+register.filter("party", name_and_id)
+register.filter("short", short)
+register.filter("whole", whole)
+register.filter("actor", actor_name)
+
+
+@register.filter
+def at_ip_address(request: HttpRequest) -> bool:
+    """Return whether the browser has reached the console by an IP address, where it uses no passkeys."""
+    return is_at_ip_address(f"//{request.get_host()}")
+
+
+@register.simple_tag
+def named_console() -> str:
+    """Return the console's public URL if that has a host name, else an empty text."""
+    url = settings.VERTEX_PUBLIC_URL
+    return f"{url.rstrip('/')}/console/" if url and not is_at_ip_address(url) else ""
+
+
+@register.simple_tag
+def navigation(apps: list[dict[str, Any]]) -> list[Section]:
+    """Return the menu's sections."""
+    return menu(apps)
+
+
+@register.filter
+def page_title(opts: Any) -> str:
+    """Return the title of the page that lists a model's rows."""
+    return TITLES.get(opts.label) or str(opts.verbose_name_plural).capitalize()
+
+
+@register.filter
+def object_title(row: Model) -> str:
+    """Return the name that the console shows for a row: its `title`, or else `str(row)`."""
+    return str(getattr(row, "title", row))

@@ -1,0 +1,82 @@
+"""The filter of a list by time. Times are in UTC, unless they name an offset."""
+
+import re
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from django.contrib import admin
+from django.db.models import QuerySet
+from django.http import HttpRequest
+
+from audit.searching import cleaned
+
+_TIME = re.compile(
+    r"(?P<day>\d{4}-\d\d-\d\d)"
+    r"(?:(?:T| +)(?P<minute>\d\d?:\d\d)(?P<second>:\d\d(?P<fraction>\.\d{1,6})?)?)?"
+    r" *(?:Z|UTC|(?P<offset>[+-]\d\d:?\d\d))?",
+    re.ASCII,
+)
+_LABELS = {"from": "From", "until": "Until"}
+
+
+def span_of(text: str) -> tuple[datetime, datetime]:
+    """Return the first moment of a day, minute or second, and the first moment after it.
+
+    Raise ValueError unless the text is like `2026-01-31`, `2026-01-31 14:05` or `2026-01-31T14:05:09+01:00`.
+    """
+    found = _TIME.fullmatch(text.upper())
+    if found is None:
+        raise ValueError("not a time")
+    clock = f"{found['minute'] or '00:00':0>5}{found['second'] or ''}"
+    lengths = {"fraction": {"microseconds": 1}, "second": {"seconds": 1}, "minute": {"minutes": 1}, "day": {"days": 1}}
+    length = next(timedelta(**length) for part, length in lengths.items() if found[part])
+    try:
+        start = datetime.fromisoformat(f"{found['day']}T{clock}{found['offset'] or 'Z'}").astimezone(UTC)
+        return start, start + length
+    except OverflowError as error:
+        raise ValueError("not a time") from error
+
+
+class PeriodFilter(admin.ListFilter):
+    """A filter of the column `time`. It includes both ends. If an end is not valid, the list is empty."""
+
+    title = "time"
+    template = "console/parts/period.html"
+    parameters = tuple(_LABELS)
+
+    def __init__(self, request: HttpRequest, params: dict[str, Any], model: Any, model_admin: Any) -> None:
+        super().__init__(request, params, model, model_admin)
+        self.typed = {name: cleaned(params.pop(name, [""])[-1]) for name in _LABELS}
+        self.errors: list[str] = []
+        self.start = self._span("from")[0]
+        self.end = self._span("until")[1]
+        if self.start is not None and self.end is not None and self.start >= self.end:
+            self.errors.append("“From” is after “Until”: exchange them.")
+
+    def _span(self, name: str) -> tuple[datetime | None, datetime | None]:
+        try:
+            return span_of(self.typed[name]) if self.typed[name] else (None, None)
+        except ValueError:
+            self.errors.append(f"“{_LABELS[name]}” is not a valid time. Write it like 2026-01-31 or 2026-01-31 14:05.")
+            return None, None
+
+    def has_output(self) -> bool:
+        return True
+
+    def expected_parameters(self) -> list[str | None]:
+        return list(_LABELS)
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
+        if self.errors:
+            return queryset.none()
+        limits = {"time__gte": self.start, "time__lt": self.end}
+        return queryset.filter(**{lookup: limit for lookup, limit in limits.items() if limit is not None})
+
+    def choices(self, changelist: Any) -> Iterator[Any]:
+        """Yield the form's fields: one for each end, and hidden ones that keep the search and the other filters."""
+        for name, label in _LABELS.items():
+            yield {"name": name, "value": self.typed[name], "label": label}
+        for name, values in changelist.filter_params.items():
+            if name not in _LABELS:
+                yield from ({"name": name, "value": value} for value in values)

@@ -1,0 +1,178 @@
+"""Checks of a running vertex. Each fault that they find comes with its remedy."""
+
+import ssl
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from uuid import uuid4
+
+import httpx
+from cryptography import x509
+from django.conf import settings
+from django.core.management import CommandError, call_command
+from django.db import connection
+from django.db.migrations.executor import MigrationExecutor
+from django.http.request import validate_host
+
+from keys.models import Operator
+from keys.sessions.relays import relay, resolve
+from node.clock_check import read_offsets, wrong_clocks
+from relay.client import Message, RelayRefused, RelayUnavailable
+from reshare.services.reconcile import NotDurable, check_durability
+from vertex import liveness
+from vertex.relay_version import RelayTooOld, check_relay_version
+from vertex.version import VERSION
+
+EXPIRES_SOON = timedelta(days=30)
+LONG_BODY = 4 << 20  # length of the test message in bytes, as long as real messages can be
+
+
+@dataclass(frozen=True, slots=True)
+class Fault:
+    """A fault of this vertex (`what`), and the instruction by which its operator repairs it (`mend`)."""
+
+    what: str
+    mend: str
+
+
+def faults() -> Iterator[tuple[str, Fault | None]]:
+    """Run every check. Yield the check's name with each fault that it finds, or with None if all is well.
+
+    The keystore is checked only in workers, because only they have its master key.
+    """
+    checks = CHECKS | ({"keystore": _keystore} if settings.VERTEX_MASTER_KEY else {})
+    for name, check in checks.items():
+        try:
+            found: list[Fault | None] = list(check())
+        except Exception as error:  # a server that does not answer must not stop the other checks
+            found = [Fault(f"{type(error).__name__}: {error}", f"see docs/operators.md on the {name}")]
+        yield from ((name, fault) for fault in found or [None])
+
+
+def _settings() -> Iterator[Fault]:
+    url = httpx.URL(settings.VERTEX_PUBLIC_URL)
+    if url.scheme != "https" or settings.INSECURE_HTTP:
+        yield Fault(
+            "callers reach this vertex without TLS", "set VERTEX_PUBLIC_URL to https://…, and no VERTEX_INSECURE_HTTP"
+        )
+    if not validate_host(url.host, settings.ALLOWED_HOSTS):
+        yield Fault(f"calls to {url.host} are refused", "add this host to VERTEX_ALLOWED_HOSTS")
+    if settings.DEBUG:
+        yield Fault("error pages show the vertex's memory", "remove VERTEX_DEBUG")
+    if len(settings.SECRET_KEY) < 32:
+        yield Fault("VERTEX_SECRET_KEY is shorter than 32 characters", "make a new one: openssl rand -hex 32")
+    if not settings.VERTEX_TWO_PERSON:
+        yield Fault("one person alone can destroy this vertex's shares", "remove VERTEX_TWO_PERSON=0")
+
+
+def _database() -> Iterator[Fault]:
+    executor = MigrationExecutor(connection)
+    if executor.migration_plan(executor.loader.graph.leaf_nodes()):
+        yield Fault("the tables belong to another release", "run `vertex migrate` as the tables' owner")
+    try:
+        check_durability()
+    except NotDurable as error:
+        yield Fault(str(error), "set these parameters to `on` in postgresql.conf")
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT bool_or(tableowner = current_user) FROM pg_tables WHERE schemaname = 'public'")
+        if cursor.fetchone()[0]:
+            yield Fault("this process may rewrite the event log", "connect as a role that owns no table: DATABASE_URL")
+        cursor.execute(
+            "SELECT current_setting('archive_mode') = 'off'"
+            " AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active)"
+        )
+        if cursor.fetchone()[0]:
+            yield Fault(
+                "its changes are not archived, so a lost disk loses shares",
+                "start the service `backup`, or read its log: docs/backup.md",
+            )
+
+
+def _redis() -> Iterator[Fault]:
+    policy = liveness.connection().config_get("maxmemory-policy").get("maxmemory-policy")
+    if policy != "noeviction":
+        yield Fault(
+            f"Redis forgets work when it is full (maxmemory-policy {policy})", "set maxmemory-policy noeviction"
+        )
+
+
+def _relay() -> Iterator[Fault]:
+    client, party = relay(resolve(None)), "0" * 64
+    message = Message(session="doctor", round=0, sender=party, receiver="", body=bytes(LONG_BODY))
+    try:
+        client.exchange(str(uuid4()), party=party, messages=[message])
+    except RelayRefused as error:
+        if error.err_type == "access_denied":
+            yield Fault(
+                "the relay does not know this vertex's key", "ask its operator for a new one: VERTEX_RELAY_API_KEY"
+            )
+        elif error.err_type != "room_not_found":
+            yield Fault(str(error), "let the proxy in front of the relay pass bodies of 17 MB")
+    except RelayUnavailable as error:
+        yield Fault(str(error), "check VERTEX_RELAY_URL, and VERTEX_RELAY_CA if its certificate is self-signed")
+        return
+    try:
+        check_relay_version()
+    except RelayTooOld as error:
+        yield Fault(str(error), f"ask its operator to upgrade it to release {VERSION}: docs/relay.md")
+
+
+def _clocks() -> Iterator[Fault]:
+    for name, difference in wrong_clocks(read_offsets()).items():
+        yield Fault(difference, f"turn on NTP on the host of {name}; if that clock is right, on the other hosts")
+
+
+def _processes() -> Iterator[Fault]:
+    for process in ("worker", "listen"):
+        if not liveness.alive(process):
+            yield Fault(f"no {process} runs", f"start the service `{process}`, and read its log if it ends again")
+    if fault := liveness.keystore_fault():
+        yield Fault(f"a worker can't use its keystore: {fault}", "see docs/keystore.md, Refused logins")
+    if not liveness.reconciled():
+        yield Fault(
+            "this vertex signs nothing yet, because keystore and database have not been compared",
+            "read the worker's log",
+        )
+
+
+def _address() -> Iterator[Fault]:
+    url = httpx.URL(settings.VERTEX_PUBLIC_URL)
+    if url.host == "localhost":  # in a container, localhost is not the host that callers reach
+        return
+    # API clients verify the certificate themselves. So this only checks that the address reaches this vertex, and that
+    # the certificate does not expire soon.
+    answer = httpx.get(url.join("/version"), verify=False, timeout=5)  # noqa: S501
+    if answer.status_code != httpx.codes.OK or answer.json().get("version") != VERSION:
+        yield Fault(f"{url} does not reach this vertex", "let the proxy pass calls on to `web`, with their Host header")
+    pem = ssl.get_server_certificate((url.host, url.port or 443), timeout=5)
+    ends = x509.load_pem_x509_certificate(pem.encode()).not_valid_after_utc
+    if ends - datetime.now(UTC) < EXPIRES_SOON:
+        yield Fault(f"the certificate of {url} ends on {ends:%Y-%m-%d}", "renew it")
+
+
+def _people() -> Iterator[Fault]:
+    approvers = Operator.objects.filter(is_active=True, groups__name="approver").count()
+    if settings.VERTEX_TWO_PERSON and approvers < 2:
+        yield Fault(
+            f"only {approvers} approvers can sign in, so decisions wait whenever one is absent or owns the API user",
+            "add approvers: `vertex ensure_operators`",
+        )
+
+
+def _keystore() -> Iterator[Fault]:
+    try:
+        call_command("keystore_check")
+    except CommandError as error:
+        yield Fault(str(error), "see docs/keystore.md")
+
+
+CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
+    "settings": _settings,
+    "database": _database,
+    "redis": _redis,
+    "relay": _relay,
+    "clocks": _clocks,
+    "processes": _processes,
+    "address": _address,
+    "people": _people,
+}

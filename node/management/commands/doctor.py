@@ -1,0 +1,24 @@
+"""`manage.py doctor`: check a running vertex. In a worker it checks the keystore as well."""
+
+from typing import Any
+
+from django.core.management.base import BaseCommand, CommandError
+
+from node.doctor import faults
+
+
+class Command(BaseCommand):
+    help = "Check this vertex, and show how to mend each fault."
+    requires_system_checks = []
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        wrong = 0
+        for name, fault in faults():
+            if fault is None:
+                self.stdout.write(f"{name}: ok")
+                continue
+            wrong += 1
+            self.stdout.write(f"{name}: WRONG. {fault.what}\n    To mend it: {fault.mend}")
+        if wrong:
+            raise CommandError(f"{wrong} faults found: mend them as shown above")
+        self.stdout.write("nothing is wrong")

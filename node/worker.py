@@ -1,0 +1,40 @@
+"""The start of a worker. Celery imports this module, because `CELERY_IMPORTS` names it."""
+
+from typing import Any
+
+import structlog
+from celery.signals import worker_init, worker_ready
+from django.conf import settings
+
+from keys.calls.sealed_secrets import ensure_box
+from keys.host_changes import check_restore
+from keys.vertex_identity import ensure_node
+from keystore import KeystoreError, keystore
+from server.tuning import tune_process
+from vertex.liveness import start_heartbeat
+from vertex.postgres.pool import Pool
+
+log = structlog.get_logger()
+
+
+@worker_init.connect
+def _worker_init(**kwargs: Any) -> None:
+    """Check that the keystore can be used and belongs to this database. Otherwise end the worker."""
+    tune_process()
+    Pool.patience = 10.0
+    try:
+        ensure_node()
+        ensure_box()
+        check_restore()
+    except KeystoreError as error:
+        raise SystemExit(f"this worker can't use its keystore: {error}") from error
+    except Exception as error:  # Celery would log the error and start the worker anyway
+        log.exception("worker_can_not_start")
+        raise SystemExit(f"this worker can't start: {error}") from error
+    if keystore().kind == "files" and not settings.VERTEX_KEYSTORE_UNCOPIED:
+        log.warning("keystore_may_be_copied", advice="if it never is, set VERTEX_KEYSTORE_UNCOPIED=1: docs/keystore.md")
+
+
+@worker_ready.connect
+def _worker_ready(**kwargs: Any) -> None:
+    start_heartbeat("worker")
