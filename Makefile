@@ -112,6 +112,7 @@ lint: $(INSTALLED)
 	$(WITHOUT_SERVERS) $(PY) -m mypy
 	$(VENV)/bin/lint-imports
 	$(PY) -m tests.house.docstrings
+	$(PY) -m tests.house.sql
 	$(WITHOUT_SERVERS) $(PY) -W ignore::RuntimeWarning manage.py makemigrations --check --dry-run
 
 # Writes docs/openapi.json. A test fails if it differs from the document that a vertex serves.
