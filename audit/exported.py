@@ -9,7 +9,7 @@ from pathlib import Path
 from audit import chain
 from audit.files import Events, UnreadableInput, heads_in, open_parts, read_heads, read_key
 from audit.heads import OWN, SEEN, Head, PublicKey
-from audit.passkeys import SignatureCheck
+from audit.passkey_proofs import SignatureCheck
 from vertex_input.inputs import Lines
 from vertex_input.values import unquoted
 

@@ -31,11 +31,6 @@ def has_even_y(point: Point) -> bool:
     return point.to_bytes()[0] == 2
 
 
-def lift_x(key: bytes) -> Point:
-    """Return the point with this x-coordinate and even y. Raises Malformed if there is none, or for a wrong length."""
-    return SECP256K1.decode(b"\x02" + key)
-
-
 def tap_tweak(internal_key: bytes, root: bytes) -> int:
     """Return the number t by which BIP341 tweaks an internal key P (32 B): the output key is P + t·G.
 

@@ -96,7 +96,7 @@ def import_key(
     Blame as ``keygen`` does.
     """
     if me.public not in config.identities:
-        raise ValueError("this party is not among the identities")
+        raise ValueError("add this party's public key to `config.identities`")
     xs, expected = ranks(config.identities), expected or ExpectedImport()
     session = yield from open_session(
         me,

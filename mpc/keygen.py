@@ -149,7 +149,7 @@ def keygen(me: Identity, config: KeygenConfig, rng: Rng) -> Protocol[KeygenResul
     oblivious transfers.
     """
     if me.public not in config.identities:
-        raise ValueError("this party is not among the identities")
+        raise ValueError("add this party's public key to `config.identities`")
     group, t, xs = group_of(config.scheme), config.t, ranks(config.identities)
     pairwise = scheme_of(config.scheme).pairwise
     x = xs[me.public]

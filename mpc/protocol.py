@@ -30,7 +30,6 @@ Draw = Callable[[str, int], bytes]
 Slot = tuple[bytes, bytes]
 
 BROADCAST = b""
-IDENTITY_BYTES = 32
 
 
 class Frame(Struct, frozen=True):

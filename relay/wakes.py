@@ -27,7 +27,7 @@ log = logging.getLogger("relay")
 
 
 class Waiter:
-    """One waiting request. Use it in a `with` block, which raises ClientDisconnected if no answer is needed.
+    """One waiting request. Use it in a `with` block, which raises ClientDisconnected if the client has disconnected.
 
     Read the request's body first, because the waiter discards it.
 

@@ -20,7 +20,7 @@ from django.utils import timezone
 
 from audit import chain, signals
 from audit.models import Decision
-from audit.passkeys import Proof
+from audit.passkey_proofs import Proof
 from audit.services.agreement import Agreement, Step
 from audit.services.events import record
 from audit.services.people import APPROVE, OPERATOR, PROPOSE, check_may, check_permission, check_signed

@@ -5,7 +5,7 @@ from typing import Any
 from django.conf import settings
 from django.contrib.auth import get_user_model
 
-from audit.passkeys import Proof
+from audit.passkey_proofs import Proof
 from vertex.errors import ApiError
 
 PROPOSE = "audit.propose_deletion"

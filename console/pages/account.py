@@ -18,7 +18,7 @@ from django.utils import timezone
 from fido2.utils import websafe_decode, websafe_encode
 from unfold.forms import AdminOwnPasswordChangeForm
 
-from audit import passkeys
+from audit import passkey_proofs, passkeys
 from console.pages.people import token_page
 from console.toolkit.decision_form import actor_of, origin_of
 from console.toolkit.fresh import fresh_number, use_number
@@ -108,18 +108,18 @@ def _registration(request: HttpRequest, operator: Operator) -> str:
 def _question(request: HttpRequest, operator: Operator, change: str, passkey: str) -> dict[str, str]:
     """Return the request (`json`) that an existing passkey must sign to allow a change of passkeys, and its `nonce`."""
     nonce = fresh_number()
-    challenge = passkeys.change_challenge(change=change, passkey=passkey, nonce=nonce)
+    challenge = passkey_proofs.change_challenge(change=change, passkey=passkey, nonce=nonce)
     asked = passkeys.question(origin_of(request), operator.credentials(), challenge)
     return {"nonce": nonce, "json": json.dumps(asked)}
 
 
-def _proof(request: HttpRequest, operator: Operator, change: str, passkey: str) -> passkeys.Proof:
+def _proof(request: HttpRequest, operator: Operator, change: str, passkey: str) -> passkey_proofs.Proof:
     """Return the signature with which one of the operator's passkeys confirms this change.
 
     Raise Refused if there is no valid signature.
     """
     nonce = request.POST.get("nonce", "")
-    challenge = passkeys.change_challenge(change=change, passkey=passkey, nonce=nonce)
+    challenge = passkey_proofs.change_challenge(change=change, passkey=passkey, nonce=nonce)
     answer = request.POST.get("passkey", "")
     proof = passkeys.answered(origin_of(request), operator.credentials(), challenge, answer, nonce)
     if not use_number(nonce):
@@ -142,7 +142,7 @@ def _change_passkeys(request: HttpRequest, operator: Operator) -> HttpResponse |
     added = request.session.pop(_ADDED, None)
     if added and "confirm" in request.POST:
         name, text = added
-        proof = _proof(request, operator, passkeys.REGISTERED, text)
+        proof = _proof(request, operator, passkey_proofs.REGISTERED, text)
         passkey_add(operator, name=name, credential=websafe_decode(text), proof=proof)
         return None
     form, state = PasskeyForm(request.POST), request.session.pop(_STATE, None)
@@ -155,7 +155,7 @@ def _change_passkeys(request: HttpRequest, operator: Operator) -> HttpResponse |
     if operator.passkeys.exists():
         text = websafe_encode(credential)
         request.session[_ADDED] = [name, text]
-        question = _question(request, operator, passkeys.REGISTERED, text)
+        question = _question(request, operator, passkey_proofs.REGISTERED, text)
         context = {**admin.site.each_context(request), "title": "Your account", "name": name, "question": question}
         return TemplateResponse(request, "console/confirm_passkey.html", context)
     passkey_add(operator, name=name, credential=credential)

@@ -16,7 +16,7 @@ from django.db import transaction
 from django.http import HttpRequest
 from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldAdminTextareaWidget, UnfoldBooleanWidget
 
-from audit import passkeys
+from audit import passkey_proofs, passkeys
 from audit.services import OperatorAnswer, Question, record, statement_hash
 from console.toolkit.fresh import fresh_number, use_number
 from vertex.throttles import password_wait
@@ -51,7 +51,7 @@ class DecisionForm(forms.Form):
     def __init__(self, request: HttpRequest, *, kind: str, subject: str, question: Question | None) -> None:
         super().__init__(request.POST if request.method == "POST" else None)
         self._request, self._kind, self._subject = request, kind, subject
-        self._proof: passkeys.Proof | None = None
+        self._proof: passkey_proofs.Proof | None = None
         self.confirms_with: str = cast("Any", request.user).confirms_with
         if self.confirms_with != "password":
             del self.fields["password"]
@@ -139,7 +139,7 @@ class DecisionForm(forms.Form):
         return use_number(fields["nonce"])
 
     def _challenge(self, answer: str, statement: str, nonce: str) -> bytes:
-        return passkeys.challenge_of(
+        return passkey_proofs.challenge_of(
             answer=answer, kind=self._kind, subject=self._subject, statement=statement, nonce=nonce
         )
 

@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision
-from audit.passkeys import Proof
+from audit.passkey_proofs import Proof
 from audit.services import DecisionKind, Question
 from audit.services.people import PROPOSE, check_permission
 from keys.models import ApiKey, Operator, Passkey

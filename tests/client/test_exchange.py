@@ -12,8 +12,9 @@ import httpx
 import pytest
 from vertex_client import AsyncVertex, BadAnswer, Unreachable, Vertex, VertexError
 from vertex_client import vertex as vertex_module
-from vertex_client.answers import Backup, NewApiKey, PrivateKey
+from vertex_client.answers import Backup, NewApiKey, Page, PrivateKey, Rule
 from vertex_client.calls import Call
+from vertex_client.decoding import read
 from vertex_client.exchange import Access, exchange
 
 from tests.client.vertices import ADMIN_TOKEN, API_KEY, URL, Answer, Memory, key_share, ok, refusal
@@ -256,3 +257,14 @@ def test_the_exchange_does_no_io() -> None:
     with pytest.raises(StopIteration) as stopped:
         steps.send(KEY)
     assert stopped.value.value.key_id == "k"
+
+
+def test_unknown_value_of_a_newer_vertex_is_kept() -> None:
+    backup = read(Backup)({"export_type": "threshold", "key_share": "00"})
+    assert backup.export_type == "threshold"
+
+
+def test_answers_that_are_dicts_too_are_built_whole_inside_other_types() -> None:
+    rule = {"rule_id": "r", "name": "n", "kind": "rate", "parameters": {"max": 1}}
+    [found] = read(Page[Rule])({"results": [rule], "next": None}).results
+    assert (type(found), found.name, dict(found)) == (Rule, "n", rule)

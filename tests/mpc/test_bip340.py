@@ -8,7 +8,6 @@ from hypothesis import strategies as st
 
 from mpc import bip340
 from mpc.derive import offset
-from mpc.errors import Malformed
 from mpc.frost.keys import SigningKey, signing_key
 from mpc.group import SECP256K1 as G
 from tests import vectors
@@ -78,20 +77,10 @@ def test_signature_or_key_of_a_wrong_length_is_refused(cut: slice) -> None:
     assert not bip340.verify(key[:31], message, signature)
 
 
-@pytest.mark.parametrize(
-    "key",
-    [NO_X, UNREDUCED_X, bytes(32), b"\x02" + KEY, b""],
-    ids=["not on the curve", "not below p", "x = 0", "compressed", "empty"],
-)
-def test_lift_x_refuses_invalid_keys(key: bytes) -> None:
-    with pytest.raises(Malformed):
-        bip340.lift_x(key)
-
-
-def test_lift_x_gives_the_point_with_even_y() -> None:
+def test_x_only_key_stands_for_the_point_with_even_y() -> None:
     for secret in range(1, 9):
         point = G.base_mul(secret)
-        lifted = bip340.lift_x(bip340.x_only(point.to_bytes()))
+        lifted = G.decode(b"\x02" + bip340.x_only(point.to_bytes()))
         assert bip340.has_even_y(lifted)
         assert lifted == (point if bip340.has_even_y(point) else G.negate(point))
 

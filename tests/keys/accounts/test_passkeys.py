@@ -12,7 +12,7 @@ from fido2.utils import websafe_encode
 
 from audit import chain
 from audit.models import Decision, Event
-from audit.passkeys import SignatureCheck
+from audit.passkey_proofs import SignatureCheck
 from keys import stopping
 from keys.accounts.operators import passkey_add
 from keys.models import Operator, Passkey, Stop

@@ -1,6 +1,8 @@
 """Types of a vertex's answers, which docs/api.md describes.
 
 Bytes are strings of hex digits without `0x`. Times have a time zone.
+
+A field with listed values also takes other text, which a newer vertex may send.
 """
 
 from vertex_client.answers.admin import (

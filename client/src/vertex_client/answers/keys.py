@@ -102,7 +102,7 @@ class Backup:
     """A share's backup, to be stored outside the vertex. `repr` hides it."""
 
     key_share: str = field(repr=False)
-    export_type: Literal["plaintext", "encrypted"]
+    export_type: Literal["plaintext", "encrypted"] | str
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ class PartyView:
 
     keygen_id: str
     here: bool
-    role: Literal["remaining", "joining", "departing"]
+    role: Literal["remaining", "joining", "departing"] | str
     stored: bool | None
     failed: bool | None
     vote: Literal["confirmed", "aborted"] | None
@@ -102,7 +102,7 @@ class MoveLine:
     """
 
     move_id: str
-    state: Literal["waiting", "approved", "paused", "rejected"]
+    state: Literal["waiting", "approved", "paused", "rejected"] | str
     decision_id: str | None
     vertices: dict[str, str]
     created_at: datetime
@@ -121,7 +121,7 @@ class MovedKey:
     public_key: str
     keygen_ids: tuple[str, ...]
     facts: dict[str, Any]
-    stage: Literal["refused", "waiting", "moving", "stored", "committed", "moved", "failed"]
+    stage: Literal["refused", "waiting", "moving", "stored", "committed", "moved", "failed"] | str
     rid: str | None
     waits_for: tuple[str, ...]
     reason: str | None
