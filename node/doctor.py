@@ -16,6 +16,7 @@ from django.http.request import validate_host
 
 from keys.models import Operator
 from keys.sessions.relays import relay, resolve
+from node import queries
 from node.clock_check import read_offsets, wrong_clocks
 from relay.client import Message, RelayRefused, RelayUnavailable
 from reshare.services.reconcile import NotDurable, check_durability
@@ -73,19 +74,13 @@ def _database() -> Iterator[Fault]:
         check_durability()
     except NotDurable as error:
         yield Fault(str(error), "set these parameters to `on` in postgresql.conf")
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT bool_or(tableowner = current_user) FROM pg_tables WHERE schemaname = 'public'")
-        if cursor.fetchone()[0]:
-            yield Fault("this process may rewrite the event log", "connect as a role that owns no table: DATABASE_URL")
-        cursor.execute(
-            "SELECT current_setting('archive_mode') = 'off'"
-            " AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active)"
+    if queries.role_owns_tables():
+        yield Fault("this process may rewrite the event log", "connect as a role that owns no table: DATABASE_URL")
+    if queries.changes_are_unarchived():
+        yield Fault(
+            "its changes are not archived, so a lost disk loses shares",
+            "start the service `backup`, or read its log: docs/backup.md",
         )
-        if cursor.fetchone()[0]:
-            yield Fault(
-                "its changes are not archived, so a lost disk loses shares",
-                "start the service `backup`, or read its log: docs/backup.md",
-            )
 
 
 def _redis() -> Iterator[Fault]:

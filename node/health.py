@@ -7,13 +7,13 @@ from threading import Lock
 import httpx
 import structlog
 from django.conf import settings
-from django.db import connection
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from node import queries
 from vertex import liveness
 from vertex.errors import ApiError
 from vertex.openapi import Text, refuses
@@ -24,12 +24,6 @@ from vertex.version import PROTOCOL_VERSION, RELAY_API_VERSION, VERSION
 logger = structlog.get_logger(__name__)
 
 _CACHED_FOR = 1.0  # seconds; anybody can call a probe, so results are cached
-
-
-def _database() -> bool:
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT 1")
-        return bool(cursor.fetchone() == (1,))
 
 
 def _redis() -> bool:
@@ -50,7 +44,7 @@ def _keystore() -> bool:
 
 
 CHECKS: dict[str, Callable[[], bool]] = {
-    "database": _database,
+    "database": queries.database_answers,
     "redis": _redis,
     "relay": _relay,
     "reconciled": liveness.reconciled,

@@ -1,31 +1,97 @@
-"""Locks that all processes of a vertex share. PostgreSQL holds them (advisory locks)."""
+"""Locks that all processes of a vertex share. PostgreSQL holds them (advisory locks).
 
-from collections.abc import Iterator
+A lock is known by its number, a signed 64-bit integer. Never change a lock's number, because processes of two releases
+can use one database during an upgrade. `tests/vertex/test_locks.py` lists the numbers.
+
+A lock belongs to a database connection, not to a transaction. It is lost if the connection breaks.
+"""
+
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from itertools import compress
+from threading import Lock
 
+import psycopg
+from django.db import connection
 from django.db.backends.base.base import BaseDatabaseWrapper
 
-from vertex.postgres.rows import execute
+from vertex import queries
+
+_WAITING = tuple(Lock() for _ in range(64))  # the queues of `queued_database_lock`; numbers share them
 
 
 @contextmanager
 def database_lock(number: int) -> Iterator[None]:
-    """Hold the lock with this number. It belongs to the database connection, so it is lost if the connection breaks."""
-    execute("SELECT pg_advisory_lock(%s)", [number])
+    """Wait for a lock, and hold it on this thread's connection."""
+    queries.lock(number)
     try:
         yield
     finally:
-        execute("SELECT pg_advisory_unlock(%s)", [number])
+        queries.unlock(number)
+
+
+@contextmanager
+def queued_database_lock(number: int) -> Iterator[None]:
+    """Hold a lock as `database_lock` does, but first wait for this process's other threads.
+
+    A thread that must wait for them closes its connection, so that waiting threads can't use up the pool.
+    """
+    queue = _WAITING[number % len(_WAITING)]
+    if not queue.acquire(blocking=False):
+        connection.close()
+        queue.acquire()
+    try:
+        with database_lock(number):
+            yield
+    finally:
+        queue.release()
+
+
+@contextmanager
+def free_database_locks(numbers: Sequence[int]) -> Iterator[list[bool]]:
+    """Hold those of these locks that are free now, on this thread's connection. Yield whether each is held."""
+    held = queries.try_lock_each(numbers)
+    try:
+        yield held
+    finally:
+        queries.unlock_each(compress(numbers, held))
+
+
+def check_locks_held() -> None:
+    """Raise Django's database error if this thread's connection is broken, and its locks are therefore lost."""
+    queries.ping()
 
 
 @contextmanager
 def try_database_lock(number: int, database: BaseDatabaseWrapper) -> Iterator[bool]:
     """Hold the lock with this number on this connection. Yield False if another process has the lock."""
     with database.cursor() as cursor:
-        cursor.execute("SELECT pg_try_advisory_lock(%s)", [number])
-        mine = bool(cursor.fetchone()[0])
+        mine = queries.try_lock_on(cursor, number)
         try:
             yield mine
         finally:
             if mine:
-                cursor.execute("SELECT pg_advisory_unlock(%s)", [number])
+                queries.unlock_on(cursor, number)
+
+
+class ProcessLock:
+    """A lock that a process holds for as long as it runs. The lock has a connection of its own, outside the pool."""
+
+    def __init__(self, number: int) -> None:
+        parameters = {**connection.get_connection_params()}
+        for driver_only in ("pool", "context", "prepare_threshold", "cursor_factory"):
+            parameters.pop(driver_only, None)
+        self._number = number
+        self._connection = psycopg.connect(**parameters, autocommit=True)
+
+    def try_take(self) -> bool:
+        """Take the lock if it is free. Return whether it was."""
+        return queries.try_lock_on(self._connection.cursor(), self._number)
+
+    def check_held(self) -> None:
+        """Raise psycopg.Error if the connection is broken, and the lock is therefore lost."""
+        queries.ping_on(self._connection.cursor())
+
+    def close(self) -> None:
+        """Close the connection, which releases the lock."""
+        self._connection.close()

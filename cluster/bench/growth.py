@@ -166,7 +166,7 @@ class Side:
     def sweep(self) -> float:
         """Do the work that `listen` does every few seconds, and return its time."""
         return self._timed(
-            "from node.management.commands.listen import clean_once, sweep_once, sweep_sessions\n"
+            "from node.sweep import clean_once, sweep_once, sweep_sessions\n"
             "def call(): sweep_once(), sweep_sessions(), clean_once()",
             runs=20,
         )

@@ -27,7 +27,8 @@ from reshare.orders import sharing_orders
 from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Verify
 from reshare.rule.table import Move
 from reshare.rule.types import Kind, Ledger, New, Old, Receipt
-from vertex.postgres.rows import execute, execute_later, select, update, update_later
+from vertex.locks import check_locks_held
+from vertex.postgres.rows import execute_later, select, update, update_later
 
 State = KeyShare.State
 Results = Mapping[bytes, ReshareResult]  # results of protocols that have just ended; the key is the attempt's `rid`
@@ -90,7 +91,7 @@ class StepRunner:
 
     def _journal(self, step: Journal) -> None:
         view = self._snapshot.view
-        execute("SELECT")  # raises an error if the connection, and the lock with it, was lost
+        check_locks_held()
         # Withdraw an operator's earlier agreement before the journal records the restore. Otherwise, after a crash, the
         # agreement could cover a restore that the operator did not know of.
         if self._move.transition.name == "adopt":

@@ -16,7 +16,7 @@ from cluster.bench.rows import Size, examples, multiply
 from keys.models import Operation
 from keys.services.users import api_key_create
 from keys.sessions.worker import run_next_session
-from node.management.commands import listen
+from node import sweep
 from tests.audit.console import client_of
 from tests.life import Party, Vertex, in_parallel
 from vertex.postgres import rows as written
@@ -81,14 +81,14 @@ def test_requests_read_few_rows(parties: list[Party], without_scans: None, setti
 def test_periodic_work_reads_few_rows(
     parties: list[Party], without_scans: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(listen, "reconciled", lambda: True)
-    listen.sweep_once()
-    listen.clean_once()
+    monkeypatch.setattr(sweep, "reconciled", lambda: True)
+    sweep.sweep_once()
+    sweep.clean_once()
     with transaction.atomic():
         rows = Rows()
-        listen.sweep_once()
-        listen.sweep_sessions()
-        listen.clean_once()
+        sweep.sweep_once()
+        sweep.sweep_sessions()
+        sweep.clean_once()
         assert rows.read < 100
 
 

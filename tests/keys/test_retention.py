@@ -28,7 +28,7 @@ from keys.services import signing, users
 from keys.sessions.lease import Lease
 from keys.sessions.services import room_full
 from mpc.errors import Abort
-from node.management.commands import listen
+from node import sweep
 from tests.api import Api, error_of
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -171,21 +171,21 @@ def test_counts_are_deleted_after_the_end_of_their_period(db: None, seconds_sinc
 def test_sweep_ends_an_overdue_session_that_no_worker_has(
     alice: Api, monkeypatch: pytest.MonkeyPatch, all_compared: bool
 ) -> None:
-    monkeypatch.setattr(listen, "reconciled", lambda: all_compared)
-    monkeypatch.setattr(listen, "partly_reconciled", lambda: not all_compared)
+    monkeypatch.setattr(sweep, "reconciled", lambda: all_compared)
+    monkeypatch.setattr(sweep, "partly_reconciled", lambda: not all_compared)
     session = session_of(alice, old_operation(alice, seconds=60), state="waiting")
     earlier = timezone.now() - timedelta(seconds=60)
     ProtocolSession.objects.update(created_at=earlier, deadline=earlier)
     room_full(room=session.room, filled=1, size=2)  # too late
-    listen.sweep_once()
+    sweep.sweep_once()
     session.refresh_from_db()
     assert session.state == "failed"
 
 
 def test_sweep_deletes_old_operations(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(listen, "reconciled", lambda: True)
+    monkeypatch.setattr(sweep, "reconciled", lambda: True)
     old_operation(alice, seconds=LIFE + 60)
-    listen.clean_once()
+    sweep.clean_once()
     assert not Operation.objects.exists()
 
 

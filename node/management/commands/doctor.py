@@ -1,4 +1,4 @@
-"""`manage.py doctor`: check a running vertex. In a worker it checks the keystore as well."""
+"""`vertex doctor`: check a running vertex. In a worker it checks the keystore as well."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""`manage.py decommission <key id>`: destroy a party's identity key once no other party needs it.
+"""`vertex decommission <key id>`: destroy a party's identity key once no other party needs it.
 
 The command opens the keystore, so it must run where workers run.
 """

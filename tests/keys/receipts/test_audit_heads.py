@@ -23,7 +23,7 @@ from keys.models import PeerHead, Receipt
 from keys.receipts import audit_heads, receipts
 from keystore import keystore
 from mpc.identity import encode_keygen_id
-from node.management.commands import listen
+from node import sweep
 from tests.audit.logged import as_owner, rechain
 from tests.life import Vertex, in_parallel
 from tests.mpc.simulator import identity
@@ -162,10 +162,10 @@ def test_receipt_with_a_malformed_head_is_kept(receive: Receive) -> None:
 
 
 def test_sweep_compares_new_heads_once(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(listen, "reconciled", lambda: True)
+    monkeypatch.setattr(sweep, "reconciled", lambda: True)
     keep(receipt_with_head([9, A, 1]), receipt_with_head([5, B, 2]))
     for _ in range(2):
-        listen.sweep_once()
+        sweep.sweep_once()
         assert len(alarms()) == 1
 
 

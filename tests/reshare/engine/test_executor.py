@@ -12,7 +12,6 @@ from keys.models import KeyShare, ProtocolSession, Receipt
 from keys.receipts import receipts
 from keys.shares.storage import share_key_exists
 from keystore import keystore
-from reshare.engine import lock
 from reshare.engine.executor import advance
 from reshare.engine.lock import exclusively
 from reshare.engine.step_runner import ErasureFailed, StepRunner
@@ -21,6 +20,7 @@ from reshare.models import Reshare
 from reshare.rule.types import Acceptor
 from tests.life import Killed, Vertex, in_parallel
 from tests.reshare.attempts import OLD, Attempt, check_invariants, old_quorum, old_share, old_states, public
+from vertex import locks
 
 STEPS = ("_journal", "_database", "_seal", "_prove", "_erase", "_verify", "_drop", "_send")
 ALL_KINDS = {"PROMISED", "STORED", "CONFIRMED", "DELETED", "COMPLETED"}
@@ -313,7 +313,7 @@ def test_only_one_worker_acts_for_a_party_and_sharing_at_a_time(
     monkeypatch: pytest.MonkeyPatch, processes: str
 ) -> None:
     if processes == "two":
-        monkeypatch.setattr(lock, "_WAITING", (_NoLock(),))
+        monkeypatch.setattr(locks, "_WAITING", (_NoLock(),))
     inside: list[int] = []
     most: list[int] = []
 

@@ -1,0 +1,79 @@
+"""The process `listen`. It receives news (`node.news`), sweeps (`node.sweep`), and reports that it is alive.
+
+Only one such process of a vertex is active. The others stand by.
+"""
+
+import time
+from contextlib import closing
+from itertools import count
+from threading import Event, Thread
+from typing import NoReturn
+
+import psycopg
+import structlog
+from django.conf import settings
+from django.db import connections
+
+from keys.sessions.relays import inbox
+from node.news import follow_relay, relay_urls
+from node.safely import call_safely
+from node.sweep import clean_once, sweep_once
+from vertex import probe
+from vertex.errors import is_backend_down
+from vertex.liveness import set_reconciled, start_heartbeat
+from vertex.locks import ProcessLock
+
+log = structlog.get_logger()
+LISTEN_LOCK = 0x7665_7274  # number of the database lock that only one `listen` can hold; the others wait
+RETRY_IN = 1.0  # seconds until the next try, if the lock is taken or a back end does not answer
+CLEAN_EVERY = 15  # number of sweeps after which old rows are deleted
+
+
+def run() -> NoReturn:
+    """Stand by until the lock is free, and then listen. Begin again if the lock is lost or a back end is down."""
+    has_heartbeat = False
+    while True:
+        try:
+            with closing(ProcessLock(LISTEN_LOCK)) as lock:
+                stand_by(lock)
+                set_reconciled(False)
+                if not has_heartbeat:
+                    start_heartbeat("listen")
+                    has_heartbeat = True
+                listen(relay_urls(), inbox(), lock)
+        except Exception as error:
+            if not is_backend_down(error):
+                raise
+            log.warning("listen_waits_for_back_end", error=str(error))
+            connections.close_all()
+            probe.touch()
+            time.sleep(RETRY_IN)
+
+
+def stand_by(lock: ProcessLock) -> None:
+    """Wait until this process holds the lock."""
+    while not lock.try_take():
+        probe.touch()
+        time.sleep(RETRY_IN)
+
+
+def listen(urls: list[str], address: str, lock: ProcessLock) -> None:
+    """Receive the notifications for the inbox `address` from these relays, and queue due work regularly.
+
+    Return if the lock is lost because its connection broke. Another `listen` may then be active, so the caller must get
+    the lock again before it goes on.
+    """
+    stop, backlog = Event(), False
+    for url in urls:
+        Thread(target=follow_relay, args=[url, address, stop], name="listen", daemon=True).start()
+    try:
+        for number in count():
+            call_safely(sweep_once)
+            if backlog or number % CLEAN_EVERY == 0:
+                backlog = bool(call_safely(clean_once))
+            lock.check_held()
+            time.sleep(settings.VERTEX_SWEEP)
+    except psycopg.Error as error:
+        log.warning("listen_lock_lost", error=str(error))
+    finally:
+        stop.set()

@@ -1,0 +1,66 @@
+"""The notifications that `listen` receives from the relays. They wake the sessions of this vertex."""
+
+import time
+from collections.abc import Sequence
+from functools import partial
+from threading import Event
+
+import structlog
+from django.conf import settings
+
+from keys.models import ProtocolSession
+from keys.sessions import services as sessions
+from keys.sessions.relays import relay, resolve
+from node.safely import call_safely
+from relay.client import News, RelayRefused, RelayUnavailable
+
+log = structlog.get_logger()
+INBOX_WAIT = 10_000  # milliseconds that the relay may wait for news before it answers
+RETRY_IN = 1.0  # seconds until the next call to a relay that did not answer
+# Seconds to wait after an answer, so that the next one has all news of that time. The second is for many busy rooms.
+PAUSE, BUSY_PAUSE = 0.05, 0.25
+
+
+def relay_urls() -> list[str]:
+    """Return the URLs of all relays that requests may name or that open sessions use."""
+    used = ProtocolSession.objects.filter(finished_at=None).values_list("relay", flat=True).distinct()
+    return sorted({resolve(None), *map(resolve, settings.VERTEX_RELAY_ALLOWED), *used})
+
+
+def follow_relay(url: str, address: str, stop: Event) -> None:
+    """Poll this vertex's inbox at one relay until `stop` is set.
+
+    A lost notification does no harm, because `sweep_once` finds the same work later.
+    """
+    client, cursor, refused = relay(url), "", ""
+    while not stop.is_set():
+        try:
+            answer = client.inbox(address, after=cursor, wait=INBOX_WAIT)
+        except RelayUnavailable:  # the relay client logs this error itself
+            time.sleep(RETRY_IN)
+            continue
+        except RelayRefused as refusal:
+            if str(refusal) != refused:  # log a refusal once, not at each retry
+                refused = str(refusal)
+                log.warning("relay_refused", relay=url, error=refused)
+            time.sleep(RETRY_IN)
+            continue
+        except Exception:
+            log.exception("relay_not_heard", relay=url)
+            time.sleep(RETRY_IN)
+            continue
+        handle_news(answer.news)
+        cursor = answer.cursor
+        time.sleep(BUSY_PAUSE if len({each.room for each in answer.news if each.event == "message"}) > 1 else PAUSE)
+
+
+def handle_news(news: Sequence[News]) -> None:
+    """Handle notifications from a relay: a room is full, was refused, or has new messages."""
+    for each in news:
+        if each.event == "full":
+            call_safely(partial(sessions.room_full, room=each.room, filled=each.filled, size=each.room_size))
+        elif each.event == "refused":
+            err_type = each.err_type or "unknown"
+            call_safely(partial(sessions.room_refused, room=each.room, err_type=err_type, party=each.refused_by))
+    if rooms := {each.room for each in news if each.event == "message"}:
+        call_safely(partial(sessions.room_messages, rooms=rooms))

@@ -1,0 +1,24 @@
+"""Calls whose errors must not stop `listen`."""
+
+from collections.abc import Callable
+
+import structlog
+from django.db import connections
+
+from vertex.errors import is_backend_down
+
+log = structlog.get_logger()
+
+
+def call_safely(call: Callable[[], object]) -> object:
+    """Call a function that uses the database. Log its errors and return None, so that they don't stop `listen`."""
+    try:
+        return call()
+    except Exception as error:
+        if is_backend_down(error):
+            log.warning("listen_failed", error=str(error))
+        else:
+            log.exception("listen_failed")
+        return None
+    finally:
+        connections.close_all()

@@ -1,0 +1,48 @@
+"""The periodic work of `listen`: it queues tasks that are due or were lost, and deletes old rows."""
+
+from audit import services as audit
+from audit.services.decisions import expire as decisions_expire
+from keys import host_changes, retention
+from keys.calls import sealed_secrets, worker_calls
+from keys.policies.external import delete_old_questions
+from keys.receipts.audit_heads import compare_heads
+from keys.sessions.sweep import sweep as sweep_sessions
+from keys.webhooks import sending as webhooks
+from node import queries
+from reshare.orders import wake
+from reshare.services import clean_up, restore_backup
+from vertex.celery import app
+from vertex.liveness import partly_reconciled, reconciled
+
+
+def sweep_once() -> None:
+    """Queue all tasks that are due but that no worker performs.
+
+    If database and keystore have not been compared since the start, queue that comparison. Once some keys can sign,
+    also do what their signatures need.
+    """
+    if not (complete := reconciled()):
+        app.send_task("reshare.reconcile", queue="life")
+        if not partly_reconciled():
+            return
+    if queries.has_unattended_work():
+        if complete:
+            worker_calls.requeue_lost_calls()
+        sweep_sessions()
+    host_changes.schedule_rules_check()
+    webhooks.schedule_due_deliveries()
+    compare_heads()
+    if complete:
+        wake.sweep()
+
+
+def clean_once() -> bool:
+    """Do the periodic work that is not urgent, such as deleting old rows. Return whether work may be left."""
+    if not reconciled():
+        return True
+    restore_backup.requeue_lost_agreements()
+    sealed_secrets.request_renewal()
+    delete_old_questions()
+    decisions_expire()
+    audit.record_counted_refusals()
+    return clean_up.request_clean_up() | (max(retention.delete_expired().values()) >= retention.BATCH)

@@ -1,0 +1,54 @@
+"""The SQL of the advisory locks. Take a lock through `vertex.locks`, which also releases it."""
+
+from collections.abc import Iterable
+from typing import Any
+
+import psycopg
+from django.db.backends.utils import CursorWrapper
+
+from vertex.postgres.rows import execute, fetch_each
+
+_TRY_LOCK = "SELECT pg_try_advisory_lock(%s)"
+_UNLOCK = "SELECT pg_advisory_unlock(%s)"
+
+
+def lock(number: int) -> None:
+    """Wait for a lock, and take it on this thread's connection."""
+    execute("SELECT pg_advisory_lock(%s)", [number])
+
+
+def unlock(number: int) -> None:
+    """Release a lock of this thread's connection."""
+    execute(_UNLOCK, [number])
+
+
+def try_lock_each(numbers: Iterable[int]) -> list[bool]:
+    """Take the locks that are free, on this thread's connection and in one round trip. Return whether each was free."""
+    return [is_free for [(is_free,)] in fetch_each(_TRY_LOCK, [[number] for number in numbers])]
+
+
+def unlock_each(numbers: Iterable[int]) -> None:
+    """Release locks of this thread's connection, in one round trip."""
+    fetch_each(_UNLOCK, [[number] for number in numbers])
+
+
+def ping() -> None:
+    """Raise Django's database error if this thread's connection is broken."""
+    execute("SELECT")
+
+
+def try_lock_on(cursor: CursorWrapper | psycopg.Cursor[Any], number: int) -> bool:
+    """Take a lock on this cursor's connection if the lock is free. Return whether it was."""
+    cursor.execute(_TRY_LOCK, [number])
+    row = cursor.fetchone()
+    return bool(row and row[0])
+
+
+def unlock_on(cursor: CursorWrapper, number: int) -> None:
+    """Release a lock of this cursor's connection."""
+    cursor.execute(_UNLOCK, [number])
+
+
+def ping_on(cursor: psycopg.Cursor[Any]) -> None:
+    """Raise psycopg.Error if this cursor's connection is broken."""
+    cursor.execute("SELECT 1")
