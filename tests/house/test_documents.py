@@ -88,7 +88,7 @@ def test_every_setting_is_documented() -> None:
 
 
 def test_every_table_is_listed_with_the_time_of_its_deletion() -> None:
-    section = text("docs/operators.md").partition("## What grows, and what is deleted")[2].partition("\n## ")[0]
+    section = text("docs/monitoring.md").partition("## What grows, and what is deleted")[2].partition("\n## ")[0]
     rows = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
     listed = [name for row in rows for name in re.findall(r"`(\w+)`", row)]
     tables = {model._meta.db_table for model in apps.get_models(include_auto_created=True)}
