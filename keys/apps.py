@@ -15,7 +15,8 @@ class KeysConfig(AppConfig):
         from keys.accounts.operators import OperatorGroups, RemovePasskeys
         from keys.migrating import check_way_back, update_groups
         from keys.policies.approvals import CALLS
-        from keys.policies.services import CHANGES
+        from keys.policies.attaching import PolicyOfKey, PolicyOfUser
+        from keys.policies.editing import RemoveRule
         from keys.services.key_export import ExportHandler
         from keys.services.key_import import ImportHandler
         from keys.services.keygen import KeygenHandler
@@ -39,7 +40,9 @@ class KeysConfig(AppConfig):
             OperatorGroups(),
             RemovePasskeys(),
             *CALLS,
-            *CHANGES,
+            PolicyOfKey(),
+            PolicyOfUser(),
+            RemoveRule(),
         ):
             services.register(decision_kind)
         pre_migrate.connect(check_way_back, sender=self)

@@ -11,7 +11,7 @@ from keys.calls import operations
 from keys.calls.sealed_secrets import AnswerKey, box_public, ensure_box
 from keys.models import KeyShare, Operation, PartyIdentity, ProtocolSession, Receipt
 from keys.services.backup import backup_export, backup_request
-from keys.shares.storage import material_destroy
+from keys.shares.erasure import material_destroy
 from keystore import keystore
 from reshare.evidence import acceptor_record
 from reshare.services.restore_backup import restore_request, restore_task

@@ -36,7 +36,7 @@ from keys import selectors
 from keys.models import ApiUser, KeyShare, PartyName
 from keys.models.shares import NAME_WORDS
 from keys.names import party_name
-from keys.policies.services import received_rules_attach
+from keys.policies.received_rules import received_rules_attach
 from keys.selectors import public_key_hex
 from keys.services import reactivation
 from keys.shares import bans

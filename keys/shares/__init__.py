@@ -1,1 +1,1 @@
-"""Key shares: their storage, the actions that each state allows, session keys, and bans of other parties."""
+"""Key shares: their storage and erasure, the actions that each state allows, session keys, and bans of parties."""

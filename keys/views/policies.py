@@ -13,7 +13,7 @@ from keys import selectors
 from keys.accounts.tokens import principal_in
 from keys.calls import operations
 from keys.models import Policy, Rule
-from keys.policies import services
+from keys.policies import attaching, editing, received_rules
 from keys.policies.check import explain
 from keys.selectors import fields_of
 from keys.serializers.policies import (
@@ -78,7 +78,7 @@ class AddExternalRule(NewRow):
     def post(self, request: Request) -> Response:
         """Add a rule that an external server decides. The vertex and the server exchange signed JWTs."""
         fields = valid(ExternalRuleSerializer, request.data)
-        return self.add(request, "rule_id", services.external_rule_add, fields)
+        return self.add(request, "rule_id", editing.external_rule_add, fields)
 
 
 class AddBuiltInRule(NewRow):
@@ -89,7 +89,7 @@ class AddBuiltInRule(NewRow):
     def post(self, request: Request) -> Response:
         """Add a built-in rule. This vertex decides it by itself."""
         fields = valid(BuiltInRuleSerializer, request.data)
-        return self.add(request, "rule_id", services.built_in_rule_add, fields)
+        return self.add(request, "rule_id", editing.built_in_rule_add, fields)
 
 
 class ListRules(ReaderView):
@@ -110,7 +110,7 @@ class DeleteRule(PolicyChange):
     @extend_schema(parameters=[RuleIdSerializer], request=RuleIdSerializer, responses={200: Empty})
     def delete(self, request: Request) -> Response:
         """Delete a rule that no policy has. The id may be in the body or the query."""
-        return self.change(request, services.rule_delete, RuleIdSerializer)
+        return self.change(request, editing.rule_delete, RuleIdSerializer)
 
 
 class CreatePolicy(NewRow):
@@ -120,7 +120,7 @@ class CreatePolicy(NewRow):
     @extend_schema(request=PolicySerializer, parameters=[IDEMPOTENCY_KEY], responses={200: PolicyIdAnswer})
     def post(self, request: Request) -> Response:
         """Create a policy. A call passes it if all of its rules pass."""
-        return self.add(request, "policy_id", services.policy_create, valid(PolicySerializer, request.data))
+        return self.add(request, "policy_id", editing.policy_create, valid(PolicySerializer, request.data))
 
 
 class ListPolicies(ReaderView):
@@ -148,7 +148,7 @@ class DeletePolicy(PolicyChange):
     @extend_schema(parameters=[PolicyIdSerializer], request=PolicyIdSerializer, responses={200: Empty})
     def delete(self, request: Request) -> Response:
         """Delete a policy that no key and no user has. The id may be in the body or the query."""
-        return self.change(request, services.policy_delete, PolicyIdSerializer)
+        return self.change(request, editing.policy_delete, PolicyIdSerializer)
 
 
 class AddRule(PolicyChange):
@@ -158,7 +158,7 @@ class AddRule(PolicyChange):
     @extend_schema(request=RuleOfPolicySerializer, responses={200: Empty})
     def post(self, request: Request) -> Response:
         """Add a rule to a policy."""
-        return self.change(request, services.policy_rule_add, RuleOfPolicySerializer)
+        return self.change(request, editing.policy_rule_add, RuleOfPolicySerializer)
 
 
 class RemoveRule(PolicyChange):
@@ -168,7 +168,7 @@ class RemoveRule(PolicyChange):
     @extend_schema(request=RuleOfPolicySerializer, responses={200: Empty, 202: Waiting()})
     def post(self, request: Request) -> Response:
         """Remove a rule from a policy. If the policy is in use, two operators decide."""
-        return self.change(request, services.policy_rule_remove, RuleOfPolicySerializer)
+        return self.change(request, editing.policy_rule_remove, RuleOfPolicySerializer)
 
 
 class RemoveGrants(PolicyChange):
@@ -179,7 +179,7 @@ class RemoveGrants(PolicyChange):
     def post(self, request: Request) -> Response:
         """Remove the grants of a policy. The grants `confirms_deletion` and `allows` permit actions that would
         otherwise be refused or need an operator."""
-        return self.change(request, services.grants_remove, GrantsOfPolicySerializer)
+        return self.change(request, editing.grants_remove, GrantsOfPolicySerializer)
 
 
 class AttachPolicy(PolicyChange):
@@ -189,7 +189,7 @@ class AttachPolicy(PolicyChange):
     @extend_schema(request=PolicyOfKeySerializer, responses={200: Empty, 202: Waiting()})
     def post(self, request: Request) -> Response:
         """Attach a policy to a key. If it replaces another policy or has grants, two operators decide."""
-        return self.change(request, services.key_policy_set, PolicyOfKeySerializer)
+        return self.change(request, attaching.key_policy_set, PolicyOfKeySerializer)
 
 
 class AttachReceived(AdminView):
@@ -200,7 +200,7 @@ class AttachReceived(AdminView):
     def post(self, request: Request) -> Response:
         """Attach the rules that a key's old quorum sent. This vertex received them with its share, in a reshare."""
         fields = valid(KeyIdSerializer, request.data)
-        policy = services.received_rules_attach(**fields, actor=principal_in(request).actor)
+        policy = received_rules.received_rules_attach(**fields, actor=principal_in(request).actor)
         return Response({"policy_id": str(policy.id)})
 
 
@@ -212,7 +212,7 @@ class DetachPolicy(PolicyChange):
     def post(self, request: Request) -> Response:
         """Detach a key's policy. If this vertex received its share in a reshare, this also discards the rules that the
         old quorum sent. Two operators decide."""
-        return self.change(request, services.key_policy_set, KeyIdSerializer, policy_id=None)
+        return self.change(request, attaching.key_policy_set, KeyIdSerializer, policy_id=None)
 
 
 class DefaultPolicy(PolicyChange):
@@ -224,7 +224,7 @@ class DefaultPolicy(PolicyChange):
         """Set or remove a user's default policy. The user's calls must pass both this policy and the key's.
         Without `policy_id` the default policy is removed. Two operators decide if a policy is replaced or removed, or
         if the new one has grants."""
-        return self.change(request, services.user_policy_set, PolicyOfUserSerializer)
+        return self.change(request, attaching.user_policy_set, PolicyOfUserSerializer)
 
 
 class Evaluate(ApiView):

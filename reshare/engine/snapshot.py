@@ -14,7 +14,8 @@ from keys import clock
 from keys.models import KeyShare, PartyIdentity
 from keys.receipts import receipts
 from keys.receipts.storage_proofs import verify_possession
-from keys.shares.storage import journal_name, session_keys_left, share_key_exists
+from keys.shares.erasure import session_keys_left, share_key_exists
+from keys.shares.storage import journal_name
 from keystore import keystore
 from mpc.reshare import ReshareStatement
 from reshare.evidence import acceptor_record, other_attempts, preimages

@@ -12,8 +12,9 @@ from keys.models import KeyShare, PartyIdentity
 from keys.policies.content import decode_rules
 from keys.receipts import audit_heads, receipts
 from keys.receipts.storage_proofs import prove_possession
+from keys.shares.erasure import share_erase
 from keys.shares.identities import identity_open
-from keys.shares.storage import journal_entry, share_erase, share_open, share_read, share_row_from_journal, share_store
+from keys.shares.storage import journal_entry, share_open, share_read, share_row_from_journal, share_store
 from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult

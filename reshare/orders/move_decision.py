@@ -17,7 +17,7 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
 from keys.models import Rule
-from keys.policies.services import rules_attach_before_joining
+from keys.policies.received_rules import rules_attach_before_joining
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.moves import confirm_deletions, leave_out_changed
 from vertex.errors import ApiError, as_api_error, get_or_refuse

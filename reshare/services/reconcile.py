@@ -24,8 +24,9 @@ from keys.receipts import audit_heads
 from keys.services import keygen_receipts
 from keys.services.key_export import restore_export_marks
 from keys.shares.bans import destroy_banned_pairs
+from keys.shares.erasure import share_key_exists
 from keys.shares.session_keys import destroy_orphaned_keys
-from keys.shares.storage import ShareUnusable, share_key_exists, share_row_from_journal
+from keys.shares.storage import ShareUnusable, share_row_from_journal
 from keys.vertex_identity import ensure_node
 from keystore import keystore
 from reshare.engine.executor import advance

@@ -153,7 +153,7 @@ SITES = {
         Site("dropped", f"{PERFORMANCE}._drop", _performance),
         Site("receipt", f"{PERFORMANCE}._send", _sent),
         # An erasure destroys the share's key in the keystore first, and then its ciphertext.
-        Site("keys destroyed", "keys.shares.storage:material_destroy", _share),
+        Site("keys destroyed", "keys.shares.erasure:material_destroy", _share),
         # Steps of a key generation.
         Site("keygen sealed", "keys.services.keygen:share_store", _kept),
         Site("keygen row", "keys.services.keygen:share_row_from_journal", _record),

@@ -9,7 +9,7 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer
 from keys.models import KeyShare, PartyIdentity, Policy, Rule
-from keys.policies import services
+from keys.policies import attaching, editing
 from keys.policies.builtin import KINDS
 from keys.policies.check import ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.request import Action, plain
@@ -30,7 +30,7 @@ def key(alice: Api) -> KeyShare:
 
 
 def rule(kind: str, name: str | None = None, **parameters: Any) -> Rule:
-    return services.built_in_rule_add(name=name or kind, kind=kind, parameters=parameters, actor="admin")
+    return editing.built_in_rule_add(name=name or kind, kind=kind, parameters=parameters, actor="admin")
 
 
 def validated_parameters(kind: str, parameters: Fields) -> Fields:
@@ -42,11 +42,11 @@ def validated_parameters(kind: str, parameters: Fields) -> Fields:
 
 
 def policy_of(*rules: Rule, name: str = "p") -> Policy:
-    return services.policy_create(name=name, rules=[each.id for each in rules], actor="admin")
+    return editing.policy_create(name=name, rules=[each.id for each in rules], actor="admin")
 
 
 def bind(key: KeyShare, *rules: Rule) -> None:
-    services.key_policy_set(key_id=key.id, policy_id=policy_of(*rules).id, actor="admin")
+    attaching.key_policy_set(key_id=key.id, policy_id=policy_of(*rules).id, actor="admin")
     key.refresh_from_db()
 
 

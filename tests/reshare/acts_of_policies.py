@@ -16,8 +16,7 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer
 from keys.models import ApiUser, KeyShare, Policy, Rule, WebhookDelivery, WebhookEndpoint
-from keys.policies import approvals
-from keys.policies import services as policies
+from keys.policies import approvals, attaching, editing
 from keys.policies.check import policy_check
 from keys.policies.request import GuardedCall
 from keys.webhooks import endpoints, sending
@@ -48,11 +47,11 @@ def webhook_retried() -> Act:
 
 
 def new_rule(kind: str = "operator_approval", **parameters: Any) -> Rule:
-    return policies.built_in_rule_add(name=kind, kind=kind, parameters=parameters, actor="admin")
+    return editing.built_in_rule_add(name=kind, kind=kind, parameters=parameters, actor="admin")
 
 
 def new_policy(*rules: Rule) -> Policy:
-    return policies.policy_create(name="p", rules=[rule.id for rule in rules], actor="admin")
+    return editing.policy_create(name="p", rules=[rule.id for rule in rules], actor="admin")
 
 
 def share_with_rule(rule: Rule, *, call_waits: bool = False) -> KeyShare:
@@ -61,7 +60,7 @@ def share_with_rule(rule: Rule, *, call_waits: bool = False) -> KeyShare:
     With `call_waits`, a call to delete the share waits for an operator.
     """
     share = new_share()
-    policies.key_policy_set(key_id=share.id, policy_id=new_policy(rule).id, actor="admin")
+    attaching.key_policy_set(key_id=share.id, policy_id=new_policy(rule).id, actor="admin")
     share.refresh_from_db()
     if call_waits:
         with suppress(approvals.NotApproved):
@@ -75,38 +74,38 @@ def deletion_checked(share: KeyShare) -> Act:
 
 def rule_deleted() -> Act:
     rule = new_rule()
-    return lambda: policies.rule_delete(rule_id=rule.id, actor="admin")
+    return lambda: editing.rule_delete(rule_id=rule.id, actor="admin")
 
 
 def policy_deleted() -> Act:
     policy = new_policy()
-    return lambda: policies.policy_delete(policy_id=policy.id, actor="admin")
+    return lambda: editing.policy_delete(policy_id=policy.id, actor="admin")
 
 
 def rule_added_to_policy() -> Act:
     rule, policy = new_rule(), new_policy()
-    return lambda: policies.policy_rule_add(policy_id=policy.id, rule_id=rule.id, actor="admin")
+    return lambda: editing.policy_rule_add(policy_id=policy.id, rule_id=rule.id, actor="admin")
 
 
 def rule_removed_from_policy() -> Act:
     rule = new_rule()
     policy = new_policy(rule)
-    return lambda: policies.policy_rule_remove(policy_id=policy.id, rule_id=rule.id, actor="admin")
+    return lambda: editing.policy_rule_remove(policy_id=policy.id, rule_id=rule.id, actor="admin")
 
 
 def policy_attached() -> Act:
     share, policy = new_share(), new_policy()
-    return lambda: policies.key_policy_set(key_id=share.id, policy_id=policy.id, actor="admin")
+    return lambda: attaching.key_policy_set(key_id=share.id, policy_id=policy.id, actor="admin")
 
 
 def policy_detached() -> Act:
     share = share_with_rule(new_rule())
-    return transaction.atomic(lambda: policies._attach(share, None, "admin"))
+    return transaction.atomic(lambda: attaching.attach_to_keys([share], None, "admin"))
 
 
 def policy_of_user() -> Act:
     someone, policy = new_user(), new_policy()
-    return lambda: policies.user_policy_set(user_id=someone.id, policy_id=policy.id, actor="admin")
+    return lambda: attaching.user_policy_set(user_id=someone.id, policy_id=policy.id, actor="admin")
 
 
 def call_asked() -> Act:
@@ -141,7 +140,7 @@ def approval_used() -> Act:
 
 def grants_removed() -> Act:
     policy = new_policy()
-    return lambda: policies.grants_remove(policy_id=policy.id, actor="admin")
+    return lambda: editing.grants_remove(policy_id=policy.id, actor="admin")
 
 
 POLICY_CALLS: dict[str, Callable[[], Act]] = {

@@ -11,7 +11,8 @@ from audit.models import Event
 from keys import clock
 from keys.models import ApiUser, KeyShare, PartyIdentity, ProtocolSession, Receipt
 from keys.receipts import receipts
-from keys.shares.storage import associated_data, share_key_exists, share_row_from_journal, share_store
+from keys.shares.erasure import share_key_exists
+from keys.shares.storage import associated_data, share_row_from_journal, share_store
 from keystore import keystore
 from mpc.identity import Identity
 from mpc.reshare import HelloComplete, ReshareResult

@@ -11,8 +11,8 @@ import pytest
 from audit.models import Event
 from keys.models import KeyShare, Receipt
 from keys.receipts import receipts
+from keys.shares.erasure import share_key_exists
 from keys.shares.permissions import require
-from keys.shares.storage import share_key_exists
 from reshare.engine.status import RESTORED
 from reshare.evidence import acceptor_record
 from reshare.models import SharingOrder

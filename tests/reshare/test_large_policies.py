@@ -8,7 +8,7 @@ import pytest
 
 from keys import vertex_identity
 from keys.models import KeyShare, Policy, Rule
-from keys.policies import services
+from keys.policies import received_rules
 from keys.policies.content import content_of, decode_rules, encode_rules
 from reshare.models import Move
 from reshare.orders.move_decision import statement_of
@@ -48,21 +48,21 @@ def test_different_large_policies_of_two_old_vertices_are_both_attached(vertex: 
     for number, party in enumerate(old):  # no key could sign under them, and still none may be dropped
         give(party, stored_policy(party.name, paying(800, 800 * number)))
     reshare(vertex, old, [joining], 2)
-    services.received_rules_attach(key_id=joining.key_id, actor="admin")
+    received_rules.received_rules_attach(key_id=joining.key_id, actor="admin")
     assert sorted(parameters_of(joining), key=str) == sorted([paying(800), paying(800, 800)], key=str)
 
 
 def test_one_person_cannot_attach_received_rules_of_which_some_were_too_large(key: KeyShare) -> None:
     receive(key, stored_policy("small", paying(1)), stored_policy("large", paying(800), paying(800, 1)))
     with pytest.raises(ApiError, match=f'"large".*{TOO_LARGE}.*65,536 bytes'):
-        services.received_rules_attach(key_id=key.id, actor="admin")
+        received_rules.received_rules_attach(key_id=key.id, actor="admin")
     key.refresh_from_db()
     assert (key.policy, TOO_LARGE in key.received_policies[1]["missing"]) == (None, True)
 
 
 def test_stored_rule_that_would_be_refused_as_a_new_one_travels(key: KeyShare) -> None:
     receive(key, stored_policy("\\u0000 is printable", paying(0)))
-    attached = services.received_rules_attach(key_id=key.id, actor="admin")
+    attached = received_rules.received_rules_attach(key_id=key.id, actor="admin")
     assert [rule.parameters for rule in attached.rules.all()] == [paying(0)]
 
 

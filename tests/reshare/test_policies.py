@@ -10,7 +10,7 @@ from audit.models import Decision, Refusal
 from keys import stopping
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import KeyShare, PairState, Policy, ProtocolSession, ShareExport
-from keys.policies import services
+from keys.policies import attaching, editing
 from keys.policies.check import Permit, use_permits
 from keys.policies.request import GuardedCall
 from keys.services import backup, batch_signing
@@ -28,9 +28,9 @@ from vertex.errors import ApiError
 
 
 def bind(party: Party, kind: str, **parameters: Any) -> None:
-    rule = services.built_in_rule_add(name=kind, kind=kind, parameters=parameters, actor="admin")
-    policy = services.policy_create(name=kind, rules=[rule.id], actor="admin")
-    services.key_policy_set(key_id=party.key_id, policy_id=policy.id, actor="admin")
+    rule = editing.built_in_rule_add(name=kind, kind=kind, parameters=parameters, actor="admin")
+    policy = editing.policy_create(name=kind, rules=[rule.id], actor="admin")
+    attaching.key_policy_set(key_id=party.key_id, policy_id=policy.id, actor="admin")
 
 
 def successor(party: Party) -> KeyShare:
@@ -144,7 +144,7 @@ def test_policy_attached_during_a_reshare_applies_to_the_new_share(vertex: Verte
     assert successor(parties[0]).state == "quarantined"
     bind(parties[0], "allowed_actions", actions=["refresh"])
     assert successor(parties[0]).policy_id == parties[0].share.policy_id is not None
-    services.key_policy_set(key_id=parties[0].key_id, policy_id=None, actor="admin")
+    attaching.key_policy_set(key_id=parties[0].key_id, policy_id=None, actor="admin")
     assert successor(parties[0]).policy_id is None
 
 
@@ -163,8 +163,8 @@ def test_new_share_gets_a_policy_that_changes_before_its_row_exists(
         if change == "attached":
             bind(parties[0], "allowed_actions", actions=["refresh"])
         else:
-            services.key_policy_set(key_id=parties[0].key_id, policy_id=None, actor="admin")
-            services.policy_delete(policy_id=Policy.objects.get().id, actor="admin")
+            attaching.key_policy_set(key_id=parties[0].key_id, policy_id=None, actor="admin")
+            editing.policy_delete(policy_id=Policy.objects.get().id, actor="admin")
 
     monkeypatch.setattr(step_runner, "share_store", store_and_change)
     refresh(vertex, parties)
@@ -189,9 +189,9 @@ def test_new_share_gets_a_policy_that_is_attached_while_its_row_is_made(vertex: 
 def test_policy_attached_by_an_old_key_id_does_not_deadlock_with_a_signature(vertex: Vertex) -> None:
     parties = vertex.keygen("ab", 2, "ed25519")
     refresh(vertex, parties)
-    policy = services.policy_create(name="of user and key", rules=[], actor="admin")
-    services.user_policy_set(user_id=parties[0].user.id, policy_id=policy.id, actor="admin")
-    attach = partial(services.key_policy_set, key_id=parties[0].key_id, policy_id=policy.id, actor="admin")
+    policy = editing.policy_create(name="of user and key", rules=[], actor="admin")
+    attaching.user_policy_set(user_id=parties[0].user.id, policy_id=policy.id, actor="admin")
+    attach = partial(attaching.key_policy_set, key_id=parties[0].key_id, policy_id=policy.id, actor="admin")
     with transaction.atomic():
         signing = KeyShare.objects.select_for_update(no_key=True).get(predecessor=parties[0].key_id)
         attached = start_blocked(attach)

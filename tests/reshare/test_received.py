@@ -10,7 +10,7 @@ import pytest
 
 from audit.models import Decision, Event
 from keys.models import KeyShare, Policy
-from keys.policies import services
+from keys.policies import attaching, editing, received_rules
 from tests.decided import confirm
 from tests.life import Party, Vertex
 from tests.reshare.requests import new_parties, reshare
@@ -30,9 +30,9 @@ def move_key(vertex: Vertex, *, rules: bool, prepared: list[str] | None = None) 
     parties = [*old[:2], vertex.party("d")]
     if prepared is not None:
         wanted = {"name": "own", "kind": "message_prefix", "parameters": {"prefixes": prepared}}
-        own = [services.built_in_rule_add(**wanted, actor="admin").id] if prepared else []  # type: ignore[arg-type]
-        default = services.policy_create(name="default", rules=own, actor="admin")
-        services.user_policy_set(user_id=parties[2].user.id, policy_id=default.id, actor="admin")
+        own = [editing.built_in_rule_add(**wanted, actor="admin").id] if prepared else []  # type: ignore[arg-type]
+        default = editing.policy_create(name="default", rules=own, actor="admin")
+        attaching.user_policy_set(user_id=parties[2].user.id, policy_id=default.id, actor="admin")
     rows = reshare(vertex, parties[:2], parties[2:], 2)
     for row in rows[:2]:
         confirm(row)
@@ -61,7 +61,7 @@ def test_joining_share_can_sign_once_its_operators_have_attached_the_rules(verte
     [policy] = d.share.received_policies
     assert (policy["name"], [rule["kind"] for rule in policy["rules"]]) == ("message_prefix", ["message_prefix"])
     assert not can_sign(vertex, [b, d], b"\0 allowed by the rules")
-    attached = services.received_rules_attach(key_id=d.key_id, actor="admin")
+    attached = received_rules.received_rules_attach(key_id=d.key_id, actor="admin")
     assert (attached.allows, attached.confirms_deletion) == ([], False), "grants are not received"
     assert can_sign(vertex, [b, d], b"\0 allowed by the rules")
     assert not can_sign(vertex, [b, d], b"\1 refused by the rules")
@@ -70,13 +70,13 @@ def test_joining_share_can_sign_once_its_operators_have_attached_the_rules(verte
 def test_one_person_cannot_remove_the_received_rules(vertex: Vertex, settings: Any) -> None:
     _, b, d = move_key(vertex, rules=True)
     settings.VERTEX_TWO_PERSON = True
-    for policy_id in (None, services.policy_create(name="empty", rules=[], actor="admin").id):
+    for policy_id in (None, editing.policy_create(name="empty", rules=[], actor="admin").id):
         with pytest.raises(ApiError, match="two operators must decide"):
-            services.key_policy_set(key_id=d.key_id, policy_id=policy_id, actor="admin")
+            attaching.key_policy_set(key_id=d.key_id, policy_id=policy_id, actor="admin")
     assert not Decision.objects.filter(kind="policy_of_key").exists()
     assert not can_sign(vertex, [b, d], b"\1 anything")
     settings.VERTEX_TWO_PERSON = False
-    services.key_policy_set(key_id=d.key_id, policy_id=None, actor="admin")
+    attaching.key_policy_set(key_id=d.key_id, policy_id=None, actor="admin")
     assert can_sign(vertex, [b, d], b"\1 anything")
     assert Event.objects.filter(action="policy.detached", subject=str(d.key_id)).exists()
     assert KeyShare.objects.get(id=d.key_id).policy is None
@@ -85,12 +85,10 @@ def test_one_person_cannot_remove_the_received_rules(vertex: Vertex, settings: A
 def test_attaching_received_rules_keeps_the_rules_of_the_share(vertex: Vertex) -> None:
     _, _, d = move_key(vertex, rules=True)
     [rule] = Policy.objects.get().rules.all()
-    own = services.built_in_rule_add(
-        name="own", kind="message_prefix", parameters={"prefixes": ["0001"]}, actor="admin"
-    )
-    before = services.policy_create(name="before", rules=[own.id], actor="admin")
+    own = editing.built_in_rule_add(name="own", kind="message_prefix", parameters={"prefixes": ["0001"]}, actor="admin")
+    before = editing.policy_create(name="before", rules=[own.id], actor="admin")
     KeyShare.objects.filter(id=d.key_id).update(policy=before)
-    attached = services.received_rules_attach(key_id=d.key_id, actor="admin")
+    attached = received_rules.received_rules_attach(key_id=d.key_id, actor="admin")
     prefixes = {tuple(each.parameters["prefixes"]) for each in attached.rules.all()}
     assert prefixes == {("0001",), tuple(rule.parameters["prefixes"])}
 

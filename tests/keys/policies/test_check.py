@@ -10,7 +10,7 @@ from django.db import transaction
 
 from audit.models import Decision, Event
 from keys.models import KeyShare, Rule, RuleCount
-from keys.policies import approvals, counts, services
+from keys.policies import approvals, attaching, counts, editing
 from keys.policies.builtin import Count
 from keys.policies.check import Denied, Permit, policy_check, use_permits
 from keys.policies.request import ACTIONS, GuardedCall
@@ -25,9 +25,9 @@ def test_call_must_pass_the_policies_of_both_key_and_user(key: KeyShare) -> None
     bind(key, only_sign)
     assert (passes(key), passes(key, "delete")) == (True, False)
     default = policy_of(only_delete, name="default")
-    services.user_policy_set(user_id=key.user_id, policy_id=default.id, actor="admin")
+    attaching.user_policy_set(user_id=key.user_id, policy_id=default.id, actor="admin")
     assert [passes(key, action) for action in ACTIONS] == [False] * len(ACTIONS)
-    services.key_policy_set(key_id=key.id, policy_id=None, actor="admin")
+    attaching.key_policy_set(key_id=key.id, policy_id=None, actor="admin")
     key.refresh_from_db()
     assert (passes(key), passes(key, "delete")) == (False, True)
 
@@ -40,7 +40,7 @@ def test_policy_without_rules_allows_every_call(key: KeyShare) -> None:
 def test_rule_in_both_policies_counts_a_call_once(key: KeyShare) -> None:
     rate = rule("rate", calls=2, seconds=86_400)
     bind(key, rate)
-    services.user_policy_set(user_id=key.user_id, policy_id=policy_of(rate, name="q").id, actor="admin")
+    attaching.user_policy_set(user_id=key.user_id, policy_id=policy_of(rate, name="q").id, actor="admin")
     assert [passes(key, msg=bytes([number])) for number in range(3)] == [True, True, False]
     assert RuleCount.objects.get().amount == 2
 
@@ -179,7 +179,7 @@ def test_a_call_is_checked_again_when_it_takes_effect(key: KeyShare) -> None:
     Rule.objects.filter(id=window.id).update(parameters=window.parameters | {"weekdays": []})
     assert "outside the allowed time" in refused(permit)
     window.save()
-    services.policy_rule_add(policy_id=key.policy_id, rule_id=rule("message_prefix", prefixes=["01"]).id, actor="admin")
+    editing.policy_rule_add(policy_id=key.policy_id, rule_id=rule("message_prefix", prefixes=["01"]).id, actor="admin")
     assert "message" in refused(permit)
 
 
@@ -193,9 +193,9 @@ def test_policy_that_changes_while_a_call_takes_effect_is_checked(vertex: Vertex
     permit = policy_check(key=share, action="sign", fields=SIGN)
     with transaction.atomic():
         if share.policy_id:
-            services.policy_rule_add(policy_id=share.policy_id, rule_id=prefix.id, actor="admin")
+            editing.policy_rule_add(policy_id=share.policy_id, rule_id=prefix.id, actor="admin")
         else:
-            services.user_policy_set(user_id=share.user_id, policy_id=default.id, actor="admin")
+            attaching.user_policy_set(user_id=share.user_id, policy_id=default.id, actor="admin")
         call = start_blocked(transaction.atomic(lambda: use_permits([permit])))
     with pytest.raises(Denied, match="the message begins with none of the allowed prefixes"):
         call.result()

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from audit.models import Event
 from keys.models import KeyShare, Policy, Rule
-from keys.policies import services
+from keys.policies import editing, received_rules
 from keys.policies.content import decode_rules, encode_rules
 from tests.api import Api
 from tests.keys.policies.written import CHECKSUMMED, accepted, new_rule, post
@@ -132,7 +132,7 @@ def assert_usable(admin: Api, key: KeyShare, policy: Policy) -> None:
     assert bool(received) == bool(rules)
     if received:
         KeyShare.objects.update(policy=None, received_policies=received)
-        attached = services.received_rules_attach(key_id=key.id, actor="admin")
+        attached = received_rules.received_rules_attach(key_id=key.id, actor="admin")
         assert [(rule.kind, rule.parameters) for rule in attached.rules.all()] == rules
 
 
@@ -155,7 +155,7 @@ def test_generated_rule_is_refused_or_keeps_its_meaning(admin: Api, key: KeyShar
                 assert json.dumps(rule.parameters, sort_keys=True) == json.dumps(
                     DEFAULTS.get(kind, {}) | meant, sort_keys=True
                 )
-                assert_usable(admin, key, services.policy_create(name="p", rules=[rule.id], actor="admin"))
+                assert_usable(admin, key, editing.policy_create(name="p", rules=[rule.id], actor="admin"))
 
     check()
     assert min(statuses.count(200), statuses.count(400)) > 25

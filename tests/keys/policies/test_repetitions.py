@@ -12,7 +12,7 @@ from django.db.models import F
 from audit.models import Decision, Event
 from keys import retention
 from keys.models import ApiUser, CountedRequest, KeyShare, Rule, RuleCount
-from keys.policies import services
+from keys.policies import attaching, editing
 from keys.policies.check import Denied, explain, policy_check, use_permits
 from keys.sessions import worker
 from keys.stopping import stop
@@ -139,7 +139,7 @@ def test_rule_takes_a_request_as_new_that_only_another_rule_has_counted(key: Key
     assert passes(key, **BARE)
     assert passes(key, **PAYMENT)
     assert counted() == 1, "a message and its digest are one request"
-    services.policy_rule_add(policy_id=key.policy_id, rule_id=rule(kind, **RULES[kind]).id, actor="admin")
+    editing.policy_rule_add(policy_id=key.policy_id, rule_id=rule(kind, **RULES[kind]).id, actor="admin")
     pay(key, **OTHER_PAYMENT)
     assert not passes(key, **PAYMENT)
 
@@ -228,7 +228,7 @@ def test_signature_is_repeated_in_a_batch_with_other_signers_and_after_a_refresh
     only_sign = {"actions": ["sign"]}
     rules = rule("rate", **RULES["rate"], **only_sign), rule("operator_approval", **only_sign)
     policy = policy_of(*rules)
-    services.key_policy_set(key_id=a.key_id, policy_id=policy.id, actor="admin")
+    attaching.key_policy_set(key_id=a.key_id, policy_id=policy.id, actor="admin")
     message = bytes(range(32))
     with pytest.raises(Denied, match="approval"):
         vertex.sign([a, b], message)

@@ -11,8 +11,8 @@ from keys.sessions import services, worker
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.message_log import RolledBack, SessionLog
+from keys.shares.erasure import session_keys_left
 from keys.shares.session_keys import destroy_orphaned_keys, record_read, session_material_destroy
-from keys.shares.storage import session_keys_left
 from keystore import keystore
 from mpc.protocol import Frame
 from tests.keys.session_runs import leased_session, session_of

@@ -7,16 +7,15 @@ from collections.abc import Callable
 
 import pytest
 
-from keys.models import KeyShare, PairState
-from keys.shares import storage
+from keys.models import KeyShare, PairState, PartyIdentity
+from keys.shares import erasure
+from keys.shares.erasure import share_erase, share_key_exists
 from keys.shares.identities import identity_create, identity_open
 from keys.shares.storage import (
     ShareUnusable,
     journal_entry,
     journal_name,
     pairs_open,
-    share_erase,
-    share_key_exists,
     share_open,
     share_row_from_journal,
     share_store,
@@ -165,8 +164,8 @@ def test_lost_row_is_restored_from_the_journal(party: Party) -> None:
     assert share_open(row).encode() == result().share.encode()
 
 
-def identity_row(party: Party) -> storage.PartyIdentity:
-    return storage.PartyIdentity.objects.get(public=party.identity)
+def identity_row(party: Party) -> PartyIdentity:
+    return PartyIdentity.objects.get(public=party.identity)
 
 
 @pytest.mark.parametrize(
@@ -239,7 +238,7 @@ def test_erased_share_cannot_be_recovered(party: Party) -> None:
         ("keys_destroyed", lambda patch: patch.setattr(keystore().keys, "destroy", lambda ref: None)),
         ("ciphertext_does_not_open", lambda patch: patch.setattr(keystore().keys, "destroy", lambda ref: None)),
         ("journal_copy_gone", lambda patch: patch.setattr(keystore().journal, "destroy", lambda name: None)),
-        ("no_session_key_left", lambda patch: patch.setattr(storage, "session_keys_left", lambda key: True)),
+        ("no_session_key_left", lambda patch: patch.setattr(erasure, "session_keys_left", lambda key: True)),
     ],
 )
 def test_failed_check_of_an_erasure_is_reported(

@@ -10,7 +10,7 @@ from django.utils import timezone
 from audit.models import Deletion, Event
 from keys.models import KeyShare, ProtocolSession, Receipt
 from keys.receipts import receipts
-from keys.shares.storage import share_key_exists
+from keys.shares.erasure import share_key_exists
 from keystore import keystore
 from reshare.engine.executor import advance
 from reshare.engine.lock import exclusively

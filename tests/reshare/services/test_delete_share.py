@@ -9,7 +9,7 @@ from django.db import transaction
 from audit.models import Deletion, Event
 from keys.calls import operations
 from keys.models import KeyShare, Operation, Policy, ProtocolSession
-from keys.shares.storage import share_key_exists
+from keys.shares.erasure import share_key_exists
 from mpc.identity import verify
 from reshare.engine.executor import advance
 from reshare.engine.snapshot import take_snapshot

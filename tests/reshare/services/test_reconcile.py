@@ -11,7 +11,8 @@ from django.utils import timezone
 from audit.models import Event
 from keys.models import ApiUser, KeyShare, PairState, PartyIdentity, ProtocolSession, Receipt, Statement
 from keys.sessions.turns import Turns
-from keys.shares.storage import material_destroy, share_key_exists, share_open
+from keys.shares.erasure import material_destroy, share_key_exists
+from keys.shares.storage import share_open
 from keys.vertex_identity import WrongKeystore
 from keystore import KeystoreUnavailable, keystore
 from reshare import tasks

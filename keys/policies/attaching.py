@@ -1,0 +1,131 @@
+"""Changes of a key's policy and of a user's default policy, and the decisions of two people about them."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+
+from audit.models import Decision
+from audit.services import DecisionKind, Question, owner_actors
+from keys.models import ApiUser, KeyShare, Policy
+from keys.policies.admission import check_default_policy, check_policy_of_key
+from keys.policies.changes import change_or_propose, lock_key, lock_policy, lock_user, record_change
+from keys.policies.content import content_of
+from keys.policies.waiting import end_refused_sessions
+from keys.selectors import public_key_hex
+from vertex.errors import ApiError
+
+
+def key_policy_set(*, key_id: UUID, policy_id: UUID | None, actor: str) -> Decision | None:
+    """Attach a policy to a key share. If `policy_id` is None, detach the present policy.
+
+    Two people must decide if the change could allow more calls than before. Return the decision if it still waits for
+    the second person, else None.
+    """
+    with transaction.atomic():
+        key, policy = lock_key(key_id), lock_policy(policy_id) if policy_id is not None else None
+        if policy is None and key.policy_id is None and not key.received_policies:
+            raise ApiError("policy_not_found", "this key has no policy")
+        if key.policy_id == policy_id and not key.received_policies:
+            return None
+        if _only_protects(key.policy_id, policy) and not key.received_policies:
+            check_policy_of_key(key, policy)
+            attach_to_keys([key], policy, actor)
+            return None
+    return change_or_propose(PolicyOfKey.name, str(key_id), actor, policy_id=policy_id)
+
+
+def user_policy_set(*, user_id: UUID, policy_id: UUID | None, actor: str) -> Decision | None:
+    """Set a user's default policy. If `policy_id` is None, remove the present one.
+
+    Two people must decide if the change could allow more calls than before. Return the decision if it still waits for
+    the second person, else None.
+    """
+    with transaction.atomic():
+        user, policy = lock_user(user_id), lock_policy(policy_id) if policy_id is not None else None
+        if _only_protects(user.default_policy_id, policy) or user.default_policy_id == policy_id:
+            if user.default_policy_id != policy_id:
+                check_default_policy(user, policy)
+            _set_default(user, policy, actor)
+            return None
+    return change_or_propose(PolicyOfUser.name, str(user_id), actor, policy_id=policy_id)
+
+
+class PolicyOfKey(DecisionKind):
+    name = "policy_of_key"
+    title = "Change this key's policy"
+    meaning = "From then on this key's calls must pass the new policy, and no longer the old one."
+    done = "The key has the new policy."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        key, policy = lock_key(UUID(subject)), _named(arguments)
+        if policy != key.policy:
+            check_policy_of_key(key, policy)
+        statement = {
+            "key_id": subject,
+            "public_key": public_key_hex(key.scheme, key.public_key),
+            "user": key.user.name,
+            "policy_now": content_of(key.policy) if key.policy is not None else None,
+            "policy_then": content_of(policy) if policy is not None else None,
+            "policies_of_the_old_quorum": key.received_policies,
+        }
+        return Question(statement, key.user_id, owner_actors(key.user.owner_name))
+
+    def carry_out(self, decision: Decision) -> None:
+        attach_to_keys([lock_key(UUID(decision.subject))], _named(decision.arguments), decision.decided_by or "")
+
+
+class PolicyOfUser(DecisionKind):
+    name = "policy_of_user"
+    title = "Change this user's default policy"
+    meaning = "From then on all calls of this user must pass the new policy, and no longer the old one."
+    done = "The user has the new policy."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        user, policy = lock_user(UUID(subject)), _named(arguments)
+        check_default_policy(user, policy)
+        statement = {
+            "user": user.name,
+            "keys": user.shares.count(),
+            "policy_now": content_of(user.default_policy) if user.default_policy is not None else None,
+            "policy_then": content_of(policy) if policy is not None else None,
+        }
+        return Question(statement, user.id, owner_actors(user.owner_name))
+
+    def carry_out(self, decision: Decision) -> None:
+        _set_default(lock_user(UUID(decision.subject)), _named(decision.arguments), decision.decided_by or "")
+
+
+def _only_protects(before: UUID | None, policy: Policy | None) -> bool:
+    return before is None and policy is not None and not (policy.confirms_deletion or policy.allows)
+
+
+def attach_to_keys(keys: Sequence[KeyShare], policy: Policy | None, actor: str) -> None:
+    """Give locked keys a policy, or detach their policies. The caller must check whether two people must decide."""
+    # Update all shares of each party, because a reshare may just have made a new one with the old policy.
+    shares = KeyShare.objects.filter(identity_id__in=[key.identity_id for key in keys])
+    shares.update(policy=policy, received_policies=[])
+    for key in keys:
+        if policy is not None:
+            record_change("policy.attached", actor, str(key.id), policy=policy.id, before=key.policy_id)
+        else:
+            record_change("policy.detached", actor, str(key.id), before=key.policy_id)
+    end_refused_sessions(shares)
+
+
+def _set_default(user: ApiUser, policy: Policy | None, actor: str) -> None:
+    before = user.default_policy_id
+    user.default_policy = policy
+    user.save(update_fields=["default_policy"])
+    record_change(
+        "policy.of_user", actor, str(user.id), policy=policy.id if policy is not None else None, before=before
+    )
+    end_refused_sessions(KeyShare.objects.filter(user=user))
+
+
+def _named(arguments: Mapping[str, Any]) -> Policy | None:
+    """Return the policy that a proposal names, or None if it proposes to remove the present one."""
+    if "policy_id" not in arguments:
+        raise ApiError("policy_not_found", "nobody has proposed a change of policy")
+    return lock_policy(UUID(arguments["policy_id"])) if arguments["policy_id"] is not None else None

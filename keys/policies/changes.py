@@ -1,0 +1,73 @@
+"""The steps that all changes of rules and policies share: locking rows, asking a second person, recording the event.
+
+One person may add protection. Two people must decide about anything that loosens a policy in use.
+"""
+
+from collections.abc import Collection, Iterable
+from typing import Any
+from uuid import UUID
+
+from django.db.models import Q, QuerySet
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import OperatorAnswer, decide
+from keys.models import ApiUser, KeyShare, Policy, Rule
+from vertex.errors import ApiError, get_or_refuse
+
+
+def change_or_propose(kind: str, subject: str, actor: str, **arguments: UUID | None) -> Decision | None:
+    """Make a change, or propose it if two people must decide.
+
+    Return the decision if it still waits for the second person, else None.
+    """
+    named = {name: str(value) if value is not None else None for name, value in arguments.items()}
+    decision = decide(kind=kind, subject=subject, answer=OperatorAnswer(actor), arguments=named)
+    return decision if decision.state == Decision.State.PROPOSED else None
+
+
+def record_change(action: str, actor: str, subject: str, **data: Any) -> None:
+    """Record a change as an event. Ids among the data become text."""
+    as_json = {name: str(value) if isinstance(value, UUID) else value for name, value in data.items()}
+    audit.record(action=action, actor=actor, subject=subject, data=as_json)
+
+
+def keys_under(policy: Policy) -> QuerySet[KeyShare]:
+    """Return the shares that have this policy, as their own or as their user's default."""
+    return KeyShare.objects.filter(Q(policy=policy) | Q(user__default_policy=policy))
+
+
+def lock_key(key_id: UUID) -> KeyShare:
+    """Return a key, locked as in `lock_keys`."""
+    return lock_keys([key_id])[0]
+
+
+def lock_keys(ids: Collection[UUID]) -> list[KeyShare]:
+    """Return keys. Lock all shares of their parties now, because a signature locks its share before the policies."""
+    list(KeyShare.objects.select_for_update(of=("self",)).filter(identity__shares__in=ids).order_by("created_at"))
+    keys = list(KeyShare.objects.select_related("policy", "user__owner").filter(id__in=ids).order_by("created_at"))
+    if len(keys) < len(ids):
+        raise ApiError("key_id_not_exists", "there is no such key")
+    return keys
+
+
+def lock_user(user_id: UUID) -> ApiUser:
+    """Return a user, locked until the commit."""
+    users = ApiUser.objects.select_for_update(of=("self",)).select_related("default_policy", "owner")
+    return get_or_refuse(users, "user_id_not_exists", "there is no such user", id=user_id)
+
+
+def lock_rule(rule_id: UUID) -> Rule:
+    """Return a rule, locked until the commit, so that it can't be deleted while a policy begins to use it."""
+    return get_or_refuse(Rule.objects.select_for_update(), "rule_not_found", "there is no such rule", id=rule_id)
+
+
+def lock_rules(ids: Iterable[UUID]) -> list[Rule]:
+    """Return rules, locked in the order of their ids."""
+    return [lock_rule(rule_id) for rule_id in sorted(set(ids))]
+
+
+def lock_policy(policy_id: UUID) -> Policy:
+    """Return a policy, locked until the commit."""
+    rows = Policy.objects.select_for_update()
+    return get_or_refuse(rows, "policy_not_found", "there is no such policy", id=policy_id)

@@ -1,0 +1,190 @@
+"""The creation, change and deletion of rules and policies. Each change is recorded as an event."""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+from uuid import UUID
+
+from django.db import IntegrityError, transaction
+
+from audit.models import Decision
+from audit.services import DecisionKind, Question
+from keys.models import ApiUser, KeyShare, Policy, Rule
+from keys.policies.admission import check_added_rule, check_new_policy
+from keys.policies.builtin import KINDS
+from keys.policies.changes import (
+    change_or_propose,
+    keys_under,
+    lock_policy,
+    lock_rule,
+    lock_rules,
+    record_change,
+)
+from keys.policies.content import content_of
+from keys.policies.external import check_key
+from keys.policies.request import plain
+from keys.policies.waiting import end_refused_sessions
+from vertex.errors import ApiError
+from vertex.outbound import url_problem
+
+
+def external_rule_add(*, name: str, url: str, pubkey: str, jwt_alg: str, actor: str) -> Rule:
+    """Add a rule that an external server decides. Raise `bad_request_params` if the URL or the key can't be used."""
+    if (why := url_problem(url, hosts="VERTEX_RULE_HOSTS")) is not None:
+        raise ApiError("bad_request_params", f"url: {why}")
+    try:
+        check_key(pubkey, jwt_alg)
+    except ValueError as error:
+        raise ApiError("bad_request_params", f"pubkey: {error}") from error
+    return rule_store(name, Rule.EXTERNAL, {"url": url, "pubkey": pubkey, "jwt_alg": jwt_alg}, actor)
+
+
+def built_in_rule_add(*, name: str, kind: str, parameters: dict[str, Any], actor: str) -> Rule:
+    """Add a rule of a built-in kind. Raise ValidationError (`bad_request_params`) if its parameters are wrong."""
+    checked = valid_parameters(kind, parameters)
+    if (mistake := KINDS[kind].mistake(checked)) is not None:
+        raise ApiError("bad_request_params", mistake)
+    return rule_store(name, kind, checked, actor)
+
+
+def valid_parameters(kind: str, parameters: dict[str, Any]) -> dict[str, Any]:
+    """Return a built-in rule's parameters as JSON data. Raise ValidationError if they are wrong."""
+    checked = KINDS[kind].Parameters(data=parameters)
+    checked.is_valid(raise_exception=True)
+    return dict(plain(checked.validated_data))
+
+
+def rule_store(name: str, kind: str, parameters: dict[str, Any], actor: str) -> Rule:
+    """Store a rule whose parameters are valid. Raise `unique_violation` if its name is taken."""
+    with transaction.atomic():
+        rule = Rule(name=name, kind=kind, parameters=parameters)
+        _unique(rule, "a rule")
+        record_change("rule.added", actor, str(rule.id), name=name, kind=kind, parameters=parameters)
+    return rule
+
+
+def _unique(row: Rule | Policy, what: str) -> None:
+    try:
+        with transaction.atomic():
+            row.save(force_insert=True)
+    except IntegrityError as error:
+        raise ApiError("unique_violation", f"{what} of this name exists already") from error
+
+
+@transaction.atomic
+def rule_delete(*, rule_id: UUID, actor: str) -> None:
+    """Delete a rule that is part of no policy."""
+    rule = lock_rule(rule_id)
+    if rule.policies.exists():
+        raise ApiError("rule_in_use", "a policy has this rule: remove the rule from the policy first")
+    rule.delete()
+    record_change("rule.deleted", actor, str(rule_id), name=rule.name)
+
+
+@transaction.atomic
+def policy_create(
+    *, name: str, rules: Sequence[UUID], confirms_deletion: bool = False, allows: Collection[str] = (), actor: str
+) -> Policy:
+    """Create a policy with these rules and grants. A policy without rules refuses nothing."""
+    found = lock_rules(rules)
+    check_new_policy(name, found)
+    return policy_store(
+        Policy(name=name, confirms_deletion=confirms_deletion, allows=sorted(set(allows))), found, actor
+    )
+
+
+def policy_store(policy: Policy, rules: Sequence[Rule], actor: str) -> Policy:
+    """Store a new policy with these rules. Raise `unique_violation` if its name is taken."""
+    _unique(policy, "a policy")
+    policy.rules.set(rules)
+    record_change(
+        "policy.created", actor, str(policy.id), **content_of(policy), rule_ids=[str(each.id) for each in rules]
+    )
+    return policy
+
+
+@transaction.atomic
+def policy_delete(*, policy_id: UUID, actor: str) -> None:
+    """Delete a policy that no key and no user has."""
+    policy = lock_policy(policy_id)
+    if KeyShare.objects.filter(policy=policy).exists():
+        raise ApiError("policy_in_use_by_keys", "keys have this policy: detach it first")
+    if ApiUser.objects.filter(default_policy=policy).exists():
+        raise ApiError("policy_in_use_by_users", "users have this policy as default: remove it there first")
+    policy.delete()
+    record_change("policy.deleted", actor, str(policy_id), name=policy.name)
+
+
+@transaction.atomic
+def policy_rule_add(*, policy_id: UUID, rule_id: UUID, actor: str) -> None:
+    """Add a rule to a policy. Do nothing if the policy already has the rule.
+
+    One person may do this, because an additional rule can only refuse more calls.
+    """
+    policy, rule = lock_policy(policy_id), lock_rule(rule_id)
+    if not policy.rules.contains(rule):
+        check_added_rule(policy, rule)
+        policy.rules.add(rule)
+        record_change("policy.rule_added", actor, str(policy.id), rule=str(rule.id))
+        end_refused_sessions(keys_under(policy))
+
+
+@transaction.atomic
+def grants_remove(*, policy_id: UUID, actor: str) -> None:
+    """Remove all grants of a policy: `confirms_deletion` and `allows`."""
+    policy = lock_policy(policy_id)
+    policy.confirms_deletion, policy.allows = False, []
+    policy.save(update_fields=["confirms_deletion", "allows"])
+    record_change("policy.grants_removed", actor, str(policy.id))
+    end_refused_sessions(keys_under(policy))
+
+
+def policy_rule_remove(*, policy_id: UUID, rule_id: UUID, actor: str) -> Decision | None:
+    """Remove a rule from a policy.
+
+    If the policy is in use, two people must decide. Return the decision if it still waits for the second person, else
+    None.
+    """
+    with transaction.atomic():
+        policy, rule = lock_policy(policy_id), lock_rule(rule_id)
+        _check_held(policy, rule)
+        if not _is_used(policy):
+            _remove(policy, rule, actor)
+            return None
+    return change_or_propose(RemoveRule.name, f"{policy_id}:{rule_id}", actor)
+
+
+class RemoveRule(DecisionKind):
+    """The decision to remove a rule from a policy. `Decision.subject` is ``<policy id>:<rule id>``."""
+
+    name = "remove_rule"
+    title = "Remove this rule"
+    meaning = "Every key under this policy may then do what the rule refuses."
+    done = "The policy no longer has the rule."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        policy, rule = self._named(subject)
+        _check_held(policy, rule)
+        statement = {"removed": rule.name, "kind": rule.kind, "parameters": rule.parameters}
+        return Question(statement | {"keys": keys_under(policy).count(), "policy": content_of(policy)})
+
+    def carry_out(self, decision: Decision) -> None:
+        _remove(*self._named(decision.subject), decision.decided_by or "")
+
+    @staticmethod
+    def _named(subject: str) -> tuple[Policy, Rule]:
+        policy_id, _, rule_id = subject.partition(":")
+        return lock_policy(UUID(policy_id)), lock_rule(UUID(rule_id))
+
+
+def _remove(policy: Policy, rule: Rule, actor: str) -> None:
+    policy.rules.remove(rule)
+    record_change("policy.rule_removed", actor, str(policy.id), rule=str(rule.id))
+
+
+def _check_held(policy: Policy, rule: Rule) -> None:
+    if not policy.rules.contains(rule):
+        raise ApiError("rule_not_in_policy", "this policy does not have this rule")
+
+
+def _is_used(policy: Policy) -> bool:
+    return keys_under(policy).exists() or ApiUser.objects.filter(default_policy=policy).exists()

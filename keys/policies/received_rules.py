@@ -1,0 +1,91 @@
+"""Policies made from the rules that the parties of an old quorum sent in a reshare."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+from uuid import UUID
+
+import msgspec
+from django.db import transaction
+
+from audit import services as audit
+from keys.models import KeyShare, Policy, Rule
+from keys.policies.attaching import attach_to_keys
+from keys.policies.builtin import KINDS
+from keys.policies.changes import lock_key, lock_keys, lock_rules
+from keys.policies.content import why_missing
+from keys.policies.editing import (
+    external_rule_add,
+    policy_store,
+    rule_store,
+    valid_parameters,
+)
+from vertex.errors import ApiError
+
+
+@transaction.atomic
+@audit.recorded_last()
+def received_rules_attach(*, key_id: UUID, actor: str) -> Policy:
+    """Create a policy with a share's present rules and those that the old quorum's parties sent, and attach it.
+
+    One person may do this, because the new policy allows nothing that the present policy refuses.
+    """
+    key = lock_key(key_id)
+    if not key.received_policies:
+        raise ApiError("policy_not_found", "this key has no received rules that still wait to be attached")
+    for each in key.received_policies:
+        if not each["rules"]:  # without them, the new policy would allow what the old quorum refused
+            text = f'the policy "{each["name"][:200]}" of the old quorum has not arrived: {why_missing(each)}'
+            raise ApiError("policy_not_found", f"{text}. Create it here, and use attach-policy-to-key")
+    policy = _received_policy(str(key_id), key.received_policies, key, {}, actor)
+    attach_to_keys([key], policy, actor)
+    return policy
+
+
+@transaction.atomic
+@audit.recorded_last()
+def rules_attach_before_joining(
+    *, about: str, received: Sequence[Mapping[str, Any]], keys: Iterable[UUID], made: dict[bytes, Rule], actor: str
+) -> None:
+    """Create a policy with rules of an old quorum, and attach it to keys that will join that quorum.
+
+    The keys must have the same policy, whose rules the new policy has too. Call this after operators have approved the
+    received rules. `about` (an id) makes the names of policy and rules unique. Pass the same `made`, at first empty, to
+    all calls of a move, so that a rule of many policies is stored once.
+    """
+    joining = lock_keys(list(keys))
+    attach_to_keys(joining, _received_policy(about, received, joining[0], made, actor), actor)
+
+
+def _received_policy(
+    about: str, received: Sequence[Mapping[str, Any]], key: KeyShare, made: dict[bytes, Rule], actor: str
+) -> Policy:
+    """Create a policy with the rules of a key's policy and those that other parties sent. Add new rules to ``made``.
+
+    The policy may be larger than a new one, or let the key never sign, because no rule of the old quorum may be lost.
+    """
+    held, default = (list(each.rules.all()) if each else [] for each in (key.policy, key.user.default_policy))
+    present = {_effect(rule.kind, rule.parameters): rule for rule in (*default, *held)}
+    rules: dict[bytes, Rule] = {}
+    for number, given in enumerate(rule for policy in received for rule in policy["rules"]):
+        effect = _effect(given["kind"], given["parameters"])
+        if effect not in rules:
+            name = f"{about} {number}: {given['name']}"[:200]
+            rules[effect] = present.get(effect) or made.get(effect) or _received_rule(name, given, actor)
+    all_rules = lock_rules(rule.id for rule in (*held, *rules.values()))
+    policy = policy_store(Policy(name=f"received with {about}"), all_rules, actor)
+    made.update({effect: rule for effect, rule in rules.items() if effect not in present})
+    return policy
+
+
+def _effect(kind: str, parameters: Mapping[str, Any]) -> bytes:
+    """Return bytes that are equal for rules that refuse the same calls."""
+    return msgspec.json.encode([kind, parameters], order="deterministic")
+
+
+def _received_rule(name: str, given: Mapping[str, Any], actor: str) -> Rule:
+    if given["kind"] == Rule.EXTERNAL:
+        wanted = {field: str(given["parameters"].get(field, "")) for field in ("url", "pubkey", "jwt_alg")}
+        return external_rule_add(name=name, **wanted, actor=actor)
+    if given["kind"] not in KINDS:
+        raise ApiError("bad_request_params", f"this vertex has no rules of kind {given['kind']}: upgrade it first")
+    return rule_store(name, given["kind"], valid_parameters(given["kind"], given["parameters"]), actor)

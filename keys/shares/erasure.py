@@ -1,0 +1,87 @@
+"""The erasure of a share, such as an old share after a reshare, and its checks (lifecycle.md, section "Erasing").
+
+Destroying the data keys in the keystore erases the share, because no copy of the database can then be decrypted. Only
+workers can call these functions.
+"""
+
+from django.db import transaction
+
+from keys.models import KeyShare
+from keys.models import PairState as PairRow
+from keys.shares.session_keys import session_key_exists
+from keys.shares.storage import journal_entry, journal_name, share_aad
+from keystore import KeyGone, Tampered, keystore
+from vertex.postgres.rows import fetch, update
+
+
+def material_refs(key: KeyShare) -> set[str]:
+    """Return the references of all data keys that encrypt a share and its states for oblivious transfers.
+
+    Read the database and the keystore's journal, because a restored database may lack some references.
+    """
+    pairs = fetch("SELECT data_key FROM keys_pairstate WHERE share_id = %s", [key.id])
+    refs = {key.data_key, *(ref for (ref,) in pairs)}
+    entry = journal_entry(key)
+    if entry is not None:
+        refs |= {entry["data_key"], *(pair["data_key"] for pair in entry["pairs"])}
+    return {ref for ref in refs if ref}
+
+
+def share_key_exists(key: KeyShare) -> bool:
+    """Return whether the keystore still has the key that opens this share."""
+    if key.data_key is not None and keystore().keys.exists(key.data_key):
+        return True
+    entry = journal_entry(key)
+    return entry is not None and keystore().keys.exists(entry["data_key"])
+
+
+def material_destroy(key: KeyShare) -> None:
+    """Destroy all data keys of a share, then its entry in the keystore's journal. Idempotent.
+
+    The database is not changed.
+    """
+    store = keystore()
+    for ref in material_refs(key):
+        store.keys.destroy(ref)
+    if key.gid is not None:
+        store.journal.destroy(journal_name(bytes(key.identity.public), bytes(key.gid)))
+
+
+def share_erase(key: KeyShare) -> dict[str, bool]:
+    """Erase a share: destroy its keys and delete its ciphertexts. Then check that nobody can decrypt it any more.
+
+    Return the result of each check by its name. Idempotent. The caller must then set the new state, `sealed_share=None`
+    and `data_key=None` in the share's row. A database constraint requires a single UPDATE for this.
+    """
+    store = keystore()
+    refs, ref, sealed = material_refs(key), key.data_key, key.sealed_share
+    material_destroy(key)
+    opens = False
+    if sealed is not None and ref is not None and key.gid is not None:
+        try:
+            store.keys.unwrap(ref, bytes(sealed), share_aad(key_id=key.id, gid=bytes(key.gid), scheme=key.scheme))
+            opens = True
+        except (KeyGone, Tampered):
+            pass
+    with transaction.atomic():
+        update(KeyShare, "id = %s AND state = 'superseded'", [key.id], {"sealed_share": None, "data_key": None})
+        update(PairRow, "share_id = %s", [key.id], {"sealed": None, "data_key": None})
+    return {
+        "keys_destroyed": not any(store.keys.exists(each) for each in refs),
+        "ciphertext_does_not_open": not opens,
+        "journal_copy_gone": journal_entry(key) is None,
+        "no_session_key_left": not session_keys_left(key),
+    }
+
+
+def session_keys_left(key: KeyShare) -> bool:
+    """Return whether the key of a session that made or dealt this share still exists.
+
+    Such a key could decrypt the session's messages, and so reveal the share.
+    """
+    query = """
+        SELECT id, data_key FROM keys_protocolsession
+         WHERE share_id IN (%s, %s) AND kind IN ('keygen', 'import', 'reshare')
+    """
+    rows = fetch(query, [key.id, key.predecessor_id])
+    return any(ref is not None for _, ref in rows) or any(session_key_exists(session_id) for session_id, _ in rows)
