@@ -294,7 +294,7 @@ def test_vertex_with_an_older_database_stops_itself(cluster: Cluster, people: di
     assert not party.admin.ok("GET /admin/stop")["stopped"]
 
 
-# --- the hot wallet of docs/hot-wallet.md -----------------------------------------------------------------------------
+# --- the hot wallet of docs/policies.md -------------------------------------------------------------------------------
 
 
 NONCES = itertools.count()
@@ -306,10 +306,10 @@ def transfer(ether: float) -> bytes:
 
 
 def test_hot_wallet_of_the_documents_keeps_its_limits(cluster: Cluster, people: dict[str, People]) -> None:
-    """Set up the limits of docs/hot-wallet.md: 1 ETH per day, and an operator's approval above 0.5 ETH. They must still
+    """Set up the limits of docs/policies.md: 1 ETH per day, and an operator's approval above 0.5 ETH. They must still
     apply after a change of the quorum.
     """
-    [program] = re.findall(r"^```python\n(.*?)^```$", (CHECKOUT / "docs/hot-wallet.md").read_text(), re.S | re.M)
+    [program] = re.findall(r"^```python\n(.*?)^```$", (CHECKOUT / "docs/policies.md").read_text(), re.S | re.M)
     wallet: dict[str, Any] = {}
     exec(program, wallet)
     users = {vertex.name: new_party(vertex.url, vertex.admin_token) for vertex in cluster.vertices}

@@ -1,4 +1,4 @@
-"""Test of the README's curl commands for a reshare, which are run without any change."""
+"""Test of the curl commands of docs/tutorial.md, which are run without any change."""
 
 import os
 import re
@@ -10,15 +10,12 @@ import pytest
 from cluster.cluster import CHECKOUT, Cluster
 from tests import packages
 
-SECTION = re.compile(r"^## A reshare with curl\n(.*?)^## ", re.DOTALL | re.MULTILINE)
 BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 BETWEEN = "--- next block ---"
 
 
 def blocks() -> list[str]:
-    section = SECTION.search((CHECKOUT / "README.md").read_text())
-    assert section is not None
-    return BLOCK.findall(section[1])
+    return BLOCK.findall((CHECKOUT / "docs" / "tutorial.md").read_text())
 
 
 @pytest.fixture
@@ -28,7 +25,7 @@ def folder(cluster: Cluster, tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_commands_of_the_readme_work(folder: Path) -> None:
+def test_commands_of_the_tutorial_work(folder: Path) -> None:
     packages.need("curl")
     walk = f"\necho '{BETWEEN}'\n".join(blocks())
     environment = {name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ}
