@@ -24,9 +24,11 @@ $(INSTALLED): requirements-dev.lock
 	$(PY) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements-dev.lock
 	@touch $@
 
+# The whole life of a key on six real vertices. It runs the work tree's code, so don't edit mpc/ meanwhile.
 demo: $(INSTALLED)
 	$(PY) -m cluster.demo
 
+# The tests for each commit. `python -m tests.stages unit cluster` runs single stages.
 test: $(INSTALLED)
 	@$(PY) -m tests.stages test
 
@@ -39,6 +41,7 @@ check-long: $(INSTALLED)
 	@$(PY) -m tests.stages long
 
 # Fills real vertices of a release, upgrades them and uses everything. Without FROM=<commit>, it tests all releases.
+# It needs the repository's history.
 upgrade-test: $(INSTALLED)
 	@exec $(PY) -m tests.upgrade $(FROM)
 
@@ -59,9 +62,11 @@ wheel: $(INSTALLED)
 model: $(INSTALLED)
 	$(PY) -m tests.reshare.model $(WORDS)
 
+# Vertices and a relay until Ctrl-C. .cluster/cluster.json describes them, and their logs stay in .cluster/.
 cluster: $(INSTALLED)
 	@exec $(PY) -m cluster --parties $(PARTIES)
 
+# The figures of docs/performance.md, as JSON lines.
 bench: $(INSTALLED)
 	@$(PY) -m cluster.bench
 	@exec $(PY) -m tests.bench.attacked
@@ -79,6 +84,7 @@ mutants: $(INSTALLED)
 faults: $(INSTALLED)
 	@exec $(PY) -m tests.faults $(FAULTS)
 
+# Random operations under random faults.
 soak: $(INSTALLED)
 	@exec $(PY) -m tests.faults.soak --minutes $(MINUTES)
 
@@ -86,6 +92,7 @@ soak: $(INSTALLED)
 fuzz: $(INSTALLED)
 	VERTEX_FUZZ_EXAMPLES=$(EXAMPLES) VERTEX_FUZZ_SEED=$(SEED) $(PY) -m pytest -q --timeout=3600 tests/fuzz
 
+# Measures progress while a thousand calls wait.
 load: $(INSTALLED)
 	@exec $(PY) -m tests.faults.load
 

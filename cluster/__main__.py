@@ -26,7 +26,10 @@ TUNABLE = (
     "VERTEX_VOTE_BY",
     "VERTEX_WEBHOOK_HOSTS",
 )
-EPILOG = "It starts its own PostgreSQL and Valkey, unless DATABASE_URL and REDIS_URL name yours."
+EPILOG = (
+    "It starts its own PostgreSQL and Valkey, unless DATABASE_URL and REDIS_URL name yours. "
+    f"It passes these settings on to all vertices: {', '.join(TUNABLE)}."
+)
 
 
 def _say(line: str) -> None:

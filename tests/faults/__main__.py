@@ -1,6 +1,14 @@
 """`python -m tests.faults`: runs hundreds of scenarios with faults and prints a table of the results.
 
-The exit code is 0 only if all scenarios succeeded and all audit logs are valid.
+The exit code is 0 only if all scenarios succeeded and all audit logs are valid. All scenarios take some 85 minutes.
+
+One run is too short for every cell of the table (kill point × role × shape), so it runs every row once before it runs
+any row twice. With `--results` several runs fill one table. A failure stays in that table, so begin a new file after a
+change of the code.
+
+The seed determines the vertices and the times of the faults, but not how processes interleave. All time limits grow
+with the time that a key takes on this machine, which is measured first. A recovery counts as late if it ends more than
+20 s after the fault and 5 s after the killed process has returned. Clocks jump only if `faketime` is installed.
 """
 
 import argparse

@@ -5,6 +5,7 @@ import inspect
 import re
 from collections.abc import Iterator
 from functools import cache
+from importlib import import_module
 from pathlib import Path
 
 from tests.surface.entries import REQUIRES, Line
@@ -71,10 +72,9 @@ def _actions(checkout: Path) -> Iterator[str]:
             yield from filter(ACTION.fullmatch, _texts(*given))
     yield from (f"reshare.{step.name.replace(' ', '_')}" for step in TABLE)
     yield from (f"reshare.{kind.lower()}" for kind in Kind)
-    if (checkout / "audit" / "sentences.py").exists():
-        from console.toolkit.sentences import SENTENCES
-
-        yield from SENTENCES
+    for module in ("console.toolkit.sentences", "audit.sentences"):  # the second is its place in 15820cbd
+        if (checkout / f"{module.replace('.', '/')}.py").exists():
+            yield from import_module(module).SENTENCES
 
 
 def tasks(checkout: Path) -> Iterator[Line]:

@@ -1,0 +1,82 @@
+"""Tests that no link in the documents is dead, and that the code cites only pages and files that exist."""
+
+import re
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+CHECKOUT = Path(__file__).resolve().parents[2]
+MANUAL = sorted([*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/**/*.md"), CHECKOUT / "client/README.md"])
+DOCUMENTS = [*MANUAL, *sorted(CHECKOUT.glob("tests/**/*.md"))]
+PACKAGES = sorted(path.parent for path in CHECKOUT.glob("*/__init__.py"))
+TEXT = {".py", ".html", ".css", ".js", ".lua", ".sh", ".cfg", ".yaml", ".toml", ".txt", ""}
+MOST_WORDS = 36_000
+
+
+def name_of(path):
+    return str(path.relative_to(CHECKOUT))
+
+
+def prose(document):
+    return re.sub(r"^ *```.*?^ *```", "", document.read_text(), flags=re.MULTILINE | re.DOTALL)
+
+
+@cache
+def anchors(document):
+    headings = re.findall(r"^#+ (.*)", prose(document), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def exists(path, anchor):
+    return path.exists() and (not anchor or anchor in anchors(path))
+
+
+@cache
+def code():
+    """Return the text of each file that can have comments, except this one."""
+    files = [
+        *CHECKOUT.iterdir(),
+        *(path for folder in (*PACKAGES, CHECKOUT / "client/src") for path in folder.rglob("*")),
+    ]
+    wanted = [path for path in files if path.is_file() and path.suffix in TEXT and path.name != Path(__file__).name]
+    return {name_of(path): path.read_text(errors="replace") for path in wanted if not path.name.startswith(".")}
+
+
+@pytest.mark.parametrize("document", DOCUMENTS, ids=name_of)
+def test_links_lead_to_existing_files_and_headings(document):
+    links = [link.partition("#") for link in re.findall(r"\]\(([^)]+)\)", prose(document)) if "://" not in link]
+    dead = [f"{file}#{anchor}" for file, _, anchor in links if not exists(document.parent / (file or document), anchor)]
+    assert dead == []
+
+
+@pytest.mark.parametrize("document", DOCUMENTS, ids=name_of)
+def test_paths_of_the_project_in_documents_exist(document):
+    folders = "|".join(package.name for package in PACKAGES)
+    paths = re.findall(rf"`((?:{folders})/[\w/]*(?:\.py|\.toml|/))`", prose(document))
+    assert [path for path in paths if not (CHECKOUT / path).exists()] == []
+
+
+def test_code_cites_only_existing_pages_and_headings():
+    cited = {
+        (file, page, anchor)
+        for file, text in [*code().items(), ("openapi", (CHECKOUT / "docs/openapi.json").read_text())]
+        for page, anchor in re.findall(r"([\w-]+\.md)\b(?:#([\w-]+))?", text)
+    }
+    assert len(cited) > 80
+    gone = [each for each in cited if not any(exists(path, each[2]) for path in DOCUMENTS if path.name == each[1])]
+    assert sorted(gone) == []
+
+
+def test_nothing_cites_a_numbered_decision_record():
+    texts = code() | {name_of(path): path.read_text() for path in DOCUMENTS}
+    assert [name for name, text in texts.items() if re.search(r"\bADRs?\b|\badr/", text)] == []
+
+
+def test_readme_lists_every_page():
+    readme = (CHECKOUT / "README.md").read_text()
+    assert [page.name for page in CHECKOUT.glob("docs/*.md") if f"({name_of(page)}" not in readme] == []
+
+
+def test_manual_stays_short():
+    assert sum(len(page.read_text().split()) for page in MANUAL) <= MOST_WORDS
