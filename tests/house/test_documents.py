@@ -1,31 +1,23 @@
-"""Tests that the documents agree with the code: links, cited sections, routes, settings and error types."""
+"""Tests that the documents agree with the code: cited sections, routes, settings and error types."""
 
 import re
 from collections.abc import Iterator
 from pathlib import Path
 
-import pytest
 from django.apps import apps
 from django.urls import URLPattern, URLResolver, get_resolver
 
 from keys.urls import SCHEMES
+from tests.house.test_links import PACKAGES
 from vertex.errors import ERROR_STATUS
 from vertex.variables import SETTINGS
 
 CHECKOUT = Path(__file__).resolve().parent.parent.parent
-DOCUMENTS = sorted([*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/**/*.md"), CHECKOUT / "client" / "README.md"])
 SETTING = re.compile(r"VERTEX_[A-Z0-9_]+|DATABASE_URL|REDIS_URL")
 
 
 def text(name: str) -> str:
     return (CHECKOUT / name).read_text()
-
-
-@pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: str(path.relative_to(CHECKOUT)))
-def test_links_point_to_existing_files(document: Path) -> None:
-    links = re.findall(r"\]\(([^)#]+)[^)]*\)", document.read_text())
-    missing = [link for link in links if "://" not in link and not (document.parent / link).exists()]
-    assert missing == []
 
 
 CITED = re.compile(r"cryptography\.md, sections? (\d+)(?:(?:,| and| to) (\d+))*")
@@ -36,20 +28,8 @@ def sources() -> Iterator[tuple[Path, str]]:
     """Yield the path and the text of every Python module. Line breaks become spaces, so that a citation is found even
     if it continues on the next line.
     """
-    for folder in (
-        "mpc",
-        "keys",
-        "reshare",
-        "relay",
-        "audit",
-        "vertex",
-        "server",
-        "cluster",
-        "deploy",
-        "client",
-        "tests",
-    ):
-        for path in sorted((CHECKOUT / folder).rglob("*.py")):
+    for folder in (*PACKAGES, CHECKOUT / "client/src"):
+        for path in sorted(folder.rglob("*.py")):
             yield path, re.sub(r"\s+(?:# )?", " ", path.read_text())
 
 
@@ -63,12 +43,6 @@ def test_sections_cited_in_code_exist() -> None:
     }
     assert len(cited) > 15
     assert [(name, number) for name, number in cited if number not in sections] == []
-
-
-def test_documents_cited_in_code_exist() -> None:
-    there = {path.name for path in DOCUMENTS}
-    cited = {(path.name, name) for path, source in sources() for name in re.findall(r"[\w-]+\.md\b", source)}
-    assert [(path, name) for path, name in cited if name not in there] == []
 
 
 def test_protocol_steps_named_in_code_are_documented() -> None:
