@@ -21,7 +21,7 @@ class KeysConfig(AppConfig):
         from keys.services.key_import import ImportHandler
         from keys.services.keygen import KeygenHandler
         from keys.services.reactivation import LetAct
-        from keys.services.signing import SignHandler
+        from keys.services.sign_handler import SignHandler
         from keys.services.users import NewApiKey
         from keys.sessions.handler import register
         from keys.shares.bans import LiftBans

@@ -9,12 +9,21 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit import services as audit
-from keys.accounts.tokens import principal_in, user_in
-from keys.calls import operations, worker_calls
+from keys.calls import worker_calls
 from keys.models import Operation
 from keys.request_fields import PageSerializer
 from keys.selectors import seen_by
-from keys.views.base import ApiView, OperatorDecision, UserView, operator_answer, paged, valid
+from keys.views.authentication import principal_in, user_in
+from keys.views.base import (
+    ApiView,
+    OperatorDecision,
+    UserView,
+    operator_answer,
+    paged,
+    perform_call,
+    run_call_now,
+    valid,
+)
 from reshare.models import Move
 from reshare.orders import moves
 from reshare.orders.move_decision import MoveKeys
@@ -43,7 +52,7 @@ class PartyList(UserView):
         def start(operation: Operation, deadline: datetime) -> None:
             worker_calls.send_to_worker(operation, task="keys.party_list", arguments=arguments)
 
-        return operations.perform(request, action="party-list", start=start)
+        return perform_call(request, action="party-list", start=start)
 
 
 def _found(request: Request, move_id: str) -> Move:
@@ -79,7 +88,7 @@ class Moves(UserView):
             answer = move_detail(move_request(user=user_in(request), **fields))
             return answer, answer
 
-        return operations.run_now(request, action="move", make=make)
+        return run_call_now(request, action="move", make=make)
 
 
 class MoveView(ApiView):

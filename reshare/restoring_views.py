@@ -5,11 +5,10 @@ from datetime import datetime
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.calls import operations
 from keys.models import Operation
 from keys.serializers.exports import AgreedAnswer, BackupImportSerializer, RestoredAnswer
 from keys.serializers.people import DecisionSerializer
-from keys.views.base import OperatorDecision, UserView, operator_answer, parse_key_id, valid
+from keys.views.base import OperatorDecision, UserView, operator_answer, parse_key_id, perform_call, valid
 from reshare.services import restore_backup
 from vertex.openapi import protocol_call
 
@@ -41,7 +40,7 @@ class BackupImport(UserView):
                 export_type=fields.get("export_type"),
             )
 
-        return operations.perform(request, action=f"{self.scheme}.restore", start=start)
+        return perform_call(request, action=f"{self.scheme}.restore", start=start)
 
 
 class AgreeToShare(OperatorDecision):
@@ -65,4 +64,4 @@ class AgreeToShare(OperatorDecision):
             restore_backup.agree(operation=operation, key_id=parse_key_id(key_id), answer=answer)
             operation.refresh_from_db()  # read the answer, which exists already if a second operator must approve
 
-        return operations.perform(request, action="share.agree", start=start)
+        return perform_call(request, action="share.agree", start=start)

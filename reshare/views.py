@@ -7,8 +7,6 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit import services as audit
-from keys.accounts.tokens import principal_in, user_in
-from keys.calls import operations
 from keys.models import Operation
 from keys.receipts.receipts import Bundle
 from keys.request_fields import PageSerializer
@@ -17,6 +15,7 @@ from keys.serializers.calls import ReceiptsSerializer
 from keys.serializers.people import DecisionSerializer
 from keys.services.expected_key import after_comparison
 from keys.shares.permissions import possible_errors
+from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
     ApiView,
     OperatorDecision,
@@ -25,6 +24,7 @@ from keys.views.base import (
     operator_answer,
     paged,
     parse_key_id,
+    perform_call,
     valid,
 )
 from reshare import selectors
@@ -118,7 +118,7 @@ class Delete(UserView):
             )
             operation.refresh_from_db()  # read the answer, which `delete_request` may have stored
 
-        return operations.perform(request, action=f"{self.scheme}.delete", start=start)
+        return perform_call(request, action=f"{self.scheme}.delete", start=start)
 
 
 class Reshares(ApiView):

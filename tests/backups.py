@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from django.core.management import call_command
 
-from keys.calls import operations
+from keys.calls import answers
 from keys.calls.sealed_secrets import AnswerKey, box_public, ensure_box
 from keys.models import KeyShare, Operation, PartyIdentity, ProtocolSession, Receipt
 from keys.services.backup import backup_export, backup_request
@@ -44,9 +44,9 @@ def export(vertex: Vertex, party: Party) -> dict[str, Any]:
     assert name == "keys.backup_export"
     backup_export(*arguments)
     operation.refresh_from_db()
-    answer = operations.answer(operation, key)
-    assert answer.status_code == 200, answer.data
-    return dict(answer.data)
+    answer = answers.answer_of(operation, key)
+    assert answer.status == 200, answer.body
+    return dict(answer.body)
 
 
 def restore(vertex: Vertex, party: Party, text: str, **more: Any) -> Operation:

@@ -258,7 +258,7 @@ def complete(result: dict[str, Any], **_: Any) -> dict[str, Any]:
 class TokenScheme(OpenApiAuthenticationExtension):
     """The description of API keys and other tokens in the `Authorization` header."""
 
-    target_class = "keys.accounts.tokens.TokenAuthentication"
+    target_class = "keys.views.authentication.TokenAuthentication"
     name = "token"
 
     def get_security_definition(self, auto_schema: Any) -> dict[str, str]:

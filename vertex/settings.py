@@ -233,7 +233,7 @@ CELERY_BROKER_TRANSPORT_OPTIONS = {
 
 # --- API ----------------------------------------------------------------------------------------------------------
 REST_FRAMEWORK = {
-    "DEFAULT_AUTHENTICATION_CLASSES": ["keys.accounts.tokens.TokenAuthentication"],
+    "DEFAULT_AUTHENTICATION_CLASSES": ["keys.views.authentication.TokenAuthentication"],
     "DEFAULT_PERMISSION_CLASSES": ["vertex.auth.IsAuthenticated"],
     "DEFAULT_THROTTLE_CLASSES": ["vertex.throttles.TokenThrottle"],
     "DEFAULT_RENDERER_CLASSES": ["vertex.http.JSONRenderer"],

@@ -18,7 +18,6 @@ from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.utils.html import format_html_join
 from django.utils.safestring import SafeString
-from rest_framework.exceptions import ValidationError
 from unfold.decorators import display
 
 from audit.names import names_of
@@ -161,7 +160,7 @@ class KeyShareAdmin(GrowingAdmin):
         try:
             received_rules_attach(key_id=share.id, actor=actor_of(request))
             messages.success(request, "Attached: this share signs under the rules of its old quorum.")
-        except (ApiError, ValidationError) as error:
+        except ApiError as error:
             messages.error(request, f"Nothing was attached: {error}")
         return HttpResponseRedirect(request.path)
 

@@ -1,26 +1,20 @@
-"""Authentication by API tokens. The token in the `Authorization` header is compared with the stored hashes."""
+"""API tokens and the callers to which they belong. A given token is compared with the stored hashes."""
 
 import hashlib
 import hmac
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import cast
 
 import structlog
 from django.conf import settings
 from django.db.models import Q
 from django.db.models.functions import Now
 from prometheus_client import Counter
-from rest_framework.authentication import BaseAuthentication
-from rest_framework.exceptions import AuthenticationFailed
-from rest_framework.request import Request
 
 from keys import clock
+from keys.accounts import queries
 from keys.models import ApiKey, ApiUser, Operator
 from vertex.auth import Kind
-from vertex.errors import ApiError
-from vertex.postgres.rows import fetch
-from vertex.throttles import GuessThrottle
 
 logger = structlog.get_logger(__name__)
 access_denied = Counter("vertex_access_denied", "Requests with an unknown, revoked or missing token")
@@ -28,13 +22,6 @@ access_denied = Counter("vertex_access_denied", "Requests with an unknown, revok
 MAX_TOKEN = 256
 PUBLIC_ID = 16  # number of hex digits in a token's public part, which ends before the `_`
 USED_EVERY = timedelta(minutes=1)
-# The condition in SQL under which a token is valid.
-VALID = "revoked_at IS NULL AND (expires_at IS NULL OR expires_at > statement_timestamp())"
-_TOKEN = f"""
-    SELECT {{token}}, {{owner}}, clock_timestamp() FROM keys_apikey AS token
-      LEFT JOIN keys_apiuser AS owner ON owner.id = token.user_id
-     WHERE public_id = %s AND {VALID}
-"""  # noqa: S608 - both parts are constants
 
 
 @dataclass(frozen=True)
@@ -83,46 +70,10 @@ def token_digest(token: str) -> bytes:
     return hashlib.sha256(token.encode()).digest()
 
 
-def principal_in(request: Request) -> TokenPrincipal:
-    """Return the user or operator who sent an authenticated request."""
-    return cast("TokenPrincipal", request.user)
-
-
-def user_in(request: Request) -> ApiUser:
-    """Return the API user who sent a request. The view must have the permission class `IsUser`."""
-    user = principal_in(request).user
-    if user is None:
-        raise TypeError("this view needs the permission class IsUser")
-    return user
-
-
-class TokenAuthentication(BaseAuthentication):
-    """Authentication by `Authorization: <token>`, with or without the prefix `Bearer `.
-
-    After too many wrong tokens from one IP address, further wrong tokens get the error `too_many_requests` and no log
-    line. Valid tokens from this address still work. Otherwise an attacker could lock out all callers behind the same
-    proxy.
-    """
-
-    def authenticate(self, request: Request) -> tuple[TokenPrincipal, None]:
-        given = request.META.get("HTTP_AUTHORIZATION", "")
-        token = (given[7:] if given[:7].lower() == "bearer " else given).strip()
-        if token and (principal := principal_of(token)) is not None:
-            return principal, None
-        if is_admin_token(token):
-            return TokenPrincipal(), None
-        if token:
-            guesses = GuessThrottle(request)
-            if wait := guesses.wait():
-                access_denied.inc()
-                raise ApiError("too_many_requests", "too many unknown tokens from this address", retry_after=wait)
-            guesses.record_wrong_token()
-        access_denied.inc()
-        logger.warning("access_denied", path=request.path, given=bool(token))
-        raise AuthenticationFailed
-
-    def authenticate_header(self, request: Request) -> str:
-        return "Bearer"
+def record_denial(*, path: str, given: bool) -> None:
+    """Count and log a request without a valid token. ``given``: whether it had any token."""
+    access_denied.inc()
+    logger.warning("access_denied", path=path, given=given)
 
 
 def is_admin_token(token: str) -> bool:
@@ -139,10 +90,10 @@ def principal_of(token: str) -> TokenPrincipal | None:
     public_id = token.partition("_")[0]
     if not _well_formed(token) or len(public_id) != PUBLIC_ID:
         return None
-    found = fetch(_TOKEN, [public_id], token=ApiKey, owner=ApiUser)
-    if not found or not hmac.compare_digest(token_digest(token), bytes(found[0][0].digest)):
+    found = queries.find_valid_token(public_id)
+    if found is None or not hmac.compare_digest(token_digest(token), bytes(found[0].digest)):
         return None
-    [(row, user, time)] = found
+    row, user, time = found
     if row.operator is not None and not row.operator.may_sign_in:
         return None
     if row.last_used_at is None or time - row.last_used_at >= USED_EVERY:

@@ -1,15 +1,17 @@
-"""Cleanup of calls whose process died after it had created the call's row and before any work began."""
+"""Calls whose work has not begun, and their cleanup if the start failed or their process died."""
 
 from datetime import timedelta
+from typing import Any
+from uuid import UUID
 
 from django.conf import settings
-from django.db.models import Q
+from django.db import transaction
+from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
-from keys.calls import operations
+from keys.calls import operations, queries, wakes
 from keys.models import Operation
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute, insert
 
 # A batch gets more time to begin, because its requests may join their rooms one after another.
 _BATCH = Q(action__endswith=".batch-sign")
@@ -25,7 +27,7 @@ def end_abandoned_calls() -> int:
     old = (Q(created_at__lt=Now() - patience) & ~_BATCH) | Q(created_at__lt=Now() - BATCH_PATIENCE)
     calls = Operation.objects.filter(old, state=Operation.State.PENDING)
     calls = calls.filter(session=None, parts=None, task="", arguments={})
-    return sum(map(operations.fail_if_not_begun, calls.values_list("id", flat=True)[:500]))
+    return sum(map(fail_if_not_begun, calls.values_list("id", flat=True)[:500]))
 
 
 def require_pending(operation: Operation) -> None:
@@ -35,8 +37,45 @@ def require_pending(operation: Operation) -> None:
     that `end_abandoned_calls` has ended.
     """
     if operation._state.adding:
-        insert(operation)
+        queries.insert_operation_later(operation)
         return
-    pending = "SELECT FROM keys_operation WHERE id = %s AND (state = 'pending') IS TRUE FOR NO KEY UPDATE"
-    if not execute(pending, [operation.id]):
+    if not queries.lock_if_pending(operation.id):
         raise ApiError("not_ready", "the call took too long to begin; repeat it", retry_after=1)
+
+
+def not_begun(operation_id: UUID) -> QuerySet[Operation]:
+    """Return the call, or those requests of a batch, that are pending without a session."""
+    calls = Operation.objects.filter(Q(id=operation_id) | Q(parent=operation_id))
+    return calls.filter(state=Operation.State.PENDING, session=None, parts=None)
+
+
+def _lock_if_not_begun(operation_id: UUID, **also: Any) -> bool:
+    """Lock a call's row, and return whether it has not begun and matches the filter ``also``.
+
+    The lock waits for a commit that begins the call.
+    """
+    queries.lock_operation(operation_id)
+    return not_begun(operation_id).filter(id=operation_id, **also).exists()
+
+
+@transaction.atomic
+def fail_if_not_begun(operation_id: UUID) -> bool:
+    """End a call with `not_ready`, which frees its Idempotency-Key, unless it has begun. Return whether it ended."""
+    error = ApiError("not_ready", "the call was interrupted before any work began; repeat it", retry_after=1)
+    waits = _lock_if_not_begun(operation_id, task="", arguments={})
+    return waits and operations.finish(operation_id=operation_id, error=error)
+
+
+def drop_what_has_not_begun(operation_id: UUID) -> None:
+    """Delete a call that could not start, to free its Idempotency-Key. In a batch, fail the requests that could not.
+
+    Keep a call that has a session, which happens if the database's answer to the commit was lost. Without the call's
+    row, the session's worker could not check whether the API key is still valid.
+    """
+    with transaction.atomic():
+        deleted = _lock_if_not_begun(operation_id) and Operation.objects.filter(id=operation_id).delete()
+    if deleted:
+        wakes.wake(operation_id)  # the same call may have been made several times at once
+    else:
+        for part in not_begun(operation_id).filter(parent=operation_id):
+            fail_if_not_begun(part.id)

@@ -13,11 +13,12 @@ from rest_framework import serializers
 
 from keys.message_digest import HASH_ALGOS
 from keys.policies.fields import MAX_LIST, AddressField, ClockField, TimeZoneField, WeiField, choices_field
-from keys.policies.request import ACTIONS, GuardedCall
+from keys.policies.request import ACTIONS, GuardedCall, plain
 from keys.policies.windows import WEEKDAYS, is_open
 from keys.request_fields import HexField, StrictBooleanField, StrictIntegerField, StrictListField
 from keys.request_names import RequestSerializer
 from transactions.ethereum import NotATransaction, Transaction, Unsupported, parse_transaction
+from vertex.errors import as_api_error
 
 DAY = 86_400
 # For each parameter, other names that people give it.
@@ -82,6 +83,15 @@ class BuiltIn:
 
     class Parameters(Parameters):
         pass
+
+    def validated(self, parameters: dict[str, Any]) -> dict[str, Any]:
+        """Return a rule's parameters as they are stored. Raise ApiError `bad_request_params` if they are invalid."""
+        checked = self.Parameters(data=parameters)
+        try:
+            checked.is_valid(raise_exception=True)
+        except serializers.ValidationError as error:
+            raise as_api_error(error) from error
+        return dict(plain(checked.validated_data))
 
     def mistake(self, parameters: dict[str, Any]) -> str | None:
         """Return why valid parameters can't be what their author means, or None.
@@ -226,8 +236,7 @@ def _against(transaction: Transaction, parameters: dict[str, Any]) -> Any:
 class TimeWindow(BuiltIn):
     """A rule that allows calls only on the given days of the week, between the given times of day.
 
-    If `end` is before `begin`, the window ends on the next day. Earlier releases refuse such a rule when they receive
-    it.
+    If `end` is before `begin`, the window ends on the next day.
     """
 
     name = "time_window"

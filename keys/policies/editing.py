@@ -21,7 +21,6 @@ from keys.policies.changes import (
 )
 from keys.policies.content import content_of
 from keys.policies.external import check_key
-from keys.policies.request import plain
 from keys.policies.waiting import end_refused_sessions
 from vertex.errors import ApiError
 from vertex.outbound import url_problem
@@ -39,18 +38,11 @@ def external_rule_add(*, name: str, url: str, pubkey: str, jwt_alg: str, actor: 
 
 
 def built_in_rule_add(*, name: str, kind: str, parameters: dict[str, Any], actor: str) -> Rule:
-    """Add a rule of a built-in kind. Raise ValidationError (`bad_request_params`) if its parameters are wrong."""
-    checked = valid_parameters(kind, parameters)
+    """Add a rule of a built-in kind. Raise `bad_request_params` if its parameters are wrong."""
+    checked = KINDS[kind].validated(parameters)
     if (mistake := KINDS[kind].mistake(checked)) is not None:
         raise ApiError("bad_request_params", mistake)
     return rule_store(name, kind, checked, actor)
-
-
-def valid_parameters(kind: str, parameters: dict[str, Any]) -> dict[str, Any]:
-    """Return a built-in rule's parameters as JSON data. Raise ValidationError if they are wrong."""
-    checked = KINDS[kind].Parameters(data=parameters)
-    checked.is_valid(raise_exception=True)
-    return dict(plain(checked.validated_data))
 
 
 def rule_store(name: str, kind: str, parameters: dict[str, Any], actor: str) -> Rule:

@@ -23,7 +23,7 @@ from django.conf import settings
 from django.db import connection, transaction
 
 from keys import clock, vertex_identity
-from keys.calls import operations
+from keys.calls import wakes
 from keys.calls.waiting_places import WaitingPlaces
 from keys.models import Rule, RuleRequest
 from keys.policies.request import GuardedCall
@@ -142,7 +142,7 @@ def _wait_for_signature(question: RuleRequest) -> None:
         transaction.on_commit(
             lambda: app.send_task("keys.rule_question", args=[str(question.id)], queue="sign"), robust=True
         )
-    operations.wait_for(question.id, seconds=settings.VERTEX_RULE_TIMEOUT)
+    wakes.wait_for(question.id, seconds=settings.VERTEX_RULE_TIMEOUT)
     question.refresh_from_db()
     if not question.token:
         raise NoServerApproval("no worker has signed the question to the rule's server in time")
@@ -156,7 +156,7 @@ def question_task(identifier: str) -> None:
         return
     with transaction.atomic():
         RuleRequest.objects.filter(id=question.id).update(token=vertex_identity.sign_jwt(question.claims))
-        transaction.on_commit(lambda: operations.wake(question.id), robust=True)
+        transaction.on_commit(lambda: wakes.wake(question.id), robust=True)
 
 
 def _post(url: str, token: str) -> _Answer:

@@ -17,7 +17,6 @@ from keys.policies.editing import (
     external_rule_add,
     policy_store,
     rule_store,
-    valid_parameters,
 )
 from vertex.errors import ApiError
 
@@ -88,4 +87,4 @@ def _received_rule(name: str, given: Mapping[str, Any], actor: str) -> Rule:
         return external_rule_add(name=name, **wanted, actor=actor)
     if given["kind"] not in KINDS:
         raise ApiError("bad_request_params", f"this vertex has no rules of kind {given['kind']}: upgrade it first")
-    return rule_store(name, given["kind"], valid_parameters(given["kind"], given["parameters"]), actor)
+    return rule_store(name, given["kind"], KINDS[given["kind"]].validated(given["parameters"]), actor)

@@ -17,7 +17,7 @@ from msgspec import Meta
 from audit import services as audit
 from keys.backup_container import BACKUP, FORMAT, Container
 from keys.caller import check_caller
-from keys.calls import operations, worker_calls
+from keys.calls import answers, operations, worker_calls
 from keys.models import ApiUser, KeyShare, Operation, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.sealing import SealError, seal
@@ -101,7 +101,7 @@ def backup_export(operation_id: str) -> None:
             secret = {"key_share": _container(key, mode).text()}
             ShareExport.objects.create(share=key, caller=operation.caller, kind=f"backup, {mode}")
             public = bytes.fromhex(operation.arguments["answer_to"])
-            result = operations.seal_answer(operation.id, secret, public=public)
+            result = answers.seal_answer(operation.id, secret, public=public)
             operations.finish(operation_id=operation.id, result={**result, "export_type": mode})
             data = {"export_type": mode}
             audit.record(action="share.exported", actor=operation.caller, subject=str(key.id), data=data)

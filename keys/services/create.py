@@ -13,16 +13,16 @@ from audit import services as audit
 from keys.calls import operations
 from keys.models import ApiUser, KeyShare, Operation, PartyIdentity
 from keys.selectors import keygen_id
+from keys.services import queries
 from keys.shares.identities import identity_create
 from keystore import keystore
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch, insert
 from vertex.requests import bound_request_id
 
 
 @shared_task(name="keys.key_create")
 def key_create_task(operation_id: str, scheme: str = "") -> None:
-    """Create the key for a pending call, in a worker. `scheme` is ignored: only release 24741f1 sends it."""
+    """Create the key for a pending call, in a worker. `scheme` is ignored, but a queued task may contain it."""
     key_create(operation_id=UUID(operation_id))
 
 
@@ -32,14 +32,11 @@ def key_create(*, operation_id: UUID) -> KeyShare | None:
 
     Return None if the call has ended. If the user has too many keys without a share, fail the call and return None.
     """
-    query = """
-        SELECT {call}, {owner} FROM keys_operation AS call JOIN keys_apiuser AS owner ON owner.id = user_id
-         WHERE call.id = %s AND (state = 'pending') IS TRUE FOR UPDATE OF call FOR NO KEY UPDATE OF owner
-    """  # the user is locked, so that simultaneous calls can't exceed the limit
-    found = fetch(query, [operation_id], call=Operation, owner=ApiUser)
-    if not found:
+    # The user is locked, so that simultaneous calls can't exceed the limit.
+    found = queries.lock_pending_call_and_user(operation_id)
+    if found is None:
         return None
-    [(operation, user)] = found
+    operation, user = found
     most = settings.VERTEX_MAX_UNUSED_KEYS
     if KeyShare.objects.filter(user=user, gid=None).count() >= most:
         text = f"this user has {most} keys without a share: generate or join with one of them instead"
@@ -55,11 +52,11 @@ def key_create(*, operation_id: UUID) -> KeyShare | None:
 
 
 def _create(operation: Operation, user: ApiUser, identity: PartyIdentity) -> KeyShare:
-    arguments = operation.arguments or {"scheme": operation.action.partition(".")[0]}  # release 24741f1 stored none
+    arguments = operation.arguments or {"scheme": operation.action.partition(".")[0]}  # a stored call may have none
     scheme, name = arguments["scheme"], arguments.get("name", "")
     policy = user.default_policy_id
     key = KeyShare(user=user, identity=identity, scheme=scheme, name=name, policy_id=policy)
-    insert(key)
+    queries.insert_key_later(key)
     result = {"key_id": str(key.id), "keygen_id": keygen_id(key)}
     operations.finish(operation_id=operation.id, result=result)
     data = {"scheme": scheme, "name": name, "keygen_id": result["keygen_id"]}

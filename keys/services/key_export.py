@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from audit import services as audit
 from keys.caller import check_caller
-from keys.calls import operations
+from keys.calls import answers, operations
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.waiting import end_if_refused
@@ -116,7 +116,7 @@ class ExportHandler(SessionHandler):
         answer: dict[str, Any] = {}
         if result is not None and session.operation_id:
             public, secret = bytes.fromhex(session.params["answer_to"]), {"private_key": result.reveal().hex()}
-            answer = operations.seal_answer(session.operation_id, secret, public=public)
+            answer = answers.seal_answer(session.operation_id, secret, public=public)
         with transaction.atomic():
             lease.update(state=ProtocolSession.State.DONE, finished_at=timezone.now(), lease_until=None)
             if session.operation_id:

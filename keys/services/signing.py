@@ -1,59 +1,27 @@
-"""Requests for signatures, and the handler of signing sessions.
-
-If a session fails after its protocol has begun, no worker runs it again. The client must repeat the call.
-"""
+"""Requests for signatures, in `web`: their checks, and their end after a timeout. Workers run `sign_handler`."""
 
 import hashlib
 from dataclasses import dataclass
-from datetime import timedelta
-from typing import Any, ClassVar
+from typing import Any
 from uuid import UUID
 
-from django.db import IntegrityError, transaction
-from django.utils import timezone
-
-from audit import services as audit
-from keys.caller import check_api_key
-from keys.calls import operations
+from keys.calls import abandoned
 from keys.message_digest import digest_of
-from keys.models import ApiUser, KeyShare, Operation, PairState, ProtocolSession
-from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
+from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
+from keys.policies.check import policy_check
 from keys.policies.counts import Planned
 from keys.policies.payments import payment_params
 from keys.policies.request import plain
-from keys.policies.waiting import end_if_refused
 from keys.selectors import key_of
-from keys.sessions.handler import SessionHandler
-from keys.sessions.lease import Lease
+from keys.services.sign_handler import RELEASED
 from keys.sessions.rooms import Room, group_of
-from keys.sessions.services import running_fields, session_cancel, session_open
+from keys.sessions.services import session_cancel, session_open
 from keys.sessions.signing_requests import (
-    batch_answer,
-    batch_of,
-    digests_for_log,
-    is_batch,
-    items_of,
     may_be_signed_error,
-    params_without_messages,
-    request_of,
-    signature_answer,
 )
-from keys.shares.bans import ban, is_banned
-from keys.shares.identities import identity_open
 from keys.shares.permissions import require
-from keys.shares.storage import pairs_open, share_open
-from keys.stopping import check_running
-from mpc.batch import batch_sign
-from mpc.errors import Abort, Blame, CheckFailed
-from mpc.frost.signing import frost_sign
-from mpc.protocol import Checkpoint, Protocol, Release, Rng
 from mpc.schemes import scheme_of
-from mpc.sign import ClaimSid, PairCheck, SignRequest, sign
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute, fetch, select
-
-RELEASED = 4  # value of a session's `round` once its signature share may have been sent
-_LOCKED_SHARE = "SELECT {share:-sealed_share-parties-erasure} FROM keys_keyshare share WHERE id = %s FOR NO KEY UPDATE"
 
 
 @dataclass(frozen=True)
@@ -101,95 +69,6 @@ def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room
     )
 
 
-class SignHandler(SessionHandler):
-    name: ClassVar[str] = "sign"
-    queue: ClassVar[str] = "sign"
-    durable: ClassVar[bool] = False
-    time_limit: ClassVar[timedelta] = timedelta(seconds=30)
-
-    def can_begin(self, session: ProtocolSession) -> bool:
-        """Return whether no rule server must approve the signature."""
-        return not any(_needs_servers(item) for item in items_of(session))
-
-    def begin_to_wait(self, session: ProtocolSession) -> None:
-        end_if_refused(session)
-
-    def begin(self, session: ProtocolSession) -> bool:
-        """Ask rule servers to approve the signature, now that all signers have joined.
-
-        In a batch, a request that is refused fails, and the others go on.
-        """
-        asked = [item for item in items_of(session) if _needs_servers(item)]
-        for item in asked:
-            try:
-                item["permit"] = ask_rule_servers(_permit(session, item), by_worker=True).to_data()
-            except ApiError as error:
-                if not is_batch(session):
-                    raise
-                item |= {"error": error.body}
-        return bool(asked)  # otherwise nothing must be stored now, because the new state is stored with the sid
-
-    def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[Any]:
-        key = session.share
-        require(key, "sign")
-        me, share = identity_open(key.identity), share_open(key)
-        pairs = pairs_open(key) if scheme_of(key.scheme).pairwise else {}
-        if is_batch(session):
-            return batch_sign(me, share, pairs, batch_of(session), rng)
-        request = request_of(session, session.params)
-        if isinstance(request, SignRequest):
-            return sign(me, share, pairs, request, rng)
-        return frost_sign(me, share, request, rng)
-
-    def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
-        if isinstance(checkpoint, ClaimSid):
-            return begin(session, lease, checkpoint.sid)
-        if isinstance(checkpoint, PairCheck):
-            return pair_check(session.share, checkpoint)
-        if isinstance(checkpoint, Release):
-            return release(session, lease, checkpoint)
-        return super().checkpoint(session, lease, checkpoint)
-
-    def error(self, session: ProtocolSession, error: ApiError) -> ApiError:
-        """Return the error that the caller gets.
-
-        It is `may_be_signed` once this party's signature share may have been sent, because another party may then be
-        able to finish the signature.
-        """
-        why = error.message.removesuffix("; nothing was changed")
-        return may_be_signed_error([session], why) if session.round == RELEASED else error
-
-    def finish(self, session: ProtocolSession, lease: Lease, result: Any) -> None:
-        batch = is_batch(session)
-        results = list(result) if batch else [result]
-        missed = [index for index, each in enumerate(results) if isinstance(each, Abort)]
-        signed = [index for index in range(len(results)) if index not in missed]
-        with transaction.atomic():
-            lease.update(
-                later=session.operation_id is not None,
-                state=ProtocolSession.State.DONE,
-                finished_at=timezone.now(),
-                lease_until=None,
-                params=params_without_messages(session),
-            )
-            if session.operation_id:
-                answer = batch_answer(session, results) if batch else signature_answer(result)
-                operations.finish(operation_id=session.operation_id, result=answer)
-            audit.record_each(
-                action="sign.done", actor="system", subject=str(session.share_id), data=digests_for_log(session, signed)
-            )
-            audit.record_each(
-                action="sign.failed",
-                actor="system",
-                subject=str(session.share_id),
-                data=digests_for_log(session, missed),
-            )
-
-    def handle_failure(self, session: ProtocolSession) -> bool:
-        ProtocolSession.objects.filter(id=session.id).update(params=params_without_messages(session))
-        return False
-
-
 def signing_cancel(operation_id: UUID) -> None:
     """End the sessions of a call or batch that timed out, if no worker has begun them.
 
@@ -207,7 +86,7 @@ def signing_unfinished_error(operation_id: UUID) -> ApiError:
 
     This is `may_be_signed`, unless a request has not begun yet. That error would not list its digest.
     """
-    if operations.not_begun(operation_id).exists():
+    if abandoned.not_begun(operation_id).exists():
         return ApiError("not_ready", f"the call is still starting, and may sign: see /operations/{operation_id}")
     sessions = ProtocolSession.objects.filter(operation_id__in=_with_parts(operation_id)).order_by("created_at")
     begun = [session for session in sessions if session.finished_at is None or session.round == RELEASED]
@@ -216,80 +95,3 @@ def signing_unfinished_error(operation_id: UUID) -> ApiError:
 
 def _with_parts(operation_id: UUID) -> list[UUID]:
     return [operation_id, *Operation.objects.filter(parent=operation_id).values_list("id", flat=True)]
-
-
-def begin(session: ProtocolSession, lease: Lease, sid: bytes) -> None:
-    """Record the session id (sid) of a signature. Raise Abort if this share has used the id before.
-
-    Two signatures with one sid could reveal the key (cryptography.md, section 2). This also fails if the session
-    already has an id. So two workers can't both sign in one session.
-    """
-    reason = "this share was used with this session id (sid) before"
-    try:
-        lease.update("sid IS NULL", **running_fields(session), sid=sid)
-    except IntegrityError as error:
-        raise Abort(reason) from error
-    # Read `UsedSid` only after the update. `keys/retention.py` moves the ids of old sessions to that table. If it is
-    # moving the same id now, the update waits until the move is committed.
-    used = "SELECT FROM keys_usedsid WHERE share_id = %s AND sid = %s"
-    if execute(used, [session.share_id, sid]):
-        raise Abort(reason)
-    session.sid = sid
-
-
-def pair_check(key: KeyShare, check: PairCheck) -> Any:
-    """Check a counterparty's messages in the oblivious-transfer extension (cryptography.md, section 5).
-
-    A failed check bans the counterparty. The ban is committed before this party sends anything else. The row's lock
-    allows only one check at a time. With parallel checks, the counterparty could guess at this party's secret several
-    times before the ban.
-    """
-    with transaction.atomic():
-        row = next(iter(_pairs(key, [check.peer], lock=True)), None)
-        if row is None or is_banned(row):
-            raise Abort("this counterparty is banned: an operator must lift the ban, then the key needs a refresh")
-        try:
-            verified = check.verify()
-        except CheckFailed as failure:
-            ban(row, reason=failure.check)
-            verdict = failure
-        else:
-            transaction.set_rollback(True)  # nothing was changed, and a roll-back doesn't wait for the disk
-            return verified
-    raise Blame({check.peer}, f"round 1: the {verdict.check} check failed", ban=True) from verdict
-
-
-def _pairs(key: KeyShare, peers: list[bytes], *, lock: bool = False) -> list[PairState]:
-    """Return the rows of these counterparties without their secrets. With ``lock``, lock them until the commit."""
-    condition = "share_id = %s AND peer = ANY(%s)" + " FOR UPDATE" * lock
-    return select(PairState, condition, [key.id, peers], without="sealed")
-
-
-def _needs_servers(item: dict[str, Any]) -> bool:
-    """Return whether rule servers must approve a request. Earlier versions of Vertex stored none with `servers`."""
-    return "error" not in item and item["permit"].get("servers", True)
-
-
-def _permit(session: ProtocolSession, item: dict[str, Any]) -> Permit:
-    return Permit.from_data(session.share, item["permit"])
-
-
-def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None:
-    """Check for the last time that this party may send its signature share, and record the permission.
-
-    From now on the signature counts for the limits of policies.
-    """
-    with denials_recorded(), transaction.atomic():
-        [(key,)] = fetch(_LOCKED_SHARE, [session.share_id], share=KeyShare)
-        require(key, "sign")
-        check_api_key(session.operation)
-        asked = items_of(session)
-        use_permits([Permit.from_data(key, asked[index]["permit"]) for index in checkpoint.items])
-        if checkpoint.peers and any(map(is_banned, _pairs(key, list(checkpoint.peers)))):
-            raise Abort("a signer was banned by another session meanwhile")
-        if session.sid != checkpoint.sid:  # only ECDSA has recorded it before
-            begin(session, lease, checkpoint.sid)
-        lease.update(f"round <> {RELEASED}", later=True, round=RELEASED)
-        event_data = digests_for_log(session, checkpoint.items)
-        audit.record_each(action="sign.released", actor="system", subject=str(key.id), data=event_data)
-        check_running()

@@ -191,7 +191,7 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     for each in family:  # the loop also visits the ids that it appends
         made = ApiKey.objects.filter(issued_to=MADE_WITH + each).exclude(public_id=caller)
         family += made.values_list("public_id", flat=True)
-    with audit.recorded_last():  # a signature locks its API key, and then the log
+    with audit.recorded_last():  # write events last, as signing does, to avoid deadlocks
         for each in family:
             if ApiKey.objects.filter(public_id=each, revoked_at=None).update(revoked_at=timezone.now()):
                 end_sessions_of_token(each)

@@ -113,7 +113,7 @@ _WITHIN_LIMIT = """
                        = (SELECT user_id FROM keys_keyshare WHERE id = session.share_id)))
 """
 # The claim of a signature doesn't wait for the disk. If the database crashes, two workers may thus get the same fence.
-# Only one of them can store a sid (`signing.begin`), and that commit also makes the claim durable.
+# Only one of them can store a sid (`sign_handler.begin`), and that commit also makes the claim durable.
 _CLAIM = """
     WITH claimed AS (
         UPDATE keys_protocolsession AS session

@@ -10,8 +10,6 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys import clock
-from keys.accounts.tokens import principal_in
-from keys.calls import operations
 from keys.models import ApiKey, ApiUser, KeyShare
 from keys.request_fields import PageSerializer
 from keys.selectors import fields_of, public_key_hex, users_with_counts
@@ -31,7 +29,8 @@ from keys.serializers.people import (
     UserSerializer,
 )
 from keys.services import users
-from keys.views.base import AdminView, ReaderView, body_or_query, paged, valid
+from keys.views.authentication import principal_in
+from keys.views.base import AdminView, ReaderView, body_or_query, paged, run_call_now, valid
 from vertex.errors import get_or_refuse
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, refuses
 
@@ -55,7 +54,7 @@ class CreateUser(AdminView):
             )
             return {"api_key": token, "user_id": str(user.id)}, {"user_id": str(user.id)}
 
-        return operations.run_now(request, action="create-user", make=make)
+        return run_call_now(request, action="create-user", make=make)
 
 
 class GenerateApiKey(AdminView):
@@ -88,7 +87,7 @@ def make_api_key(request: Request, action: str, user_id: UUID, life: int | None)
         public = {"user_id": str(user_id)} | ({"expires_at": key.expires_at.isoformat()} if key.expires_at else {})
         return {"api_key": token, **public}, public
 
-    return operations.run_now(request, action=action, make=make)
+    return run_call_now(request, action=action, make=make)
 
 
 class ListUsers(ReaderView):

@@ -12,13 +12,13 @@ from rest_framework.response import Response
 from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer
-from keys.accounts.tokens import principal_in
 from keys.policies.as_approval import STATES, approval_of, approvals
 from keys.policies.request import ACTIONS
 from keys.request_fields import PageSerializer
 from keys.selectors import seen_by
 from keys.serializers.answer_fields import Hex
 from keys.serializers.people import DecisionSerializer
+from keys.views.authentication import principal_in
 from keys.views.base import AdminView, ApiView, paged, valid
 from vertex.errors import ApiError
 from vertex.openapi import refuses

@@ -11,13 +11,13 @@ from rest_framework.response import Response
 
 from audit import selectors
 from keys import vertex_identity
-from keys.calls import operations, worker_calls
+from keys.calls import worker_calls
 from keys.models import Operation
 from keys.selectors import fields_of
 from keys.serializers.answers import EventListAnswer, HeadAnswer
 from keys.serializers.people import EventsSerializer
 from keys.services.audit_head import head_data
-from keys.views.base import ApiView, ReaderView, valid
+from keys.views.base import ApiView, ReaderView, perform_call, valid
 from vertex.errors import ApiError
 from vertex.openapi import PREFER, Accepted, refuses
 
@@ -68,7 +68,7 @@ class Head(ReaderView):
         def start(operation: Operation, deadline: datetime) -> None:
             worker_calls.send_to_worker(operation, task="keys.audit_head", arguments={})
 
-        return operations.perform(request, action="audit.head", start=start)
+        return perform_call(request, action="audit.head", start=start)
 
 
 class IdentityPubkey(ApiView):

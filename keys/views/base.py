@@ -1,4 +1,4 @@
-"""Helpers that many views share."""
+"""Helpers that many views share. They turn a request into a `Call`, and its answer into a response."""
 
 from collections.abc import Callable, Mapping
 from datetime import datetime
@@ -7,6 +7,7 @@ from typing import Any, TypeVar, cast
 from urllib.parse import urlencode
 from uuid import UUID
 
+from django.conf import settings
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest, HttpResponseBase
 from rest_framework.request import Request
@@ -14,19 +15,22 @@ from rest_framework.response import Response
 from rest_framework.serializers import Serializer
 
 from audit.services import OperatorAnswer
-from keys.accounts.tokens import principal_in, user_in
-from keys.calls import operations
+from keys.calls import performing
+from keys.calls.answers import Answer, Pending
+from keys.calls.call import NO_WAIT, Call, Preference, call_digest
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation
 from keys.request_fields import PageSerializer, stray_in_uuid
 from keys.selectors import READERS, page_after
 from keys.sessions.rooms import Room
 from keys.sessions.services import report_refusal, session_cancel
+from keys.views.authentication import principal_in, user_in
 from keys.views.invalid_calls import report_invalid_call
 from keys.views.refusals import RecordingView
 from keys.views.request_check import check_request
 from vertex.auth import IsAdmin, IsUser
 from vertex.errors import ApiError
+from vertex.requests import request_id
 
 M = TypeVar("M", bound=Model | dict[str, Any])
 
@@ -92,7 +96,7 @@ class ProtocolCall(RoomCall):
         fields: dict[str, Any],
         *,
         cancel: Callable[[UUID], object] = session_cancel,
-        unfinished: Callable[[UUID], ApiError] = operations.unfinished_error,
+        unfinished: Callable[[UUID], ApiError] = performing.unfinished_error,
         answer_key: AnswerKey | None = None,
     ) -> Response:
         """Join the room, and answer once the protocol has ended.
@@ -106,9 +110,75 @@ class ProtocolCall(RoomCall):
                 start(user=user_in(request), operation=operation, scheme=self.scheme, room=room, **fields)
 
         name = f"{self.scheme}.{action}"
-        return operations.perform(
+        return perform_call(
             request, action=name, start=begin, cancel=cancel, unfinished=unfinished, answer_key=answer_key
         )
+
+
+def perform_call(
+    request: Request,
+    *,
+    action: str,
+    start: Callable[[Operation, datetime], None],
+    cancel: Callable[[UUID], object] = lambda operation_id: None,
+    unfinished: Callable[[UUID], ApiError] = performing.unfinished_error,
+    answer_key: AnswerKey | None = None,
+) -> Response:
+    """Answer a request whose work a worker finishes. `performing.perform` describes the arguments."""
+    call = _call_in(request, action, preference_in(request))
+    return _response(performing.perform(call, start=start, cancel=cancel, unfinished=unfinished, answer_key=answer_key))
+
+
+def run_call_now(request: Request, *, action: str, make: performing.Make) -> Response:
+    """Answer a request whose work needs no worker. `performing.run_now` describes ``make``."""
+    return _response(performing.run_now(_call_in(request, action, NO_WAIT), make=make))
+
+
+def preference_in(request: Request) -> Preference:
+    """Return the content of the `Prefer` header (`respond-async, wait=<seconds>`), limited by the settings.
+
+    Other preferences are ignored. Raises ApiError `bad_request_params` if `wait` is not a positive whole number.
+    """
+    parts = [part.strip().lower() for part in request.META.get("HTTP_PREFER", "").split(",")]
+    respond_async = "respond-async" in parts
+    limit: float = settings.VERTEX_ASYNC_TIMEOUT if respond_async else settings.VERTEX_SYNC_TIMEOUT
+    for part in parts:
+        name, _, value = part.partition("=")
+        if name.strip() == "wait":
+            value = value.strip()
+            if not (value.isascii() and value.isdigit() and len(value) < 10 and int(value)):
+                raise ApiError("bad_request_params", "Prefer: wait= must be a whole number of seconds, at least 1")
+            limit = min(limit, int(value))
+    return Preference(respond_async, limit)
+
+
+def _call_in(request: Request, action: str, preference: Preference) -> Call:
+    principal, key = principal_in(request), request.META.get("HTTP_IDEMPOTENCY_KEY")
+    return Call(
+        caller=principal.actor,
+        action=action,
+        time=principal.time,
+        preference=preference,
+        user=principal.user,
+        token=principal.token_id or "",
+        idempotency_key=key,
+        digest=None if key is None else _digest(request, action),
+        request_id=request_id(),
+    )
+
+
+def _digest(request: Request, action: str) -> bytes:
+    # The body of a GET has no meaning, so it is ignored.
+    data: Any = {} if request.method == "GET" else request.data
+    body = data if isinstance(data, dict) else list(data)
+    return call_digest(action, body, query=list(request.query_params.lists()), path=request.parser_context["kwargs"])
+
+
+def _response(answer: Answer | Pending) -> Response:
+    if isinstance(answer, Answer):
+        return Response(answer.body, status=answer.status)
+    headers = {"Location": f"/operations/{answer.operation_id}", "Preference-Applied": "respond-async"}
+    return Response({"operation_id": str(answer.operation_id)}, status=202, headers=headers)
 
 
 def valid(serializer: type[Serializer[Any]], data: Any) -> dict[str, Any]:

@@ -10,7 +10,6 @@ from rest_framework.response import Response
 from audit import services as audit
 from audit.models import Decision
 from keys import stopping
-from keys.accounts.tokens import principal_in
 from keys.models import Stop
 from keys.policies.as_approval import approval_of, approvals
 from keys.request_fields import PageSerializer
@@ -18,6 +17,7 @@ from keys.selectors import fields_of, seen_by
 from keys.serializers.decisions import DecisionDetailAnswer, DecisionListAnswer, ReasonSerializer, StopAnswer
 from keys.serializers.people import DecisionSerializer
 from keys.views.approvals import ApprovalAnswer
+from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, ReaderView, operator_answer, paged, valid
 from vertex.errors import ApiError
 from vertex.openapi import refuses

@@ -6,8 +6,6 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.accounts.tokens import user_in
-from keys.calls import operations
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation
 from keys.serializers.exports import (
@@ -22,7 +20,8 @@ from keys.services.expected_key import after_comparison
 from keys.services.key_export import export_request
 from keys.services.key_import import import_request, importer_request
 from keys.shares.permissions import possible_errors
-from keys.views.base import ProtocolCall, UserView, parse_key_id, valid
+from keys.views.authentication import user_in
+from keys.views.base import ProtocolCall, UserView, parse_key_id, perform_call, valid
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, protocol_call, refuses
 
 _IMPORT_REFUSALS = (
@@ -95,4 +94,4 @@ class BackupExport(UserView):
                 answer_to=answer_key.public,
             )
 
-        return operations.perform(request, action=f"{self.scheme}.backup", start=start, answer_key=answer_key)
+        return perform_call(request, action=f"{self.scheme}.backup", start=start, answer_key=answer_key)

@@ -9,10 +9,10 @@ from django.db import Error as DatabaseError
 from rest_framework.exceptions import APIException, ValidationError
 from rest_framework.request import Request
 
-from keys.accounts.tokens import principal_in
 from keys.request_fields import StrictUUIDField
 from keys.sessions.refusals import send_refusal
 from keys.sessions.rooms import Room, RoomRefused
+from keys.views.authentication import principal_in
 from vertex.errors import ApiError
 
 _INVALID = ("bad_request_params", "batch_too_large")

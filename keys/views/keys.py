@@ -9,7 +9,6 @@ from rest_framework.response import Response
 
 from audit.services import decide
 from keys import selectors
-from keys.accounts.tokens import principal_in, user_in
 from keys.models import KeyShare
 from keys.receipts.receipts import Bundle
 from keys.request_fields import PageSerializer
@@ -28,6 +27,7 @@ from keys.services import keygen_receipts, reactivation
 from keys.services.create import key_rename
 from keys.shares import bans
 from keys.shares.permissions import possible_errors, require
+from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, OperatorDecision, UserView, operator_answer, paged, parse_key_id, valid
 from mpc.frost.keys import signing_key
 from mpc.schemes import scheme_of

@@ -8,12 +8,12 @@ from rest_framework.generics import get_object_or_404
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.accounts.tokens import principal_in
-from keys.calls.operations import public_result
+from keys.calls.answers import public_result
 from keys.models import Operation
 from keys.request_fields import PageSerializer
 from keys.selectors import fields_of, seen_by
 from keys.serializers.answers import OperationAnswer, OperationListAnswer
+from keys.views.authentication import principal_in
 from keys.views.base import ApiView, paged
 from vertex.openapi import refuses
 

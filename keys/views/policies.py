@@ -10,8 +10,7 @@ from rest_framework.serializers import Serializer
 
 from audit.models import Decision
 from keys import selectors
-from keys.accounts.tokens import principal_in
-from keys.calls import operations
+from keys.calls import performing
 from keys.models import Policy, Rule
 from keys.policies import attaching, editing, received_rules
 from keys.policies.check import explain
@@ -35,7 +34,8 @@ from keys.serializers.policies import (
     RuleOfPolicySerializer,
     RulesAnswer,
 )
-from keys.views.base import AdminView, ApiView, ReaderView, body_or_query, valid
+from keys.views.authentication import principal_in
+from keys.views.base import AdminView, ApiView, ReaderView, body_or_query, run_call_now, valid
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, Waiting, refuses
 
 
@@ -67,7 +67,7 @@ class NewRow(AdminView):
             answer = {name: str(service(**fields, actor=principal_in(request).actor).id)}
             return answer, answer
 
-        return operations.run_now(request, action=request.path_info.rstrip("/").rpartition("/")[2], make=made)
+        return run_call_now(request, action=request.path_info.rstrip("/").rpartition("/")[2], make=made)
 
 
 class AddExternalRule(NewRow):
@@ -240,7 +240,7 @@ class Evaluate(ApiView):
         asked = fields["request"]
         if fields["action"] == "sign":
             asked |= valid(EvaluatedSignSerializer, asked)
-        with operations.waiting_places.take(principal_in(request).actor):  # rule servers may answer slowly
+        with performing.waiting_places.take(principal_in(request).actor):  # rule servers may answer slowly
             found = explain(key=key, action=fields["action"], fields=asked)
         results = [
             {

@@ -5,8 +5,7 @@ from datetime import datetime
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.accounts.tokens import user_in
-from keys.calls import operations, worker_calls
+from keys.calls import worker_calls
 from keys.models import Operation
 from keys.policies.admission import check_new_key
 from keys.serializers.answers import (
@@ -33,7 +32,8 @@ from keys.services.batch_signing import batch_request
 from keys.services.keygen import keygen_request
 from keys.services.signing import sign_request, signing_cancel, signing_unfinished_error
 from keys.shares.permissions import possible_errors
-from keys.views.base import ProtocolCall, RoomCall, UserView, valid
+from keys.views.authentication import user_in
+from keys.views.base import ProtocolCall, RoomCall, UserView, perform_call, valid
 from vertex.openapi import Empty, protocol_call
 
 SIGN_REFUSALS = (
@@ -57,7 +57,7 @@ class Create(UserView):
             check_new_key(user_in(request), self.scheme)
             worker_calls.send_to_worker(operation, task="keys.key_create", arguments=arguments)
 
-        return operations.perform(request, action=f"{self.scheme}.create", start=start)
+        return perform_call(request, action=f"{self.scheme}.create", start=start)
 
 
 class Keygen(ProtocolCall):
@@ -138,7 +138,7 @@ class BatchSign(RoomCall):
             user = user_in(request)
             batch_request(user=user, operation=operation, scheme=self.scheme, requests=requests, deadline=deadline)
 
-        return operations.perform(
+        return perform_call(
             request,
             action=f"{self.scheme}.batch-sign",
             start=start,

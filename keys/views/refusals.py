@@ -12,7 +12,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from audit import services as audit
-from keys.accounts.tokens import principal_in
+from keys.views.authentication import principal_in
 from vertex.authority import documented
 from vertex.errors import ApiError
 

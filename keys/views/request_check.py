@@ -136,7 +136,7 @@ def _key_meant(key: str) -> str:
 
 @lru_cache(maxsize=64)
 def _check_preferences(header: str) -> None:
-    """Refuse a preference that is like one of the vertex's, but that `operations.preference` would ignore."""
+    """Refuse a preference that is like one of the vertex's, but that `base.preference_in` would ignore."""
     for part in map(str.strip, header.split(",")):
         if part == "respond-async" or part.partition("=")[0].strip() == "wait":
             continue

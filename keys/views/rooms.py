@@ -7,11 +7,10 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.calls import operations
 from keys.serializers.answers import RoomAnswer
 from keys.serializers.calls import CreateRoomSerializer
 from keys.sessions.relays import relay, resolve
-from keys.views.base import ApiView, valid
+from keys.views.base import ApiView, run_call_now, valid
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, refuses
@@ -31,7 +30,7 @@ class CreateRoom(ApiView):
             return room, room
 
         # Store the room's id before asking the relay. A repeated call then creates the same room, not a second one.
-        response = operations.run_now(request, action="create-room", make=make)
+        response = run_call_now(request, action="create-room", make=make)
         try:
             relay(resolve(None)).put_room(response.data["room_uuid"], room_size=size)
         except (RelayRefused, RelayUnavailable) as error:

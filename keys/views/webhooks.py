@@ -8,8 +8,6 @@ from rest_framework.generics import get_object_or_404
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.accounts.tokens import principal_in
-from keys.calls import operations
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.request_fields import PageSerializer
 from keys.selectors import READERS, fields_of
@@ -20,7 +18,8 @@ from keys.serializers.webhooks import (
     WebhookListAnswer,
     WebhookSerializer,
 )
-from keys.views.base import ApiView, paged, valid
+from keys.views.authentication import principal_in
+from keys.views.base import ApiView, paged, run_call_now, valid
 from keys.webhooks import endpoints
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, Text, refuses
@@ -91,7 +90,7 @@ class Webhooks(WebhookView):
             )
             return {**_shown(endpoint), "secret": secret}, _shown(endpoint)
 
-        return operations.run_now(request, action="webhook.create", make=make)
+        return run_call_now(request, action="webhook.create", make=make)
 
 
 class Webhook(WebhookView):

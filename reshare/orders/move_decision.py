@@ -11,7 +11,6 @@ from uuid import UUID
 import msgspec
 from django.db import transaction
 from django.utils import timezone
-from rest_framework.exceptions import ValidationError
 
 from audit import services as audit
 from audit.models import Decision
@@ -20,7 +19,7 @@ from keys.models import Rule
 from keys.policies.received_rules import rules_attach_before_joining
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.moves import confirm_deletions, leave_out_changed
-from vertex.errors import ApiError, as_api_error, get_or_refuse
+from vertex.errors import ApiError, get_or_refuse
 from vertex_input.repeated_rules import RepeatedRules
 
 _LISTED = 20  # maximum number of keys that a fact names
@@ -119,8 +118,8 @@ def _attach_policies(move: Move, actor: str) -> None:
         about, policies = f"move {move.id} {number}", list(map(rules.whole, keys[0].facts["received_policies"]))
         try:
             rules_attach_before_joining(about=about, received=policies, keys=shares, made=made, actor=actor)
-        except (ApiError, ValidationError) as error:
-            reason = f"this vertex can't use the key's policies: {as_api_error(error).message}"
+        except ApiError as error:
+            reason = f"this vertex can't use the key's policies: {error.message}"
             move.keys.filter(share__in=shares).update(refused=reason[:300])
 
 

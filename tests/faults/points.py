@@ -161,12 +161,12 @@ SITES = {
         Site("keygen active", "keys.services.keygen:keygen_advance", _kept),
         # Steps of a signature, in their order.
         Site("queued", "keys.sessions.signature_queue:push", _queued, WEB),
-        Site("answer awaited", "keys.calls.operations:wait_for", _call, WEB),
+        Site("answer awaited", "keys.calls.wakes:wait_for", _call, WEB),
         Site("room joined", "keys.sessions.worker:_join", _kind),
-        Site("sid stored", "keys.services.signing:begin", _kind),
-        Site("released", "keys.services.signing:release", _kind),
-        Site("signature stored", "keys.services.signing:SignHandler.finish", _method),
-        Site("view woken", "keys.calls.operations:wake", _call),
+        Site("sid stored", "keys.services.sign_handler:begin", _kind),
+        Site("released", "keys.services.sign_handler:release", _kind),
+        Site("signature stored", "keys.services.sign_handler:SignHandler.finish", _method),
+        Site("view woken", "keys.calls.wakes:wake", _call),
     )
 }
 

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from audit.models import Decision
 from keys import retention
-from keys.calls import operations
+from keys.calls import operations, queries
 from keys.models import (
     ApiKey,
     KeyShare,
@@ -24,7 +24,7 @@ from keys.models import (
     WebhookDelivery,
     WebhookEndpoint,
 )
-from keys.services import signing, users
+from keys.services import sign_handler, users
 from keys.sessions.lease import Lease
 from keys.sessions.services import room_full
 from mpc.errors import Abort
@@ -41,7 +41,7 @@ def retention_times(settings: Any) -> None:
 
 
 def begin(session: ProtocolSession, sid: bytes) -> None:
-    signing.begin(session, Lease(session.id, 0), sid)
+    sign_handler.begin(session, Lease(session.id, 0), sid)
 
 
 def old_operation(api: Api, *, seconds: float | None, state: str = "done", **fields: Any) -> Operation:
@@ -124,14 +124,14 @@ def test_idempotency_key_can_be_reused_after_its_operation_was_deleted(admin: Ap
 def test_call_succeeds_if_its_idempotency_key_is_deleted_meanwhile(admin: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     admin.call("GET /admin/create-user?name=x", idempotency_key="k")
     [old] = Operation.objects.all()
-    make = operations.insert_if_new
+    make = queries.insert_operation_if_new
 
     def create_and_delete_old(*args: Any, **named: Any) -> Any:
         made = make(*args, **named)
         Operation.objects.filter(id=old.id).delete()
         return made
 
-    monkeypatch.setattr(operations, "insert_if_new", create_and_delete_old)
+    monkeypatch.setattr(queries, "insert_operation_if_new", create_and_delete_old)
     assert admin.call("GET /admin/create-user?name=y", idempotency_key="k").status_code == 200
     assert remaining_operations().isdisjoint({old.id})
 

@@ -40,7 +40,7 @@ from keys.models import (
 from keys.names import party_name
 from keys.receipts import audit_heads, receipts
 from keys.receipts.storage_proofs import prove_possession
-from keys.services import backup, create, key_export, keygen, signing, users
+from keys.services import backup, create, key_export, keygen, sign_handler, users
 from keys.sessions import services as sessions
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
@@ -209,12 +209,12 @@ def share_active() -> Act:
 
 def sign_released() -> Act:
     running = session("sign", new_share())
-    return lambda: signing.release(running, Lease(running.id, 0), Release(bytes(32), ()))
+    return lambda: sign_handler.release(running, Lease(running.id, 0), Release(bytes(32), ()))
 
 
 def sign_done() -> Act:
     running = session("sign", new_share(), operation=operation())
-    return lambda: signing.SignHandler().finish(running, Lease(running.id, 0), Signature(1, 1, 0))
+    return lambda: sign_handler.SignHandler().finish(running, Lease(running.id, 0), Signature(1, 1, 0))
 
 
 def key_exported() -> Act:
@@ -248,12 +248,12 @@ def share_restored() -> Act:
 def request_not_signed() -> Act:
     params = {"items": [{"digest": "11" * 32, "path": []}]}
     running = session("sign", new_share(), operation=operation(), params=params)
-    return lambda: signing.SignHandler().finish(running, Lease(running.id, 0), (Abort("it was not asked for"),))
+    return lambda: sign_handler.SignHandler().finish(running, Lease(running.id, 0), (Abort("it was not asked for"),))
 
 
 def pair_banned() -> Act:
     running = session("sign", new_share())
-    return lambda: signing.SignHandler().record_bans(running, Blame({public("b")}, "a check failed", ban=True))
+    return lambda: sign_handler.SignHandler().record_bans(running, Blame({public("b")}, "a check failed", ban=True))
 
 
 def decision_proposed() -> Act:

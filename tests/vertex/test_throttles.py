@@ -68,7 +68,7 @@ def test_two_api_keys_of_a_user_have_separate_limits(admin: Api, alice: Api) -> 
 def test_throttled_call_does_nothing(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     for _ in range(3):
         alice.call("GET /keys")
-    monkeypatch.setattr("keys.calls.operations.perform", None)
+    monkeypatch.setattr("keys.calls.performing.perform", None)
     assert error_of(alice.call("GET /ecdsa/create")) == TOO_MANY
 
 

@@ -7,7 +7,7 @@ from uuid import UUID
 import pytest
 
 from keys import clock
-from keys.calls import abandoned, operations, worker_calls
+from keys.calls import abandoned, worker_calls
 from keys.models import Operation, ProtocolSession
 from keys.sessions.sweep import sweep
 from tests.life import Vertex
@@ -80,13 +80,13 @@ def test_call_with_a_session_or_parts_is_not_abandoned(vertex: Vertex) -> None:
 def test_call_that_begins_while_the_sweep_looks_at_it_goes_on(
     vertex: Vertex, monkeypatch: pytest.MonkeyPatch, stored: dict[str, Any]
 ) -> None:
-    operation, fail = stored_call(vertex, LONG), operations.fail_if_not_begun
+    operation, fail = stored_call(vertex, LONG), abandoned.fail_if_not_begun
 
     def begin_first(operation_id: UUID) -> bool:
         Operation.objects.filter(id=operation_id).update(**stored)
         return fail(operation_id)
 
-    monkeypatch.setattr(operations, "fail_if_not_begun", begin_first)
+    monkeypatch.setattr(abandoned, "fail_if_not_begun", begin_first)
     assert abandoned.end_abandoned_calls() == 0
     assert Operation.objects.get(id=operation.id).state == State.PENDING
 

@@ -14,7 +14,7 @@ import pytest
 import redis
 from django.utils import timezone
 
-from keys.calls import operations, worker_calls
+from keys.calls import operations, performing, wakes, worker_calls
 from keys.calls.waiting_places import WaitingPlaces
 from keys.models import Operation
 from tests.api import Api, error_of
@@ -72,8 +72,8 @@ def test_call_is_answered_although_the_worker_died_before_it_woke_the_view(
     alice: Api, queued: list[str], monkeypatch: pytest.MonkeyPatch, settings: Any
 ) -> None:
     settings.VERTEX_SYNC_TIMEOUT = 3600.0  # so the test hangs if the view waits for the end of this time
-    monkeypatch.setattr(operations, "_READ_AGAIN", 0.2)
-    monkeypatch.setattr(operations, "wake", Mock())
+    monkeypatch.setattr(wakes, "READ_AGAIN", 0.2)
+    monkeypatch.setattr(wakes, "wake", Mock())
     answers: list[Any] = []
 
     def finish() -> None:
@@ -105,7 +105,7 @@ def test_all_waiting_calls_receive_the_result(
     assert [(answer.status_code, answer.json()) for answer in answers] == [expected] * 3
     operation = Operation.objects.get()
     assert queued == [str(operation.id)]
-    name = operations._wake_list(operation.id)
+    name = wakes._wake_list(operation.id)
     assert 0 < liveness.connection().ttl(name) <= 600
     # A call that arrives after the operation has ended is answered immediately.
     late = alice.call(CREATE, **headers)
@@ -127,8 +127,8 @@ def test_cancelled_call_returns_the_error_of_its_cancellation(
     def cancel(operation_id: Any) -> None:
         operations.finish(operation_id=operation_id, error=absent)
 
-    perform = operations.perform
-    monkeypatch.setattr(operations, "perform", lambda *args, **named: perform(*args, **{**named, "cancel": cancel}))
+    perform = performing.perform
+    monkeypatch.setattr(performing, "perform", lambda *args, **named: perform(*args, **{**named, "cancel": cancel}))
     response = alice.call(CREATE, prefer="wait=1")
     assert (response.status_code, response.json()) == (400, absent.body)
 
@@ -150,7 +150,7 @@ def test_wait_is_limited_by_the_settings(alice: Api, queued: list[str], settings
 
 def test_number_of_waiting_calls_is_limited(alice: Api, queued: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     places = WaitingPlaces(1)
-    monkeypatch.setattr(operations, "waiting_places", places)
+    monkeypatch.setattr(performing, "waiting_places", places)
     with places.take("another caller"):
         response = alice.call(CREATE)
         assert error_of(response) == (503, "not_ready")
@@ -183,7 +183,7 @@ def test_one_caller_cannot_take_all_waiting_places() -> None:
 @pytest.mark.usefixtures("worker")
 def test_waiting_calls_of_a_user_are_counted_together(alice: Api, bob: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     places = WaitingPlaces(3)
-    monkeypatch.setattr(operations, "waiting_places", places)
+    monkeypatch.setattr(performing, "waiting_places", places)
     dry_run = {"key_id": alice.call(CREATE).json()["key_id"], "action": "refresh", "request": {}}
     caller = Operation.objects.get().caller
     with places.take(caller), places.take(caller):
@@ -195,7 +195,7 @@ def test_waiting_calls_of_a_user_are_counted_together(alice: Api, bob: Api, monk
 @pytest.mark.usefixtures("worker")
 def test_dry_run_of_a_policy_needs_a_waiting_place(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     key_id = alice.call(CREATE).json()["key_id"]
-    monkeypatch.setattr(operations, "waiting_places", WaitingPlaces(0))
+    monkeypatch.setattr(performing, "waiting_places", WaitingPlaces(0))
     answer = alice.call("POST /policies/evaluate", {"key_id": key_id, "action": "refresh", "request": {}})
     assert error_of(answer) == (503, "not_ready")
 
@@ -240,10 +240,10 @@ def test_wait_ends_if_redis_stops_answering(settings: Any, monkeypatch: pytest.M
     with socket.create_server(("127.0.0.1", 0)) as silent, ThreadPoolExecutor() as pool:
         settings.REDIS_URL = f"redis://127.0.0.1:{silent.getsockname()[1]}/0"
         settings.VERTEX_SYNC_TIMEOUT = settings.VERTEX_RULE_TIMEOUT = 0.1
-        monkeypatch.setattr(operations, "_LATE", 0.1)
-        monkeypatch.setattr(operations, "_READ_AGAIN", 0.1)
+        monkeypatch.setattr(wakes, "_LATE", 0.1)
+        monkeypatch.setattr(wakes, "READ_AGAIN", 0.1)
         try:
-            waiting = pool.submit(operations.wait_for, uuid.uuid4(), seconds=0.1)
+            waiting = pool.submit(wakes.wait_for, uuid.uuid4(), seconds=0.1)
             with pytest.raises(redis.TimeoutError):
                 waiting.result(timeout=60)
         finally:
@@ -258,6 +258,6 @@ def test_simultaneous_repetition_of_a_refused_call_can_be_repeated(
     def refuse(operation_id: Any, **_: Any) -> None:
         Operation.objects.filter(id=operation_id).delete()
 
-    monkeypatch.setattr(operations, "wait_for", refuse)
+    monkeypatch.setattr(wakes, "wait_for", refuse)
     answer = alice.call("GET /ecdsa/create", idempotency_key="one")
     assert (answer.status_code, answer.json()["err_type"]) == (503, "not_ready")

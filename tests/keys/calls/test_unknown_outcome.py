@@ -9,7 +9,7 @@ import pytest
 import redis
 from django.db import OperationalError
 
-from keys.calls import operations
+from keys.calls import abandoned, operations, queries, wakes
 from keys.models import Operation, ProtocolSession
 from keys.services import batch_signing, signing, users
 from keys.views import protocols
@@ -130,7 +130,7 @@ def test_idempotency_key_is_free_if_the_connection_breaks_after_the_call_was_sto
         rows.execute("SELECT pg_terminate_backend(pg_backend_pid())")
 
     with monkeypatch.context() as patch:
-        patch.setattr(operations, "insert_if_new", store_and_break)
+        patch.setattr(queries, "insert_operation_if_new", store_and_break)
         assert error_of(call(idempotency_key="k")) == (503, "not_ready")
     assert call(idempotency_key="k", prefer="respond-async").status_code == 202
     assert ProtocolSession.objects.filter(kind="sign").exists()
@@ -138,7 +138,7 @@ def test_idempotency_key_is_free_if_the_connection_breaks_after_the_call_was_sto
 
 @pytest.mark.parametrize("call", ["sign"], indirect=True)
 def test_call_that_has_begun_meanwhile_is_not_ended_as_abandoned(call: Call) -> None:
-    assert not operations.fail_if_not_begun(call(prefer="respond-async").json()["operation_id"])
+    assert not abandoned.fail_if_not_begun(call(prefer="respond-async").json()["operation_id"])
 
 
 def test_repeated_call_whose_wait_is_over_may_be_signed(call: Call) -> None:
@@ -158,7 +158,7 @@ def test_signature_is_returned_although_redis_fails_after_it_was_made(
         vertex.run_signers()
         raise redis.ConnectionError("Redis is away")
 
-    monkeypatch.setattr(operations, "wait_for", sign_and_fail)
+    monkeypatch.setattr(wakes, "wait_for", sign_and_fail)
     answer = call()
     assert (answer.status_code, set(answer.json())) == (200, {"r", "s", "v", "der"})
 
@@ -166,8 +166,8 @@ def test_signature_is_returned_although_redis_fails_after_it_was_made(
 def test_call_names_its_operation_if_the_database_fails_while_it_waits(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(operations, "wait_for", Mock())
-    monkeypatch.setattr(operations, "_again", Mock(side_effect=OperationalError("connection refused")))
+    monkeypatch.setattr(wakes, "wait_for", Mock())
+    monkeypatch.setattr(operations, "read_again", Mock(side_effect=OperationalError("connection refused")))
     answer = call()
     operation = Operation.objects.get(action__startswith="ecdsa.", parent=None)
     assert error_of(answer) == (503, "not_ready")

@@ -6,7 +6,7 @@ import pytest
 from coincurve import PublicKey
 
 from audit.models import Event
-from keys.calls import operations
+from keys.calls import answers
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import KeyShare, Operation, ShareExport
 from keys.services import key_export
@@ -24,7 +24,7 @@ def permission_of(key: KeyShare, action: Any) -> str:
 
 
 def decrypted_answer(operation: Operation, key: AnswerKey) -> dict[str, Any]:
-    answer = operations.answer(operation, key).data
+    answer = answers.answer_of(operation, key).body
     assert isinstance(answer, dict)
     return answer
 
@@ -72,8 +72,8 @@ def test_exported_key_cannot_sign_but_can_be_exported_again(vertex: Vertex) -> N
 def test_exported_key_can_be_read_once_with_the_answer_key(vertex: Vertex) -> None:
     parties, key = vertex.keygen("ab", 2, "ed25519"), AnswerKey()
     operation = vertex.export(parties, parties[0], key.public)[0]
-    assert operations.answer(operation).data == {}
-    assert operations.public_result(operation) == {}
+    assert answers.answer_of(operation).body == {}
+    assert answers.public_result(operation) == {}
     assert set(decrypted_answer(operation, key)) == {"private_key"}
     operation.refresh_from_db()
     assert operation.result == {}

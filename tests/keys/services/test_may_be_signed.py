@@ -11,9 +11,11 @@ from unittest.mock import Mock, patch
 import pytest
 import redis
 
-from keys.calls import operations
+from keys.calls import operations, performing, wakes
+from keys.calls.call import Preference
 from keys.models import Operation, ProtocolSession
-from keys.services.signing import RELEASED, signing_cancel
+from keys.services.sign_handler import RELEASED
+from keys.services.signing import signing_cancel
 from keys.sessions import driver, sweep, worker
 from mpc.wire import Bundle, SignShare, decode, encode
 from relay.client import Message, RelayUnavailable
@@ -169,8 +171,8 @@ def test_call_can_be_repeated_in_its_room_if_the_answer_of_the_relay_was_lost(ve
 def test_call_that_has_not_begun_fails_if_redis_is_unavailable(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
     [party, _] = vertex.keygen("ab", 2)
     operation = vertex.ask_sign(party, vertex.room(2), MESSAGE)
-    monkeypatch.setattr(operations, "wait_for", Mock(side_effect=redis.ConnectionError("Redis is away")))
+    monkeypatch.setattr(wakes, "wait_for", Mock(side_effect=redis.ConnectionError("Redis is away")))
     with pytest.raises(redis.ConnectionError):
-        operations.respond(operation, operations.Preference(False, 1.0), cancel=signing_cancel)
+        performing.respond(operation, Preference(False, 1.0), cancel=signing_cancel)
     operation.refresh_from_db()
     assert operation.state == "failed"

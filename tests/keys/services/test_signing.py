@@ -17,7 +17,8 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Event
 from keys.models import ApiUser, KeyShare, Operation, PairState, ProtocolSession, Stop
-from keys.services.signing import SignHandler, pair_check, release, sign_request
+from keys.services.sign_handler import SignHandler, pair_check, release
+from keys.services.signing import sign_request
 from keys.sessions import worker
 from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.rooms import Room

@@ -17,8 +17,8 @@ import pytest
 
 from audit.models import Event
 from keys.models import KeyShare, PairState, ProtocolSession
-from keys.services import signing
-from keys.services.signing import SignHandler, begin, pair_check, release
+from keys.services import queries
+from keys.services.sign_handler import SignHandler, begin, pair_check, release
 from keys.sessions.lease import Lease
 from keys.shares.storage import pairs_open
 from keystore import keystore
@@ -93,8 +93,8 @@ def test_parallel_sessions_would_evaluate_every_guess_without_the_lock(share: Ke
     guesser = Guesser(share, together=threading.Barrier(WORKERS))
     delta = key("abc", 2)[public("a")].pairs[public("b")].alice.delta
     wrong = [(group, value) for group, value in GUESSES if (delta[group // 4] >> 2 * (group % 4)) & 3 == 0][:WORKERS]
-    unlocked = signing._pairs
-    with patch.object(signing, "_pairs", lambda key, peers, lock: unlocked(key, peers)):
+    unlocked = queries.find_pairs
+    with patch.object(queries, "find_pairs", lambda share_id, peers, lock: unlocked(share_id, peers)):
         in_parallel([guesser.sessions([guess]) for guess in wrong])
     assert guesser.seen == [False] * WORKERS
 

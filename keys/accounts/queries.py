@@ -1,0 +1,26 @@
+"""The SQL about API tokens."""
+
+from datetime import datetime
+
+from keys.models import ApiKey, ApiUser
+from vertex.postgres.rows import execute_later, fetch
+
+# The condition in SQL under which a token is valid.
+_VALID = "revoked_at IS NULL AND (expires_at IS NULL OR expires_at > statement_timestamp())"
+_TOKEN = f"""
+    SELECT {{token}}, {{owner}}, clock_timestamp() FROM keys_apikey AS token
+      LEFT JOIN keys_apiuser AS owner ON owner.id = token.user_id
+     WHERE public_id = %s AND {_VALID}
+"""  # noqa: S608 - both parts are constants
+
+
+def find_valid_token(public_id: str) -> tuple[ApiKey, ApiUser | None, datetime] | None:
+    """Return a token's row, its API user and the database's time. Return None if no valid token has this id."""
+    found = fetch(_TOKEN, [public_id], token=ApiKey, owner=ApiUser)
+    return found[0] if found else None
+
+
+def lock_valid_token_later(public_id: str, *, if_invalid: Exception) -> None:
+    """Lock a token's row with the transaction's next statement, which raises ``if_invalid`` unless it is valid."""
+    query = f"SELECT FROM keys_apikey WHERE public_id = %s AND {_VALID} FOR NO KEY UPDATE"
+    execute_later(query, [public_id], if_no_row=if_invalid)

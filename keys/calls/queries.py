@@ -1,0 +1,58 @@
+"""The SQL about the rows of calls."""
+
+import json
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from keys.models import Operation
+from vertex.postgres.rows import execute, fetch, insert, insert_if_new
+
+
+class Ended(NamedTuple):
+    """An operation that has just ended. `batch_id` is None unless it is a part of a batch."""
+
+    batch_id: UUID | None
+
+
+def insert_operation_later(operation: Operation) -> None:
+    """Insert an operation together with the transaction's next statement."""
+    insert(operation)
+
+
+def insert_operation_if_new(operation: Operation) -> bool:
+    """Insert an operation unless its caller has used its Idempotency-Key. Return whether it was inserted."""
+    return insert_if_new(operation)
+
+
+def lock_operation(operation_id: UUID) -> None:
+    """Lock an operation's row until the commit, if it exists."""
+    execute("SELECT FROM keys_operation WHERE id = %s FOR UPDATE", [operation_id])
+
+
+def lock_if_pending(operation_id: UUID) -> bool:
+    """Lock an operation's row until the commit, if it is pending. Return whether it is."""
+    query = "SELECT FROM keys_operation WHERE id = %s AND (state = 'pending') IS TRUE FOR NO KEY UPDATE"
+    return bool(execute(query, [operation_id]))
+
+
+def read_outcome(operation_id: UUID) -> tuple[str, int | None, Any] | None:
+    """Return an operation's state, status and result, or None if it was deleted."""
+    found = fetch("SELECT state, status, result FROM keys_operation WHERE id = %s", [operation_id])
+    return found[0] if found else None
+
+
+def end_operation(
+    operation_id: UUID, *, state: Operation.State, status: int, result: Any, free_key: bool
+) -> Ended | None:
+    """Store a pending operation's outcome and delete its arguments. Return None if it is not pending.
+
+    With ``free_key``, also delete its Idempotency-Key.
+    """
+    # Without `IS TRUE`, PostgreSQL would look for the row among all pending ones, and not by its id.
+    statement = """
+        UPDATE keys_operation SET state = %s, status = %s, result = %s, finished_at = statement_timestamp(),
+               arguments = '{}', idempotency_key = CASE WHEN %s THEN NULL ELSE idempotency_key END
+         WHERE id = %s AND (state = 'pending') IS TRUE RETURNING parent_id
+    """
+    found = fetch(statement, [state.value, status, json.dumps(result), free_key, operation_id])
+    return Ended(*found[0]) if found else None

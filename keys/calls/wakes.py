@@ -1,0 +1,34 @@
+"""The signal that ends a caller's wait.
+
+A waiting caller blocks on a Redis list, and holds no database connection.
+"""
+
+from uuid import UUID
+
+from django.conf import settings
+from django.db import connection
+
+from vertex import redis_commands
+
+READ_AGAIN = 5.0  # seconds after which a waiting view reads its operation again
+_WAKE_TTL = 600  # seconds for which the signal of `wake` is kept, for views that begin to wait later
+_LATE = 5.0  # seconds by which the read timeout of Redis exceeds the longest wait of a view
+
+
+def wake(operation_id: UUID) -> None:
+    """Wake all views that wait for this id, which names an operation or a question to a rule server."""
+    name = _wake_list(operation_id)
+    redis_commands.send(("RPUSH", name, 1), ("EXPIRE", name, _WAKE_TTL))
+
+
+def wait_for(operation_id: UUID, *, seconds: float) -> None:
+    """Close the database connection, then wait until `wake` is called for this id or `seconds` are over."""
+    connection.close()
+    name = _wake_list(operation_id)
+    longest = max(READ_AGAIN, settings.VERTEX_RULE_TIMEOUT)
+    # Keep the element in the Redis list, so that it also wakes the next waiting view. 0 seconds would mean no limit.
+    redis_commands.send(("BLMOVE", name, name, "LEFT", "RIGHT", max(seconds, 0.01)), timeout=longest + _LATE)
+
+
+def _wake_list(operation_id: UUID) -> str:
+    return f"{settings.VERTEX_NAME}:operation:{operation_id}"

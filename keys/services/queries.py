@@ -1,0 +1,40 @@
+"""The SQL of the services that create keys and sign."""
+
+from uuid import UUID
+
+from keys.models import ApiUser, KeyShare, Operation, PairState
+from vertex.postgres.rows import execute, fetch, insert, select
+
+
+def lock_pending_call_and_user(operation_id: UUID) -> tuple[Operation, ApiUser] | None:
+    """Return a pending call and its user, both locked until the commit. Return None if the call has ended."""
+    query = """
+        SELECT {call}, {owner} FROM keys_operation AS call JOIN keys_apiuser AS owner ON owner.id = user_id
+         WHERE call.id = %s AND (state = 'pending') IS TRUE FOR UPDATE OF call FOR NO KEY UPDATE OF owner
+    """
+    found = fetch(query, [operation_id], call=Operation, owner=ApiUser)
+    return found[0] if found else None
+
+
+def insert_key_later(key: KeyShare) -> None:
+    """Insert a new key together with the transaction's next statement."""
+    insert(key)
+
+
+def lock_share(share_id: UUID) -> KeyShare:
+    """Return a share's row without its long columns, locked until the commit."""
+    query = "SELECT {share:-sealed_share-parties-erasure} FROM keys_keyshare share WHERE id = %s FOR NO KEY UPDATE"
+    key: KeyShare
+    [(key,)] = fetch(query, [share_id], share=KeyShare)
+    return key
+
+
+def is_sid_used(share_id: UUID, sid: bytes) -> bool:
+    """Return whether a deleted session of this share had this session id (sid)."""
+    return bool(execute("SELECT FROM keys_usedsid WHERE share_id = %s AND sid = %s", [share_id, sid]))
+
+
+def find_pairs(share_id: UUID, peers: list[bytes], *, lock: bool = False) -> list[PairState]:
+    """Return the rows of these counterparties without their secrets. With ``lock``, lock them until the commit."""
+    condition = "share_id = %s AND peer = ANY(%s)" + " FOR UPDATE" * lock
+    return select(PairState, condition, [share_id, peers], without="sealed")
