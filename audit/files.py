@@ -114,7 +114,7 @@ class Events:
 def read_heads(path: Path) -> tuple[Head, ...]:
     """Return all signed heads in a file. Raise UnreadableInput if a line can't be read or if there is no head.
 
-    The file can contain a peer's output of `manage.py audit_heads`, answers of `GET /audit/head`, or an exported log.
+    The file can contain a peer's output of `vertex audit_heads`, answers of `GET /audit/head`, or an exported log.
     """
     with _readable(f"{name_of(path)}: "):
         heads = tuple(_heads(_lines(Lines(path, MAX_LINE))))

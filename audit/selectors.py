@@ -5,17 +5,14 @@ from dataclasses import dataclass
 
 from django.db.models import Count, Q, QuerySet
 
-from audit import chain
+from audit import chain, queries
 from audit.models import AuditHead, Deletion, Event, Segment
 from audit.searching import cleaned, spellings
-from vertex.postgres.rows import execute, fetch
 
 
 def chain_head() -> tuple[int, bytes]:
     """Return the last event's number and hash (32 bytes). For an empty log these are 0 and `chain.EMPTY`."""
-    found = fetch("SELECT seq, hash FROM audit_event ORDER BY seq DESC LIMIT 1")
-    found = found or fetch("SELECT last, hash FROM audit_segment ORDER BY last DESC LIMIT 1")
-    return (found[0][0], found[0][1]) if found else (0, chain.EMPTY)
+    return queries.last_event() or queries.last_sealed_event() or (0, chain.EMPTY)
 
 
 def last_segment() -> Segment | None:
@@ -28,7 +25,7 @@ def log_contains(seq: int, digest: bytes) -> bool:
 
     Old events were moved to files (segments). Of these, only the hash of each segment's last event can be compared.
     """
-    if execute("SELECT FROM audit_event WHERE seq = %s AND hash = %s", [seq, digest]):
+    if queries.has_event(seq, digest):
         return True
     segment = Segment.objects.filter(last__gte=seq).order_by("last").first()
     if segment is None or (segment.last == seq and bytes(segment.hash) != digest):
@@ -58,8 +55,8 @@ def events(*, after: int = 0, limit: int = 100, action: str = "", subject: str =
     found = Event.objects.filter(seq__gt=after).order_by("seq")
     if action:
         found = found.filter(action=cleaned(action).lower())
-    queries = [found.filter(subject=each) for each in spellings(subject)] if subject else [found]
-    return sorted((event for query in queries for event in query[:limit]), key=lambda event: event.seq)[:limit]
+    searches = [found.filter(subject=each) for each in spellings(subject)] if subject else [found]
+    return sorted((event for search in searches for event in search[:limit]), key=lambda event: event.seq)[:limit]
 
 
 def last_events(*, subjects: Collection[str], limit: int) -> list[Event]:

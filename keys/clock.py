@@ -8,12 +8,12 @@ from email.utils import parsedate_to_datetime
 
 import httpx
 
-from vertex.postgres.rows import database_time
+from keys import queries
 
 
 def now() -> datetime:
     """Return the database's current time, with its time zone. It advances within a transaction too."""
-    return database_time()
+    return queries.now()
 
 
 def date_of(answer: httpx.Response) -> float | None:

@@ -16,12 +16,11 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Event
 from audit.selectors import log_contains
-from keys import stopping
+from keys import queries, stopping
 from keys.receipts.audit_heads import own_log_was_cut
 from keystore import JournalChanged, keystore
 from vertex.celery import app
 from vertex.liveness import set_reconciled
-from vertex.postgres.rows import execute
 
 log = structlog.get_logger()
 RECORD = "audit/rules"
@@ -47,8 +46,7 @@ def schedule_rules_check() -> None:
 
     The periodic sweep calls this, and can't open the keystore itself.
     """
-    changed = f"SELECT FROM audit_event WHERE action IN {CHANGES} AND time > %s LIMIT 1"
-    if execute(changed, [timezone.now() - _RECENT]):
+    if queries.has_event_since(CHANGES, timezone.now() - _RECENT):
         app.send_task("keys.check_rules", queue="life")
 
 

@@ -8,12 +8,13 @@ from django.contrib.postgres.expressions import ArraySubquery
 from django.db.models import Count, F, Model, OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import Coalesce, Now
 
+from keys import queries
 from keys.accounts.tokens import TokenPrincipal
-from keys.models import ApiKey, ApiUser, KeyShare, PartyIdentity, key_title
+from keys.models import ApiKey, ApiUser, KeyShare, key_title
 from mpc.identity import encode_keygen_id
 from mpc.schemes import scheme_of
 from vertex.errors import ApiError, get_or_refuse
-from vertex.postgres.rows import attach, fetch
+from vertex.postgres.rows import attach
 
 M = TypeVar("M", bound=Model | dict[str, Any])
 R = TypeVar("R", bound=Model)
@@ -28,16 +29,10 @@ def key_of(*, user: ApiUser, key_id: UUID, scheme: str | None = None) -> KeyShar
 
     An unknown key and another user's key raise the same error, so that ids can't be probed.
     """
-    query = """
-        SELECT {share}, {identity} FROM keys_keyshare AS share
-          JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
-         WHERE share.id = %s AND share.user_id = %s AND share.scheme = COALESCE(%s, share.scheme)
-    """
-    found = fetch(query, [key_id, user.id, scheme], share=KeyShare, identity=PartyIdentity)
-    if not found:
+    key = queries.key_of_user(key_id=key_id, user_id=user.id, scheme=scheme)
+    if key is None:
         raise ApiError("key_id_not_exists", UNKNOWN_KEY)
-    [(key, identity)] = found
-    attach(key, identity=identity, user=user)
+    attach(key, user=user)
     return key
 
 

@@ -15,9 +15,9 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, Question
 from audit.services.people import PROPOSE, check_permission
+from keys import queries
 from keys.models import Stop
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute
 
 SUBJECT = "vertex"
 MAX_REASON = 1000  # characters; a longer reason is cut off, so that the stop never fails
@@ -29,7 +29,7 @@ def check_running() -> None:
     If you call this after an event was recorded, nothing can take effect after a stop: `stop` records an event too, and
     the event log admits only one transaction at a time.
     """
-    if execute("SELECT FROM keys_stop"):
+    if queries.is_stopped():
         raise ApiError("vertex_stopped", "this vertex is stopped: two operators can start it again")
 
 
@@ -58,7 +58,7 @@ class Start(DecisionKind):
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         row = Stop.objects.select_for_update().first()
         if row is None or subject != SUBJECT:
-            raise ApiError("already_voted", "this vertex is running")
+            raise ApiError("already_voted", "this vertex is not stopped, so it needs no start")
         since = f"{row.stopped_at:%Y-%m-%d %H:%M:%S.%f} UTC"
         return Question({"stopped_by": row.stopped_by, "since": since, "reason": row.reason})
 

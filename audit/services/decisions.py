@@ -18,14 +18,13 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from audit import chain, signals
+from audit import chain, queries, signals
 from audit.models import Decision
 from audit.passkey_proofs import Proof
 from audit.services.agreement import Agreement, Step
 from audit.services.events import record
 from audit.services.people import APPROVE, OPERATOR, PROPOSE, check_may, check_permission, check_signed
 from vertex.errors import ApiError
-from vertex.postgres.rows import database_time
 
 LIFE = timedelta(days=7)  # a proposal that nobody approves expires after this time
 State = Decision.State
@@ -131,7 +130,8 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
 
     Return a decision in the state `taken` (approved) or `proposed` (a second operator must approve it).
 
-    Raise ApiError if the facts have changed, if the condition isn't confirmed, or if the operator may not decide this.
+    Raise ApiError if the facts have changed, if the operator has not acknowledged `question.condition`, or if the
+    operator may not decide this.
     """
     decision_kind, named = DECISION_KINDS[kind], dict(arguments or {})
     question = decision_kind.question(subject, named)
@@ -252,7 +252,7 @@ def _propose(decision: Decision, answer: OperatorAnswer, agreement: Agreement) -
 
 
 def _end(decision: Decision, state: Decision.State, answer: OperatorAnswer) -> None:
-    decision.state, decision.decided_by, decision.decided_at = state, answer.actor, database_time()
+    decision.state, decision.decided_by, decision.decided_at = state, answer.actor, queries.now()
     decision.reason = answer.reason or decision.reason
     decision.save()
 

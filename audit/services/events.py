@@ -10,9 +10,8 @@ from typing import Any
 from django.db import connection
 from django.utils import timezone
 
-from audit import chain, heads, selectors
+from audit import chain, heads, queries, selectors
 from audit.models import AuditHead
-from vertex.postgres.rows import execute_later
 from vertex.requests import request_id
 
 _ACTION = re.compile(r"[a-z_]+(\.[a-z_]+)+\Z")
@@ -89,9 +88,9 @@ def recorded_last() -> Iterator[None]:
 def append(action: str, actor: str, subject: str, data: list[str]) -> None:
     """Write events to the log. The database locks the log, and computes the hashes (migration `0005_append`).
 
-    Before that, it checks the foreign keys of the transaction's new rows, because these checks lock other rows.
+    It checks the foreign keys of the transaction's new rows first, so that the log's lock comes last.
     """
-    execute_later("SELECT audit_append(%s, %s, %s, %s::text[])", [action, actor, subject, data])
+    queries.append_events_later(action, actor, subject, data)
 
 
 def head_sign(*, vertex: str, sign: Callable[[bytes], bytes]) -> AuditHead:

@@ -4,7 +4,6 @@
 events.
 """
 
-import json
 from collections.abc import Mapping
 from typing import Any
 from uuid import UUID
@@ -12,7 +11,7 @@ from uuid import UUID
 from django.db import transaction
 from django.utils import timezone
 
-from audit import signals
+from audit import queries, signals
 from audit.models import Decision, Deletion
 from audit.services.decisions import (
     AliasEvent,
@@ -27,7 +26,6 @@ from audit.services.events import record
 from audit.services.people import PROPOSE, check_permission
 from audit.statement import DeletionStatement
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute_later, insert_if_new, select, update, update_later
 
 _STATE = Deletion.State
 # The possible next states for each state. An aborted deletion can still become erased, because the reshare can complete
@@ -67,20 +65,15 @@ def deletion_open(
         requested_by=requested_by,
         owner=owner,
     )
-    return new if insert_if_new(new) else select(Deletion, "attempt = %s AND party = %s", [attempt, party])[0]
+    return new if queries.insert_deletion_if_new(new) else queries.deletion_of(attempt=attempt, party=party)
 
 
 def deletion_ready(*, deletion: Deletion, statement: dict[str, Any] | None = None) -> None:
     """Allow operators to confirm a deletion. Call this when all parties of the new quorum have stored their shares.
 
     `statement` replaces the facts that operators see, unless they have decided already."""
-    query = """
-        UPDATE audit_deletion AS deletion SET ready_at = COALESCE(ready_at, %s),
-               statement = CASE WHEN decided_at IS NULL THEN COALESCE(%s::jsonb, statement) ELSE statement END
-         WHERE id = %s
-    """
-    facts = None if statement is None else json.dumps(DeletionStatement.parse(statement).to_data())
-    execute_later(query, [timezone.now(), facts, deletion.pk])
+    facts = None if statement is None else DeletionStatement.parse(statement).to_data()
+    queries.mark_deletion_ready_later(deletion.pk, at=timezone.now(), statement=facts)
 
 
 def deletion_mark(*, attempt: str, party: bytes, state: str) -> bool:
@@ -88,9 +81,7 @@ def deletion_mark(*, attempt: str, party: bytes, state: str) -> bool:
     earlier = [each for each, following in _MARKS.items() if state in following]
     if not earlier:
         return False
-    condition = "attempt = %s AND party = %s AND state = ANY(%s)"
-    fields = {"state": state, f"{state}_at": timezone.now()}
-    return bool(update(Deletion, condition, [attempt, party, earlier], fields))
+    return queries.set_deletion_state(attempt=attempt, party=party, state=state, at=timezone.now(), if_in=earlier)
 
 
 class DeleteShare(DecisionKind):
@@ -165,9 +156,10 @@ def deletion_reject(*, deletion_id: UUID, actor: str, reason: str) -> Deletion:
 
 
 def _own_locked(deletion_id: UUID) -> Deletion:
-    for deletion in select(Deletion, "id = %s AND own FOR UPDATE", [deletion_id]):
-        return deletion
-    raise ApiError("not_found", "this vertex has no share with this deletion id")
+    deletion = queries.lock_own_deletion(deletion_id)
+    if deletion is None:
+        raise ApiError("not_found", "this vertex has no share with this deletion id")
+    return deletion
 
 
 def _check_open(deletion: Deletion) -> None:
@@ -181,7 +173,7 @@ def _decide(deletion: Deletion, state: str, actor: str, reason: str) -> None:
     now = timezone.now()
     fields = {"state": state, f"{state}_at": now, "decided_by": actor, "decided_at": now, "reason": reason}
     vars(deletion).update(fields)
-    update_later(deletion, fields | {"exports_destroyed": deletion.exports_destroyed})
+    queries.update_deletion_later(deletion, fields | {"exports_destroyed": deletion.exports_destroyed})
 
 
 def _record(action: str, deletion: Deletion, actor: str, **data: Any) -> None:

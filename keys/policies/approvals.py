@@ -182,7 +182,7 @@ def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of:
         return
     waiting = Decision.objects.filter(user_id=call.key.user_id, state=State.PROPOSED, asked_by__startswith="user:")
     if waiting.count() >= MAX_OPEN:
-        raise NotApproved(f"{MAX_OPEN} calls of this user already wait for operators, who must decide on some first")
+        raise NotApproved(f"{MAX_OPEN} calls of this user await approval; repeat this one later")
     audit.request_decision(
         kind=_kind(call, rule),
         subject=subject_of(call, rule),

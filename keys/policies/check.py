@@ -13,14 +13,13 @@ from uuid import UUID
 
 from audit import services as audit
 from keys.models import KeyShare, Policy, Rule
-from keys.policies import approvals, counts
+from keys.policies import approvals, counts, queries
 from keys.policies.approvals import NotApproved, Rejected
 from keys.policies.builtin import KINDS, Approval
 from keys.policies.counts import LimitExceeded, Planned, Usage
 from keys.policies.external import NoServerApproval, ask_server
 from keys.policies.request import Action, GuardedCall
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute_later, fetch
 
 
 class Binding(NamedTuple):
@@ -54,7 +53,7 @@ class Permit:
 
     @classmethod
     def from_data(cls, key: KeyShare, data: Mapping[str, Any]) -> "Permit":
-        # Earlier versions of Vertex stored sessions without `servers` and `decided`.
+        # A session that an older release stored may lack `servers` and `decided`.
         decided, servers = data.get("decided", False), data.get("servers", True)
         return cls(GuardedCall(key, **data["asked"]), data["operators"], decided, data["heard"], servers)
 
@@ -215,22 +214,11 @@ def _bindings(key: KeyShare, *, lock: bool = False) -> list[Binding]:
     """
     if not lock and key.policy_id is None and key.user.default_policy_id is None:
         return []
-    # The weakest lock suffices, because `user_policy_set` takes the strongest.
-    query = "SELECT default_policy_id FROM keys_apiuser WHERE id = %s"
-    [(default,)] = fetch(query + " FOR KEY SHARE" * lock, [key.user_id])
+    default = queries.default_policy_id(key.user_id, lock=lock)
     ids = [policy for policy in (key.policy_id, default) if policy is not None]
     if not ids:
         return []
-    both = [ids[0], ids[-1]]  # PostgreSQL reuses its plan for `IN`, but not for `= ANY`
-    if lock:  # in a statement of its own, because it can't see a rule that was added while it waited
-        execute_later("SELECT FROM keys_policy WHERE id IN (%s, %s) ORDER BY name FOR NO KEY UPDATE", both)
-    query = """
-        SELECT {policy}, {rule}, statement_timestamp() FROM keys_policy AS policy
-          JOIN keys_policy_rules AS held ON held.policy_id = policy.id
-          JOIN keys_rule AS rule ON rule.id = held.rule_id
-         WHERE policy.id IN (%s, %s) ORDER BY policy.name, rule.name
-    """
-    return [Binding(*row) for row in fetch(query, both, policy=Policy, rule=Rule)]
+    return [Binding(*row) for row in queries.rules_of_policies(ids[0], ids[-1], lock=lock)]
 
 
 def _each_rule_once(bindings: Iterable[Binding], *, external: bool) -> list[Binding]:

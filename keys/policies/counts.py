@@ -1,9 +1,8 @@
-"""The counts of limits, and the record of the signing requests that each rule has counted (ADR 37).
+"""The counts of limits, and the record of the signing requests that each rule has counted.
 
 Equal signing requests count once within `ONCE_WITHIN`, because the error `may_be_signed` demands their repetition.
 """
 
-import json
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -12,37 +11,13 @@ from functools import cached_property
 from uuid import UUID
 
 from keys.models import Rule
+from keys.policies import queries
 from keys.policies.builtin import DAY, Approval, Claim, Count
 from keys.policies.request import GuardedCall
 from mpc.hashing import TH
-from vertex.postgres.rows import execute, fetch
 
 ONCE_WITHIN = 7 * DAY  # seconds after the first count; repetitions don't extend them
 CountId = tuple[UUID, str, int]  # a count's rule, subject and period
-
-_KNOWN = "SELECT FROM keys_countedrequest WHERE mark = %s AND ends > %s"
-# One snapshot must show both. Otherwise an equal request could commit in between, and count against its repetition.
-_COUNTED = f"""
-    SELECT EXISTS ({_KNOWN}), (SELECT amount FROM keys_rulecount WHERE rule_id = %s AND subject = %s AND period = %s)
-"""  # noqa: S608 - both parts are constants
-# All marks are locked before the first count, and both in a fixed order, so that two calls can't deadlock.
-_USE_UP = """
-    WITH usage AS (
-        SELECT decode(hex, 'hex') AS mark, * FROM json_to_recordset(%s::json)
-            AS given (hex text, rule_id uuid, subject text, period bigint, ends bigint, amount numeric)
-    ), first AS (
-        INSERT INTO keys_countedrequest AS known (mark, ends) SELECT mark, %s FROM usage WHERE hex <> '' ORDER BY mark
-        ON CONFLICT (mark) DO UPDATE SET ends = excluded.ends WHERE known.ends <= %s RETURNING mark
-    ), total AS (
-        INSERT INTO keys_rulecount AS counted (rule_id, subject, period, ends, amount)
-        SELECT rule_id, subject, period, ends, sum(amount) FROM usage
-         WHERE amount IS NOT NULL AND (hex = '' OR mark IN (SELECT mark FROM first))
-         GROUP BY rule_id, subject, period, ends ORDER BY rule_id
-        ON CONFLICT (rule_id, subject, period) DO UPDATE SET amount = counted.amount + excluded.amount
-        RETURNING rule_id, amount
-    )
-    SELECT mark, NULL, NULL FROM first UNION ALL SELECT NULL, rule_id, amount FROM total
-"""
 
 
 @dataclass(frozen=True, eq=False)
@@ -101,7 +76,7 @@ class LimitExceeded(Exception):
 
 def is_repetition(usage: Usage) -> bool:
     """Return whether the rule has counted an equal signing request, or has used an approval for one."""
-    return bool(usage.mark and execute(_KNOWN, [usage.mark, usage.now]))
+    return bool(usage.mark and queries.is_counted(usage.mark, usage.now))
 
 
 def check_limits(usages: Sequence[Usage], planned: Planned) -> list[Usage]:
@@ -114,10 +89,9 @@ def check_limits(usages: Sequence[Usage], planned: Planned) -> list[Usage]:
         if not isinstance(claim := usage.claim, Count) or usage.mark in planned.marks:
             continue
         count_id = usage.count_id(claim)
-        [(repeated, counted)] = fetch(_COUNTED, [usage.mark, usage.now, *count_id])
+        repeated, counted = queries.read_count(usage.mark, usage.now, *count_id)
         if not repeated:
-            # An int, because a sum of Decimals would be rounded to 28 digits.
-            _check_total(usage, int(counted or 0) + planned.amounts[count_id] + claim.amount)
+            _check_total(usage, counted + planned.amounts[count_id] + claim.amount)
             new.append(usage)
     return new
 
@@ -133,11 +107,10 @@ def use_up(usages: Sequence[Usage]) -> list[Usage]:
     if not rows:
         return distinct
     now = usages[0].now
-    found = fetch(_USE_UP, [json.dumps(rows), now + ONCE_WITHIN, now])
-    first, totals = {mark for mark, _, _ in found}, {rule: total for _, rule, total in found}
+    first, totals = queries.add_to_counts(rows, now=now, marks_end=now + ONCE_WITHIN)
     new = [usage for usage in distinct if not usage.mark or usage.mark in first]
     for usage in new:
-        _check_total(usage, int(totals.get(usage.rule.id, 0)))
+        _check_total(usage, totals.get(usage.rule.id, 0))
     return new
 
 

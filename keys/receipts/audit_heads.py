@@ -21,11 +21,11 @@ from audit import services as audit
 from audit.selectors import chain_head, log_contains
 from keys import vertex_identity
 from keys.models import PeerHead
+from keys.receipts import queries
 from keystore import JournalChanged, keystore
 from mpc.identity import encode_keygen_id
 from vertex.liveness import set_reconciled
 from vertex.locks import database_lock
-from vertex.postgres.rows import execute, fetch, update
 
 log = structlog.get_logger()
 FIELD = "audit_head"
@@ -117,36 +117,13 @@ def countersign_heads(party: bytes) -> Iterator[str]:
         yield heads.Head.parse(statement, vertex_identity.sign(statement.encode())).to_line()
 
 
-# Heads that were not compared yet, and the same party's heads with which to compare each. These are one with the same
-# `seq` or `number`, and those sent just before and just after it. With others, each later head would report the same
-# cut again.
-_NEAR_HEADS = """
-    SELECT {head}, {near} FROM keys_peerhead AS head LEFT JOIN LATERAL (
-        (SELECT * FROM keys_peerhead AS same
-          WHERE party = head.party AND (seq = head.seq OR number = head.number)
-            AND (seq, hash) <> (head.seq, head.hash) AND id <> head.id AND rival_id IS DISTINCT FROM head.id
-          ORDER BY id LIMIT 1)
-        UNION
-        (SELECT * FROM keys_peerhead AS before
-          WHERE party = head.party AND number < head.number AND rival_id IS DISTINCT FROM head.id
-          ORDER BY number DESC LIMIT 1)
-        UNION
-        (SELECT * FROM keys_peerhead AS after
-          WHERE party = head.party AND number > head.number AND rival_id IS DISTINCT FROM head.id
-          ORDER BY number LIMIT 1)
-    ) AS near ON true
-     WHERE NOT head.compared AND head.id IN (SELECT id FROM keys_peerhead WHERE NOT compared ORDER BY id LIMIT 500)
-     ORDER BY head.id, near.number FOR UPDATE OF head SKIP LOCKED
-"""
-
-
 @transaction.atomic
 def compare_heads() -> int:
     """Compare each new audit-log head with the party's other heads, to detect whether its log was cut.
 
     Return the number of new heads. The periodic sweep calls this."""
     heads: dict[int, tuple[PeerHead, list[PeerHead]]] = {}
-    for head, near in fetch(_NEAR_HEADS, head=PeerHead, near=PeerHead):
+    for head, near in queries.lock_new_heads():
         heads.setdefault(head.id, (head, []))[1].extend([near] if near is not None else [])
     rivals: dict[int, int] = {}
     for head, all_near in heads.values():
@@ -156,12 +133,12 @@ def compare_heads() -> int:
             rivals[head.id] = conflict[0].id
             _report_conflict(head, *conflict)
     if heads:
-        execute("UPDATE keys_peerhead SET compared = true WHERE id = ANY(%s)", [list(heads)])
+        queries.mark_heads_compared(heads)
     return len(heads)
 
 
 def _report_conflict(head: PeerHead, rival: PeerHead, why: str) -> None:
-    update(PeerHead, "id = %s", [head.id], {"rival_id": rival.id, "conflict": why})
+    queries.mark_head_conflict(head.id, rival_id=rival.id, conflict=why)
     party = encode_keygen_id(bytes(head.party))
     log.error("audit_head_conflict", party=party, why=why)
     evidence = {"why": why, "first": _describe(rival), "second": _describe(head)}

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from keys.receipts import queries
 from keys.receipts.audit_heads import head_in
 from keys.receipts.signed import ABORTED as ABORTED
 from keys.receipts.signed import COMPLETED as COMPLETED
@@ -21,7 +22,6 @@ from keys.receipts.signed import issue as issue
 from keys.receipts.signed import parse as parse
 from keys.receipts.signed import parse_unverified
 from mpc.hashing import TH
-from vertex.postgres.rows import execute_later, fetch, fetch_each
 
 MAX_RECEIPTS = 1_000  # maximum number of receipts in one API call
 MAX_PER_SIGNER = 64  # maximum number of stored receipts with the same signer, kind and subject
@@ -50,22 +50,6 @@ def fingerprint(encoded: bytes) -> bytes:
     return TH("receipt-id", encoded)
 
 
-# Store a receipt and the audit-log head in it, unless the receipt's signer has reached the limit.
-_STORE = """
-    WITH stored AS (
-        INSERT INTO keys_receipt (subject, kind, party, fingerprint, gid, encoded, received_at)
-        SELECT %s, %s, %s, %s, %s, %s, statement_timestamp()
-         WHERE (SELECT count(*) FROM keys_receipt WHERE subject = %s AND kind = %s AND party = %s) < %s
-        ON CONFLICT DO NOTHING RETURNING fingerprint, party),
-    head AS (
-        INSERT INTO keys_peerhead (receipt, party, seq, hash, number, compared, conflict, received_at)
-        SELECT fingerprint, party, seq, hash, number, %s, '', statement_timestamp()
-          FROM stored, (SELECT %s::bigint, %s::bytea, %s::bigint) AS head (seq, hash, number) WHERE seq IS NOT NULL
-        ON CONFLICT DO NOTHING)
-    SELECT FROM stored
-"""
-
-
 def store(encoded: bytes, receipt: Receipt, *, own: bool = False) -> bool:
     """Store a verified receipt, in the caller's transaction. Return whether the receipt was stored.
 
@@ -78,13 +62,17 @@ def store(encoded: bytes, receipt: Receipt, *, own: bool = False) -> bool:
 
 def store_all(verified: Mapping[bytes, Receipt], *, own: bool = False) -> list[bytes]:
     """Do `store` for several receipts, which are given by their encodings. Return those that were stored."""
-    rows = {}
-    for encoded, receipt in in_storing_order(verified.items()):
-        signed, head = [receipt.subject, receipt.kind, receipt.party], head_in(receipt.body)
-        published = [head.seq, head.hash, head.number] if head is not None else [None] * 3
-        rows[encoded] = [*signed, fingerprint(encoded), receipt.gid, encoded, *signed, MAX_PER_SIGNER, own, *published]
-    stored = dict(zip(rows, fetch_each(_STORE, list(rows.values())), strict=True))
+    rows = [_row(encoded, receipt) for encoded, receipt in in_storing_order(verified.items())]
+    inserted = queries.insert_receipts(rows, max_per_signer=MAX_PER_SIGNER, compared=own)
+    stored = {row.encoded: new for row, new in zip(rows, inserted, strict=True)}
     return [encoded for encoded in verified if stored[encoded]]
+
+
+def _row(encoded: bytes, receipt: Receipt) -> queries.NewReceipt:
+    head = head_in(receipt.body)
+    published = (head.seq, head.hash, head.number) if head is not None else None
+    signed = receipt.subject, receipt.kind, receipt.party
+    return queries.NewReceipt(*signed, fingerprint(encoded), receipt.gid, encoded, published)
 
 
 def in_storing_order(verified: Iterable[tuple[bytes, Receipt]]) -> list[tuple[bytes, Receipt]]:
@@ -97,30 +85,24 @@ def find(subject: bytes) -> list[tuple[bytes, Receipt]]:
 
     ``subject`` is the key generation's sid or the reshare's rid.
     """
-    return _read("subject = %s", [subject])
+    return _decoded(queries.receipts_about(subject))
 
 
 def find_by_gid(gid: bytes, parties: Iterable[bytes]) -> list[tuple[bytes, Receipt]]:
     """Return all receipts that these parties signed about the set of shares with the id `gid`."""
-    return _read("gid = %s AND party = ANY(%s)", [gid, list(parties)])
+    return _decoded(queries.receipts_signed_by(gid, parties))
 
 
 def find_by_gids(gids: Iterable[bytes]) -> list[list[Receipt]]:
     """Return the receipts about each of these sets of shares, the oldest first."""
-    found = fetch_each("SELECT encoded FROM keys_receipt WHERE gid = %s ORDER BY id", [[gid] for gid in gids])
-    return [[parse_unverified(encoded) for (encoded,) in rows] for rows in found]
+    return [list(map(parse_unverified, stored)) for stored in queries.receipts_of_each(gids)]
 
 
-def _read(condition: str, parameters: list[Any]) -> list[tuple[bytes, Receipt]]:
-    """Decode the stored receipts that meet a condition in SQL.
-
-    Their signatures are not verified again, because only verified receipts are stored.
-    """
-    rows = fetch(f"SELECT encoded FROM keys_receipt WHERE {condition} ORDER BY id", parameters)  # noqa: S608
-    return [(encoded, parse_unverified(encoded)) for (encoded,) in rows]
+def _decoded(stored: Iterable[bytes]) -> list[tuple[bytes, Receipt]]:
+    """Decode stored receipts. Their signatures are not verified again, because only verified receipts are stored."""
+    return [(encoded, parse_unverified(encoded)) for encoded in stored]
 
 
 def store_statement(*, subject: bytes, digest: bytes, preimage: bytes) -> None:
     """Store the verified description (`preimage`) of a key generation or a reshare attempt, under its hash `digest`."""
-    statement = "INSERT INTO keys_statement (subject, digest, preimage) VALUES (%s, %s, %s) ON CONFLICT DO NOTHING"
-    execute_later(statement, [subject, digest, preimage])
+    queries.insert_statement_later(subject=subject, digest=digest, preimage=preimage)

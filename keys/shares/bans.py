@@ -18,10 +18,10 @@ from audit.models import Decision
 from audit.services import DecisionKind, Question
 from keys import clock
 from keys.models import KeyShare, PairState
+from keys.shares import queries
 from keystore import KeystoreUnavailable, keystore
 from mpc.identity import encode_keygen_id
 from vertex.errors import ApiError, get_or_refuse
-from vertex.postgres.rows import select
 
 log = structlog.get_logger()
 KIND = "lift_bans"
@@ -76,12 +76,7 @@ def destroy_banned_pairs() -> None:
 
 def open_bans(key: KeyShare) -> list[PairState]:
     """Return the rows of the parties that the database lists as banned for this share, without lifted bans."""
-    return [pair for pair in _unlifted(key) if pair.banned_at is not None]
-
-
-def _unlifted(key: KeyShare) -> list[PairState]:
-    """Return the rows of a share's counterparties, except those whose bans were lifted."""
-    return select(PairState, "share_id = %s AND lifted_at IS NULL ORDER BY peer", [key.id], without="sealed")
+    return [pair for pair in queries.unlifted_pairs(key.id) if pair.banned_at is not None]
 
 
 def refuse_banned(key: KeyShare, parties: Collection[bytes]) -> None:
@@ -95,7 +90,7 @@ def refuse_banned_by_keystore(key: KeyShare, parties: Collection[bytes]) -> None
     Only workers can call this. If the share was erased, check only the database, because the share's keys in the
     keystore are destroyed.
     """
-    pairs = [pair for pair in _unlifted(key) if pair.peer in parties]
+    pairs = [pair for pair in queries.unlifted_pairs(key.id) if pair.peer in parties]
     stored = key.sealed_share is not None
     _refuse(pair for pair in pairs if pair.banned_at is not None or (stored and is_banned(pair)))
 
@@ -105,7 +100,7 @@ def banned_parties(key: KeyShare) -> tuple[bytes, ...]:
 
     Only workers can call this.
     """
-    return tuple(bytes(pair.peer) for pair in _unlifted(key) if is_banned(pair))
+    return tuple(bytes(pair.peer) for pair in queries.unlifted_pairs(key.id) if is_banned(pair))
 
 
 def _refuse(pairs: Iterable[PairState]) -> None:

@@ -7,11 +7,10 @@ workers can call these functions.
 from django.db import transaction
 
 from keys.models import KeyShare
-from keys.models import PairState as PairRow
+from keys.shares import queries
 from keys.shares.session_keys import session_key_exists
 from keys.shares.storage import journal_entry, journal_name, share_aad
 from keystore import KeyGone, Tampered, keystore
-from vertex.postgres.rows import fetch, update
 
 
 def material_refs(key: KeyShare) -> set[str]:
@@ -19,8 +18,7 @@ def material_refs(key: KeyShare) -> set[str]:
 
     Read the database and the keystore's journal, because a restored database may lack some references.
     """
-    pairs = fetch("SELECT data_key FROM keys_pairstate WHERE share_id = %s", [key.id])
-    refs = {key.data_key, *(ref for (ref,) in pairs)}
+    refs = {key.data_key, *queries.data_keys_of_pairs(key.id)}
     entry = journal_entry(key)
     if entry is not None:
         refs |= {entry["data_key"], *(pair["data_key"] for pair in entry["pairs"])}
@@ -64,8 +62,8 @@ def share_erase(key: KeyShare) -> dict[str, bool]:
         except (KeyGone, Tampered):
             pass
     with transaction.atomic():
-        update(KeyShare, "id = %s AND state = 'superseded'", [key.id], {"sealed_share": None, "data_key": None})
-        update(PairRow, "share_id = %s", [key.id], {"sealed": None, "data_key": None})
+        queries.clear_superseded_share(key.id)
+        queries.clear_pairs(key.id)
     return {
         "keys_destroyed": not any(store.keys.exists(each) for each in refs),
         "ciphertext_does_not_open": not opens,
@@ -79,9 +77,5 @@ def session_keys_left(key: KeyShare) -> bool:
 
     Such a key could decrypt the session's messages, and so reveal the share.
     """
-    query = """
-        SELECT id, data_key FROM keys_protocolsession
-         WHERE share_id IN (%s, %s) AND kind IN ('keygen', 'import', 'reshare')
-    """
-    rows = fetch(query, [key.id, key.predecessor_id])
+    rows = queries.sessions_that_carried(key.id, key.predecessor_id)
     return any(ref is not None for _, ref in rows) or any(session_key_exists(session_id) for session_id, _ in rows)

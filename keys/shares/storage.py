@@ -13,15 +13,14 @@ from typing import Any
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Model
 from django.utils import timezone
 
 from keys.models import KeyShare, PartyIdentity
 from keys.models import PairState as PairRow
+from keys.shares import queries
 from keystore import JournalExists, KeyGone, Tampered, keystore
 from mpc.hashing import TH
 from mpc.shares import PairState, Share
-from vertex.postgres.rows import execute, fetch, insert, select, update
 
 State = KeyShare.State
 
@@ -130,7 +129,7 @@ def share_store(
                 _keys_destroy(record)
                 return share_store(key=key, share=share, pairs=pairs, digest=digest, extra=extra, banned=banned)
         # If another worker has erased the share meanwhile, undo the write, so that the share stays erased.
-        [(state,)] = fetch("SELECT state FROM keys_keyshare WHERE id = %s", [key.id]) or [(None,)]
+        state = queries.share_state(key.id)
         if state in (State.SUPERSEDED, State.ERASED, State.DISCARDED):
             _keys_destroy(record)
             journal.destroy(name)
@@ -168,13 +167,13 @@ def share_row_from_journal(record: Mapping[str, Any]) -> tuple[KeyShare, bool]:
         fields |= {"state": State.ACTIVE, "activated_at": timezone.now(), "suspended": KeyShare.RESTORED}
         fields["backed_up_at"] = datetime.fromisoformat(record["backed_up_at"])
     key_id = uuid.UUID(record["key_id"])
-    updated = update(KeyShare, "id = %s AND state = 'created'", [key_id], fields)
-    if not updated and not select(KeyShare, "id = %s", [key_id]):
-        identity = next(iter(select(PartyIdentity, "public = %s", [bytes.fromhex(record["identity"])])), None)
+    updated = queries.complete_created_share(key_id, fields)
+    if not updated and not queries.share_exists(key_id):
+        identity = queries.find_identity(bytes.fromhex(record["identity"]))
         if identity is None:
             raise PartyIdentity.DoesNotExist
         # With this lock, a change of the party's policy happens either before this row is made, or for this row too.
-        predecessor = next(iter(select(KeyShare, "id = %s FOR KEY SHARE", [record["predecessor"]])), None)
+        predecessor = queries.lock_predecessor(record["predecessor"])
         new = KeyShare(
             id=key_id,
             user_id=record["user"],
@@ -185,26 +184,19 @@ def share_row_from_journal(record: Mapping[str, Any]) -> tuple[KeyShare, bool]:
             scheme=record["scheme"],
             **fields,
         )
-        insert(new)
-        updated = 1
+        queries.insert_share_later(new)
+        updated = True
     if updated:
-        # An earlier attempt to make this share may have banned a party. That ban was lifted since, so clear it.
-        query = """
-            INSERT INTO keys_pairstate (share_id, peer, sealed, data_key, lifted_by)
-            SELECT %s, peer, sealed, data_key, '' FROM unnest(%s::bytea[], %s::bytea[], %s::text[])
-                AS pair (peer, sealed, data_key)
-            ON CONFLICT (share_id, peer) DO UPDATE SET sealed = excluded.sealed, data_key = excluded.data_key,
-                banned_at = NULL, lifted_by = '', lifted_at = NULL
-        """
         pairs = record["pairs"]
         peers = [bytes.fromhex(pair["peer"]) for pair in pairs]
         sealed = [base64.b64decode(pair["sealed"]) for pair in pairs]
-        execute(query, [key_id, peers, sealed, [pair["data_key"] for pair in pairs]])
+        # An earlier attempt to make this share may have banned a party. That ban was lifted since, so this clears it.
+        queries.store_pairs(key_id, peers=peers, sealed=sealed, data_keys=[pair["data_key"] for pair in pairs])
         for party in record.get("banned", ()):
             PairRow.objects.get_or_create(
                 share_id=key_id, peer=bytes.fromhex(party), defaults={"banned_at": fields["backed_up_at"]}
             )
-    return share_read(key_id), bool(updated)
+    return share_read(key_id), updated
 
 
 def _newest_policy(record: Mapping[str, Any], predecessor: KeyShare | None) -> uuid.UUID | str | None:
@@ -217,14 +209,7 @@ def _newest_policy(record: Mapping[str, Any], predecessor: KeyShare | None) -> u
 
 def share_read(key_id: uuid.UUID) -> KeyShare:
     """Return a share's row with the party's identity."""
-    query = """
-        SELECT {share}, {identity} FROM keys_keyshare AS share JOIN keys_partyidentity AS identity
-            ON identity.id = identity_id WHERE share.id = %s
-    """
-    models: dict[str, type[Model]] = {"share": KeyShare, "identity": PartyIdentity}
-    [(share, identity)] = fetch(query, [key_id], **models)
-    share.identity = identity
-    return share
+    return queries.share_with_identity(key_id)
 
 
 # --- opening ------------------------------------------------------------------------------------------------------
@@ -288,4 +273,4 @@ class PairStates(Mapping[bytes, PairState]):
 
 def pairs_open(key: KeyShare) -> PairStates:
     """Return the states for oblivious transfers with the other parties, to be decrypted when they are used."""
-    return PairStates(select(PairRow, "share_id = %s", [key.id]), bytes(key.gid or b""))
+    return PairStates(queries.pairs_of(key.id), bytes(key.gid or b""))

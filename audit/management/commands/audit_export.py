@@ -1,4 +1,4 @@
-"""``manage.py audit_export > log.jsonl``: the event log and its newest signed head as JSON lines."""
+"""``vertex audit_export > log.jsonl``: the event log and its newest signed head as JSON lines."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""``manage.py audit_verify``: check the audit log's hash chain and its signed heads.
+"""``vertex audit_verify``: check the audit log's hash chain and its signed heads.
 
 If events were sealed (`audit_seal`), name the segments' files in order, or the last sealed event with `--after`.
 

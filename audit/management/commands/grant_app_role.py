@@ -1,4 +1,4 @@
-"""``manage.py grant_app_role``: grant the application's database role its rights. Run it as the tables' owner.
+"""``vertex grant_app_role``: grant the application's database role its rights. Run it as the tables' owner.
 
 `migrate` does the same, so this command is only needed if the role was created after the last `migrate`.
 """

@@ -1,4 +1,4 @@
-"""``manage.py audit_heads PARTY > heads.jsonl`` writes the heads of a peer's audit log that this vertex has received.
+"""``vertex audit_heads PARTY > heads.jsonl`` writes the heads of a peer's audit log that this vertex has received.
 
 PARTY is the peer's keygen id. A head is the number and hash of the log's last event at some time. The command signs
 each line, so it needs the environment variables of a worker. The peer's operator then checks the log against the file:

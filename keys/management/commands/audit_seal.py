@@ -1,4 +1,4 @@
-"""``manage.py audit_seal DIRECTORY`` moves old events of the audit log into a file.
+"""``vertex audit_seal DIRECTORY`` moves old events of the audit log into a file.
 
 Run it with the database user who owns the tables, because no other user can delete events.
 """
@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
-from django.db import connection
 from django.utils import timezone
 
 from audit import chain
 from audit.exported import UnreadableInput
 from audit.heads import PublicKey
+from audit.queries import may_delete_events
 from audit.services import seal
 from keys import vertex_identity
 from vertex_input.values import unquoted
@@ -41,10 +41,8 @@ class Command(BaseCommand):
         if not directory.is_dir():
             cause = f"{directory} is not a directory"
             raise CommandError(f"nothing was deleted, because the segment can't be written: {cause}")
-        with connection.cursor() as cursor:
-            cursor.execute("SELECT has_table_privilege('audit_event', 'DELETE')")
-            if not cursor.fetchone()[0]:
-                raise CommandError("only the owner of the tables can seal events: use the database URL of `migrate`")
+        if not may_delete_events():
+            raise CommandError("only the owner of the tables can seal events: use the database URL of `migrate`")
         pem = vertex_identity.public_pem()
         if pem is None:
             raise CommandError("no worker has made this vertex's key yet, so no head is signed: start a worker")

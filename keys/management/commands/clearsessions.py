@@ -1,4 +1,4 @@
-"""`manage.py clearsessions`: Django's command that deletes expired sign-ins, for cron jobs that still call it.
+"""`vertex clearsessions`: Django's command that deletes expired sign-ins, for cron jobs that still call it.
 
 A vertex deletes them by itself (`keys/retention.py`).
 """

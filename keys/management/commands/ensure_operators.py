@@ -1,4 +1,4 @@
-"""``manage.py ensure_operators < operators.json`` creates or updates operators. It can be run again at any time.
+"""``vertex ensure_operators < operators.json`` creates or updates operators. It can be run again at any time.
 
 The file has the form ``[{"username", "password", "groups": [...]}]``. The command applies all of it or nothing.
 """

@@ -1,4 +1,4 @@
-"""``manage.py keystore_check`` checks that the keystore opens, works and belongs to the database.
+"""``vertex keystore_check`` checks that the keystore opens, works and belongs to the database.
 
 The command creates a key and a journal record for the test, and deletes both. It changes nothing else.
 """

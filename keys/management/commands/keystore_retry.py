@@ -1,4 +1,4 @@
-"""``manage.py keystore_retry`` allows one more login with a PIN or secret id that was refused, and makes it.
+"""``vertex keystore_retry`` allows one more login with a PIN or secret id that was refused, and makes it.
 
 It needs the environment variables of a worker, but no running one.
 """

@@ -1,4 +1,4 @@
-"""``manage.py stop`` stops the vertex in an emergency. Two operators can start it again at the console."""
+"""``vertex stop`` stops the vertex in an emergency. Two operators can start it again at the console."""
 
 from typing import Any
 

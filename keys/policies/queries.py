@@ -1,0 +1,86 @@
+"""The SQL by which a call reads its policies, and reads and raises the counts of their rules.
+
+Times are Unix seconds. A mark is the hash by which a rule recognises a repeated signature (`counts.Usage.mark`).
+"""
+
+import json
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from uuid import UUID
+
+from keys.models import Policy, Rule
+from vertex.postgres.rows import execute, execute_later, fetch
+
+_KNOWN = "SELECT FROM keys_countedrequest WHERE mark = %s AND ends > %s"
+# One snapshot must show both. Otherwise an equal request could commit in between, and count against its repetition.
+_COUNTED = f"""
+    SELECT EXISTS ({_KNOWN}), (SELECT amount FROM keys_rulecount WHERE rule_id = %s AND subject = %s AND period = %s)
+"""  # noqa: S608 - both parts are constants
+# All marks are locked before the first count, and both in a fixed order, so that two calls can't deadlock.
+_USE_UP = """
+    WITH usage AS (
+        SELECT decode(hex, 'hex') AS mark, * FROM json_to_recordset(%s::json)
+            AS given (hex text, rule_id uuid, subject text, period bigint, ends bigint, amount numeric)
+    ), first AS (
+        INSERT INTO keys_countedrequest AS known (mark, ends) SELECT mark, %s FROM usage WHERE hex <> '' ORDER BY mark
+        ON CONFLICT (mark) DO UPDATE SET ends = excluded.ends WHERE known.ends <= %s RETURNING mark
+    ), total AS (
+        INSERT INTO keys_rulecount AS counted (rule_id, subject, period, ends, amount)
+        SELECT rule_id, subject, period, ends, sum(amount) FROM usage
+         WHERE amount IS NOT NULL AND (hex = '' OR mark IN (SELECT mark FROM first))
+         GROUP BY rule_id, subject, period, ends ORDER BY rule_id
+        ON CONFLICT (rule_id, subject, period) DO UPDATE SET amount = counted.amount + excluded.amount
+        RETURNING rule_id, amount
+    )
+    SELECT mark, NULL, NULL FROM first UNION ALL SELECT NULL, rule_id, amount FROM total
+"""
+
+
+def default_policy_id(user_id: UUID, *, lock: bool) -> UUID | None:
+    """Return the id of a user's default policy. With ``lock``, the user can't get another one until the commit."""
+    # The weakest lock suffices, because `user_policy_set` takes the strongest.
+    query = "SELECT default_policy_id FROM keys_apiuser WHERE id = %s"
+    default: UUID | None
+    [(default,)] = fetch(query + " FOR KEY SHARE" * lock, [user_id])
+    return default
+
+
+def rules_of_policies(first: UUID, second: UUID, *, lock: bool) -> list[tuple[Policy, Rule, datetime]]:
+    """Return each rule of two policies, with its policy and the database's time, ordered by the names of both.
+
+    The two ids may be equal. With ``lock``, the policies can't be changed until the commit.
+    """
+    both = [first, second]  # PostgreSQL reuses its plan for `IN`, but not for `= ANY`
+    if lock:  # in a statement of its own, because it can't see a rule that was added while it waited
+        execute_later("SELECT FROM keys_policy WHERE id IN (%s, %s) ORDER BY name FOR NO KEY UPDATE", both)
+    query = """
+        SELECT {policy}, {rule}, statement_timestamp() FROM keys_policy AS policy
+          JOIN keys_policy_rules AS held ON held.policy_id = policy.id
+          JOIN keys_rule AS rule ON rule.id = held.rule_id
+         WHERE policy.id IN (%s, %s) ORDER BY policy.name, rule.name
+    """
+    return fetch(query, both, policy=Policy, rule=Rule)
+
+
+def is_counted(mark: bytes, now: int) -> bool:
+    """Return whether a request with this mark was counted, and its record has not ended."""
+    return bool(execute(_KNOWN, [mark, now]))
+
+
+def read_count(mark: bytes, now: int, rule_id: UUID, subject: str, period: int) -> tuple[bool, int]:
+    """Return the result of `is_counted`, and the amount that a rule has counted for a subject in a period."""
+    [(repeated, counted)] = fetch(_COUNTED, [mark, now, rule_id, subject, period])
+    return repeated, int(counted or 0)  # an int, because a sum of Decimals would be rounded to 28 digits
+
+
+def add_to_counts(
+    usages: Sequence[Mapping[str, str | int]], *, now: int, marks_end: int
+) -> tuple[set[bytes], dict[UUID, int]]:
+    """Record marks, and add the amounts of usages that are no repetitions. Return the new marks and each rule's total.
+
+    A usage has `hex`, its mark, which may be empty. One that counts also has `rule_id`, `subject`, `period`, `ends` and
+    `amount`. The rows stay locked until the commit.
+    """
+    found = fetch(_USE_UP, [json.dumps(usages), marks_end, now])
+    marks = {mark for mark, _, _ in found if mark is not None}
+    return marks, {rule: int(total) for _, rule, total in found if rule is not None}

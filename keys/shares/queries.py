@@ -1,0 +1,100 @@
+"""The SQL for key shares and their states for oblivious transfers (`PairState`)."""
+
+from collections.abc import Sequence
+from typing import Any
+from uuid import UUID
+
+from django.db.models import Model
+
+from keys.models import KeyShare, PairState, PartyIdentity
+from vertex.postgres.rows import execute, fetch, insert, select, update
+
+
+def share_state(key_id: UUID) -> str | None:
+    """Return a share's state, or None if there is no such share."""
+    found = fetch("SELECT state FROM keys_keyshare WHERE id = %s", [key_id])
+    return found[0][0] if found else None
+
+
+def share_exists(key_id: UUID) -> bool:
+    """Return whether the share has a row, in any state."""
+    return bool(select(KeyShare, "id = %s", [key_id]))
+
+
+def share_with_identity(key_id: UUID) -> KeyShare:
+    """Return a share's row with the party's identity. The row must exist."""
+    query = """
+        SELECT {share}, {identity} FROM keys_keyshare AS share JOIN keys_partyidentity AS identity
+            ON identity.id = identity_id WHERE share.id = %s
+    """
+    models: dict[str, type[Model]] = {"share": KeyShare, "identity": PartyIdentity}
+    share: KeyShare
+    [(share, identity)] = fetch(query, [key_id], **models)
+    share.identity = identity
+    return share
+
+
+def lock_predecessor(key_id: str | None) -> KeyShare | None:
+    """Return the share with this id, or None. Take the weakest lock, which `SELECT FOR UPDATE` waits for."""
+    return next(iter(select(KeyShare, "id = %s FOR KEY SHARE", [key_id])), None)
+
+
+def find_identity(public: bytes) -> PartyIdentity | None:
+    """Return the identity with this public half, or None."""
+    return next(iter(select(PartyIdentity, "public = %s", [public])), None)
+
+
+def insert_share_later(share: KeyShare) -> None:
+    """Insert a share together with the transaction's next statement, which also raises this one's error."""
+    insert(share)
+
+
+def complete_created_share(key_id: UUID, fields: dict[str, Any]) -> bool:
+    """Set fields of a share if it is in the state `created`. Return whether it was."""
+    return bool(update(KeyShare, "id = %s AND state = 'created'", [key_id], fields))
+
+
+def clear_superseded_share(key_id: UUID) -> None:
+    """Delete a share's ciphertext and the reference of its data key, if the share is superseded."""
+    update(KeyShare, "id = %s AND state = 'superseded'", [key_id], {"sealed_share": None, "data_key": None})
+
+
+def pairs_of(key_id: UUID) -> list[PairState]:
+    """Return the rows of all counterparties of a share."""
+    return select(PairState, "share_id = %s", [key_id])
+
+
+def unlifted_pairs(key_id: UUID) -> list[PairState]:
+    """Return the rows of a share's counterparties, except those whose bans were lifted. `sealed` is read on use."""
+    return select(PairState, "share_id = %s AND lifted_at IS NULL ORDER BY peer", [key_id], without="sealed")
+
+
+def data_keys_of_pairs(key_id: UUID) -> list[str | None]:
+    """Return the reference of the data key in each row of a share's counterparties."""
+    return [ref for (ref,) in fetch("SELECT data_key FROM keys_pairstate WHERE share_id = %s", [key_id])]
+
+
+def store_pairs(key_id: UUID, *, peers: list[bytes], sealed: list[bytes], data_keys: list[str]) -> None:
+    """Store a share's encrypted state with each peer. Replace an existing row, and clear its ban."""
+    query = """
+        INSERT INTO keys_pairstate (share_id, peer, sealed, data_key, lifted_by)
+        SELECT %s, peer, sealed, data_key, '' FROM unnest(%s::bytea[], %s::bytea[], %s::text[])
+            AS pair (peer, sealed, data_key)
+        ON CONFLICT (share_id, peer) DO UPDATE SET sealed = excluded.sealed, data_key = excluded.data_key,
+            banned_at = NULL, lifted_by = '', lifted_at = NULL
+    """
+    execute(query, [key_id, peers, sealed, data_keys])
+
+
+def clear_pairs(key_id: UUID) -> None:
+    """Delete the ciphertexts of a share's states with all peers, and the references of their data keys."""
+    update(PairState, "share_id = %s", [key_id], {"sealed": None, "data_key": None})
+
+
+def sessions_that_carried(key_id: UUID, predecessor_id: UUID | None) -> Sequence[tuple[UUID, str | None]]:
+    """Return the id and the data key of each key generation, import and reshare of a share or its predecessor."""
+    query = """
+        SELECT id, data_key FROM keys_protocolsession
+         WHERE share_id IN (%s, %s) AND kind IN ('keygen', 'import', 'reshare')
+    """
+    return fetch(query, [key_id, predecessor_id])
