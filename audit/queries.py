@@ -83,7 +83,7 @@ def mark_deletion_ready_later(deletion_id: UUID, *, at: datetime, statement: Map
 
 
 def set_deletion_state(*, attempt: str, party: bytes, state: str, at: datetime, if_in: Sequence[str]) -> bool:
-    """Set a deletion's state and the time of that state, if it is in one of the states `if_in`. Return if it was."""
+    """Set a deletion's state and the time of that state, if it is in one of the states `if_in`. Return True if so."""
     condition = "attempt = %s AND party = %s AND state = ANY(%s)"
     return bool(update(Deletion, condition, [attempt, party, list(if_in)], {"state": state, f"{state}_at": at}))
 

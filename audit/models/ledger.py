@@ -82,7 +82,3 @@ class Deletion(models.Model):
 
     def __str__(self) -> str:
         return str(self.id)
-
-    @property
-    def is_open(self) -> bool:
-        return self.state == self.State.PENDING
