@@ -4,8 +4,8 @@ import secrets
 from contextlib import suppress
 
 import psycopg
-from psycopg import sql
 
+from cluster import queries
 from cluster.embedded import Servers
 
 
@@ -28,14 +28,14 @@ class Databases:
 
     def prepare(self) -> None:
         """Create the application's database role and an empty template database."""
-        ensure_role(self._servers, self.role, self._password)
-        self._execute("CREATE DATABASE {}", self._template)
+        queries.ensure_role(self._server, self.role, self._password)
+        queries.create_database(self._server, self._template)
         self._made.add(self._template)
 
     def create(self, vertex: str) -> str:
         """Copy the template for a vertex. Return the URL with which the vertex connects."""
         name = self._name(vertex)
-        self._execute("CREATE DATABASE {} TEMPLATE {}", name, self._template)
+        queries.copy_database(self._server, name, source=self._template)
         self._made.add(name)
         return self._servers.database_url(name, user=self.role, password=self._password)
 
@@ -47,29 +47,23 @@ class Databases:
         """Copy a vertex's database, and return the name of the copy. The vertex loses its connections."""
         source = self._name(vertex)
         name = f"{source}_{label}"
-        self._execute("ALTER DATABASE {} ALLOW_CONNECTIONS false", source)
+        queries.refuse_connections(self._server, source)
         try:
-            self._disconnect(source)
-            self._execute("CREATE DATABASE {} TEMPLATE {}", name, source)
+            queries.end_connections(self._server, source)
+            queries.copy_database(self._server, name, source=source)
         finally:
-            self._execute("ALTER DATABASE {} ALLOW_CONNECTIONS true", source)
+            queries.allow_connections(self._server, source)
         self._made.add(name)
         return name
 
     def put_back(self, vertex: str, copy: str) -> None:
         """Replace a vertex's database by an earlier copy, like a restored backup. The vertex loses its connections."""
-        self._execute("DROP DATABASE IF EXISTS {} WITH (FORCE)", self._name(vertex))
-        self._execute("CREATE DATABASE {} TEMPLATE {}", self._name(vertex), copy)
+        queries.drop_database(self._server, self._name(vertex))
+        queries.copy_database(self._server, self._name(vertex), source=copy)
         self._made.add(self._name(vertex))
 
     def drop_copy(self, copy: str) -> None:
         self._drop(copy)
-
-    def _disconnect(self, name: str) -> None:
-        with psycopg.connect(self._servers.database_url("postgres"), autocommit=True) as connection:
-            connection.execute(
-                "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = %s", [name]
-            )
 
     def drop(self, vertex: str) -> None:
         self._drop(self._name(vertex))
@@ -79,26 +73,15 @@ class Databases:
         with suppress(psycopg.OperationalError):
             for name in list(self._made):
                 self._drop(name)
-            self._execute("DROP ROLE IF EXISTS {}", self.role)
+            queries.drop_role(self._server, self.role)
+
+    @property
+    def _server(self) -> str:
+        return self._servers.database_url("postgres")
 
     def _name(self, vertex: str) -> str:
         return f"vertex_{self._suffix}_{vertex}"
 
     def _drop(self, name: str) -> None:
-        self._execute("DROP DATABASE IF EXISTS {} WITH (FORCE)", name)
+        queries.drop_database(self._server, name)
         self._made.discard(name)
-
-    def _execute(self, statement: str, *names: str) -> None:
-        with psycopg.connect(self._servers.database_url("postgres"), autocommit=True) as connection:
-            connection.execute(sql.SQL(statement).format(*map(sql.Identifier, names)))
-
-
-def ensure_role(servers: Servers, role: str, password: str) -> None:
-    """Create a database role without administrative rights, if it does not exist yet."""
-    with psycopg.connect(servers.database_url("postgres"), autocommit=True) as connection:
-        if connection.execute("SELECT 1 FROM pg_roles WHERE rolname = %s", [role]).fetchone() is None:
-            connection.execute(
-                sql.SQL("CREATE ROLE {} LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE PASSWORD {}").format(
-                    sql.Identifier(role), sql.Literal(password)
-                )
-            )

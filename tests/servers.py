@@ -12,8 +12,8 @@ from collections.abc import Generator
 
 import pytest
 
-from cluster.database import ensure_role
 from cluster.embedded import EmbeddedServers, open_servers
+from cluster.queries import ensure_role
 
 EMBEDDED_FLAG = "VERTEX_TEST_EMBEDDED"
 DEFAULTS = {
@@ -51,6 +51,6 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
                 EMBEDDED_FLAG: "1",
             }
             # Migrations grant rights to this role, so it must exist, although the tests connect as the tables' owner.
-            ensure_role(servers, "vertex_app", secrets.token_hex(16))
+            ensure_role(servers.database_url("postgres"), "vertex_app", secrets.token_hex(16))
             early_config.add_cleanup(servers.close)
     yield

@@ -4,6 +4,7 @@
 * ``floor`` lists the operations that a protocol can't avoid, and ``bare`` measures them.
 * ``rest`` measures a running cluster, with the REST client ``client``.
 * ``delay`` measures signatures of vertices that are far from the relay, behind a ``link``.
+* ``queries`` reads and fills the databases of vertices.
 * ``figures`` prints the results.
 """
 

@@ -11,6 +11,7 @@ import psycopg
 from vertex_client import Key, Quorum
 from vertex_client.config import load
 
+from cluster.bench import queries
 from cluster.bench.cpu import yardstick
 from cluster.bench.figures import Figure, quantile, say
 from cluster.cluster import Cluster
@@ -18,12 +19,6 @@ from cluster.cluster import Cluster
 PARTIES = 4  # vertices a, b, c hold the old shares; a, b, d the new ones
 KEYS = 1_000
 MINUTES_BAR, PAUSE_BAR = 15.0, 3_000.0
-# The times at which a vertex confirmed the deletion of its old shares, and at which its new shares could sign.
-VOTES = """
-    SELECT public_key, decided_at FROM audit_deletion JOIN keys_keyshare ON key_id = keys_keyshare.id
-     WHERE own AND decided_at IS NOT NULL
-"""
-NEW = "SELECT public_key, activated_at FROM keys_keyshare WHERE generation = 2 AND activated_at IS NOT NULL"
 
 
 def measure(cluster: Cluster, *, sign_every: float = 0.0) -> Iterator[Figure]:
@@ -82,8 +77,8 @@ def _pauses(keys: Sequence[Key], databases: Sequence[str]) -> list[float]:
     active: dict[bytes, list[float]] = {}
     for url in databases:
         with psycopg.connect(url) as database:
-            for query, times in ((VOTES, votes), (NEW, active)):
-                for public_key, at in database.execute(query):
+            for query, times in ((queries.vote_times, votes), (queries.activation_times, active)):
+                for public_key, at in query(database):
                     times.setdefault(bytes(public_key), []).append(at.timestamp())
     moved = [bytes.fromhex(key.public_key) for key in keys]
     return [1000 * max(0.0, sorted(active[each])[1] - sorted(votes[each])[1]) for each in moved]

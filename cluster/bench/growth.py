@@ -19,7 +19,7 @@ import psycopg
 
 from cluster.bench.client import TIMEOUT, User, all_at_once, new_room
 from cluster.bench.figures import Figure, say
-from cluster.bench.rows import Size, examples, fill
+from cluster.bench.queries import Size, examples, fill, journal_names
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.process import python
 from cluster.vertex import Vertex
@@ -124,12 +124,9 @@ class Side:
         fill(self._database_url, key, size)
         with psycopg.connect(self._database_url) as connection:
             self._examples = examples(connection, key)
-            entries = connection.execute(
-                """SELECT encode(public, 'hex') || '.' || encode(gid, 'hex')
-                     FROM keys_keyshare JOIN keys_partyidentity AS party ON party.id = identity_id"""
-            ).fetchall()
+            entries = journal_names(connection)
         # A key has three records and three data keys. These are empty, because `reconcile` only lists their names.
-        for (entry,) in entries:
+        for entry in entries:
             for kind in ("share", "keygen", "stored"):
                 (self._vertex.keystore / "journal" / f"{kind}.{entry}").touch(mode=0o600)
                 (self._vertex.keystore / "keys" / secrets.token_hex(16)).touch(mode=0o600)

@@ -13,7 +13,7 @@ import psycopg
 from vertex_client import Key, Quorum
 from vertex_client.config import load
 
-from cluster.bench import cpu
+from cluster.bench import cpu, queries
 from cluster.bench.client import User
 from cluster.bench.company import move_all
 from cluster.bench.figures import Figure, say
@@ -33,13 +33,6 @@ AT_ONCE = 100  # keys that are then moved with one decision
 BETWEEN = 2.0  # seconds between two runs in memory
 BAR, AT_ONCE_BAR = 8.0, 3.0
 POLL = 0.1  # seconds between two queries, which count as work of PostgreSQL
-# Whether a vertex has ended the sessions of a share, and the reshares that these sessions began.
-ENDED = """
-    SELECT NOT EXISTS (
-        SELECT FROM keys_protocolsession AS session LEFT JOIN reshare_reshare AS reshare ON session_id = session.id
-         WHERE share_id = %s AND (finished_at IS NULL OR reshare.id IS NOT NULL AND ended_at IS NULL))
-"""
-MAY_CONFIRM = "SELECT EXISTS (SELECT FROM audit_deletion WHERE key_id = %s AND own AND ready_at IS NOT NULL)"
 
 
 def measure(cluster: Cluster) -> Iterator[Figure]:
@@ -65,7 +58,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         with ThreadPoolExecutor(PARTIES) as pool:
             many = list(pool.map(lambda _: quorum.keygen("ecdsa", 2, names[:3]), range(AT_ONCE)))
         for key in many:
-            _wait_until(ENDED, databases, [key.at(name).key_id for name in names[:3]])
+            _wait_until(queries.has_ended, databases, [key.at(name).key_id for name in names[:3]])
         together = partial(_move_many, quorum, names, many, databases, idle)
         yield from _compared(f"2-of-3, {AT_ONCE} at once", AT_ONCE_BAR, 1, [together], parties, keys)
 
@@ -110,14 +103,14 @@ def _in_memory_until(end: Event, parties: list[Identity], keys: cpu.Results) -> 
 def _move_one(bench: Bench, databases: list[psycopg.Connection], idle: Mapping[str, float]) -> dict[str, float]:
     """Generate a key and move it from the third vertex to the fourth. Return the CPU seconds by process."""
     _, old = bench.keygen()
-    _wait_until(ENDED, databases, [party.key_id for party in old])
+    _wait_until(queries.has_ended, databases, [party.key_id for party in old])
 
     def move() -> None:
         _, new = bench.reshare(old, threshold=2)
-        _wait_until(MAY_CONFIRM, databases, [party.key_id for party in old])
+        _wait_until(queries.may_confirm, databases, [party.key_id for party in old])
         for party in old:
             confirm(party, reshare_of(party))
-        _wait_until(ENDED, databases, [party.key_id for party in [*old, new[-1]]])
+        _wait_until(queries.has_ended, databases, [party.key_id for party in [*old, new[-1]]])
 
     return _cpu_of(move, 1, idle)
 
@@ -133,7 +126,9 @@ def _move_many(
         moved = quorum.keys()
         joined = {key.public_key: key.at(joining) for key in moved if joining in key.names}
         for key in keys:
-            _wait_until(ENDED, databases, [*(key.at(name).key_id for name in old), joined[key.public_key].key_id])
+            _wait_until(
+                queries.has_ended, databases, [*(key.at(name).key_id for name in old), joined[key.public_key].key_id]
+            )
 
     return _cpu_of(move, len(keys), idle)
 
@@ -149,15 +144,12 @@ def _cpu_of(move: Callable[[], None], keys: int, idle: Mapping[str, float]) -> d
     return {kind: (after[kind] - before.get(kind, 0.0) - idle.get(kind, 0.0) * seconds) / keys for kind in after}
 
 
-def _wait_until(query: str, databases: list[psycopg.Connection], key_ids: list[str]) -> None:
+def _wait_until(
+    query: Callable[[psycopg.Connection, str], bool], databases: list[psycopg.Connection], key_ids: list[str]
+) -> None:
     """Wait until the query returns true for each share. The shares are at the first vertices, in order."""
-
-    def is_true(database: psycopg.Connection, key_id: str) -> bool:
-        row = database.execute(query, [key_id]).fetchone()
-        return row is not None and bool(row[0])
-
     for key_id, database in zip(key_ids, databases, strict=False):
-        until(partial(is_true, database, key_id), poll=POLL)
+        until(partial(query, database, key_id), poll=POLL)
 
 
 def _run_move(parties: list[Identity], keys: cpu.Results) -> Run:

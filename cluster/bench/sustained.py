@@ -82,7 +82,7 @@ class Signers:
             quorum = {"num_parties": 3, "threshold": 2, "keygen_ids": [each["keygen_id"] for each in self._parties]}
             with suppress(Refused):
                 return await self._together(connections, "POST /ecdsa/keygen", **quorum)
-            self._creates_rooms = True  # earlier versions of Vertex need a call that creates the room
+            self._creates_rooms = True  # this vertex needs a call that creates the room
             return await self._together(connections, "POST /ecdsa/keygen", **quorum)
 
     async def sign(self, turns: Turns, *, clients: int, seconds: float) -> None:

@@ -143,7 +143,7 @@ def begin(session: ProtocolSession, lease: Lease, sid: bytes) -> None:
     """
     reason = "this share was used with this session id (sid) before"
     try:
-        lease.update("sid IS NULL", **running_fields(session), sid=sid)
+        lease.store_sid(sid, **running_fields(session))
     except IntegrityError as error:
         raise Abort(reason) from error
     # Read `UsedSid` only after the update. `keys/retention.py` moves the ids of old sessions to that table. If it is
@@ -190,7 +190,7 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
             raise Abort("a signer was banned by another session meanwhile")
         if session.sid != checkpoint.sid:  # only ECDSA has recorded it before
             begin(session, lease, checkpoint.sid)
-        lease.update(f"round <> {RELEASED}", later=True, round=RELEASED)
+        lease.enter_round_later(RELEASED)
         event_data = digests_for_log(session, checkpoint.items)
         audit.record_each(action="sign.released", actor="system", subject=str(key.id), data=event_data)
         check_running()

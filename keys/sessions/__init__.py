@@ -11,8 +11,9 @@
 | `worker` | runs a session until it ends or has to wait |
 | `driver` | exchanges messages between the protocol and the relay |
 | `message_log` | stores the messages from which a session is replayed |
-| `batches` | lets the sessions of a move share commits, disk flushes and requests |
+| `crews` | lets the sessions of a move share commits, disk flushes and requests |
 | `sweep` | continues or ends the sessions of workers that have died |
 | `handler` | the interface of the code for one kind of session, such as signing |
 | `receipt_exchange` | exchanges signed receipts with the other parties after the protocol |
+| `queries` | the SQL of all these modules |
 """

@@ -14,7 +14,7 @@ from django.db import connection
 
 from keys.models import ProtocolSession
 from keys.sessions import relays
-from keys.sessions.batches import step_aside
+from keys.sessions.crews import step_aside
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError

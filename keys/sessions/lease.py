@@ -11,23 +11,12 @@ from typing import Any
 from uuid import UUID
 
 from django.conf import settings
-from django.db.models import Model
 from django.db.models.functions import Now
 
-from keys.models import KeyShare, Operation, PartyIdentity, ProtocolSession
-from keys.sessions.batches import execute_all, together
-from vertex.postgres.rows import (
-    attach,
-    execute_later,
-    fetch,
-    now_plus,
-    update,
-    update_statement,
-)
-
-# Without `IS TRUE`, PostgreSQL would look for one session among all unfinished ones, and not by its id.
-_UNFINISHED = "(finished_at IS NULL) IS TRUE"
-HELD = f"id = %s AND fence = %s AND {_UNFINISHED}"  # a session, if no later lease was given
+from keys.models import ProtocolSession
+from keys.sessions import queries
+from keys.sessions.crews import execute_all, together
+from vertex.postgres.rows import now_plus
 
 
 class LeaseLost(Exception):
@@ -42,17 +31,26 @@ class Lease:
     fence: int
     renewed: float = field(default_factory=time.monotonic)
 
-    def update(self, condition: str = "TRUE", *, later: bool = False, **fields: Any) -> None:
+    def update(self, *, later: bool = False, **fields: Any) -> None:
         """Update the session's row.
 
-        Raises LeaseLost if the session has ended, another worker has claimed it, or ``condition`` (SQL) is false.
-        With ``later``, the transaction's next statement raises it (`execute_later`).
+        Raises LeaseLost if the session has ended or another worker has claimed it. With ``later``, the update is sent
+        with the transaction's next statement, which then raises the error.
         """
-        own = f"{HELD} AND {condition}"
-        sql, values = update_statement(ProtocolSession, own, [self.session_id, self.fence], fields)
+        self._store(queries.Change(self.session_id, self.fence, fields), later=later)
+
+    def store_sid(self, sid: bytes, **fields: Any) -> None:
+        """Store the session's sid and these fields. Raises LeaseLost as `update` does, or if it has a sid already."""
+        self._store(queries.Change(self.session_id, self.fence, fields | {"sid": sid}, without_sid=True), later=False)
+
+    def enter_round_later(self, round: int) -> None:
+        """Store the session's round, as `update` does with ``later``. It also fails if that round is stored already."""
+        self._store(queries.Change(self.session_id, self.fence, {"round": round}, not_in_round=round), later=True)
+
+    def _store(self, change: queries.Change, *, later: bool) -> None:
         if later:
-            execute_later(sql, values, if_no_row=LeaseLost(self.session_id))
-        elif not together(execute_all, (f"{sql} RETURNING fence", values)):
+            queries.change_later(change, if_refused=LeaseLost(self.session_id))
+        elif not together(execute_all, change):
             raise LeaseLost(str(self.session_id))
 
     def extend(self, **fields: Any) -> None:
@@ -87,44 +85,11 @@ class Lease:
 
         If the room is full already, keep the lease and return False.
         """
-        joining, waiting = [self.session_id, self.fence], {"state": "waiting", "room_size": size, "lease_until": None}
-        return bool(update(ProtocolSession, "id = %s AND fence = %s AND state = 'joining'", joining, waiting))
+        return queries.release_to_wait(self.session_id, self.fence, room_size=size)
 
     def give_back(self, *, poll_in: timedelta) -> None:
         """Release the session after an error. A worker retries the session after ``poll_in``."""
         self.update(lease_until=None, woken=False, poll_at=now_plus(poll_in.total_seconds()))
-
-
-_LOADED = """
-    SELECT {session}, {share}, {identity}, {operation} FROM claimed AS session
-      JOIN keys_keyshare AS share ON share.id = session.share_id
-      JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
-      LEFT JOIN keys_operation AS operation ON operation.id = session.operation_id
-"""
-_CLAIMABLE = """
-    kind = ANY(%s) AND woken AND (lease_until IS NULL OR lease_until < now())
-    AND (state IN ('ready', 'running', 'settling') OR state = 'joining' AND deadline > now())
-"""
-_WITHIN_LIMIT = """
-    AND %s > (SELECT count(*) FROM keys_protocolsession AS other
-               WHERE kind = ANY(%s) AND finished_at IS NULL AND lease_until > now()
-                 AND (other.share_id = session.share_id
-                      OR (SELECT user_id FROM keys_keyshare WHERE id = other.share_id)
-                       = (SELECT user_id FROM keys_keyshare WHERE id = session.share_id)))
-"""
-# The claim of a signature doesn't wait for the disk. If the database crashes, two workers may thus get the same fence.
-# Only one of them can store a sid (`sign_handler.begin`), and that commit also makes the claim durable.
-_CLAIM = """
-    WITH claimed AS (
-        UPDATE keys_protocolsession AS session
-           SET fence = fence + 1, woken = false, lease_until = now() + %s * interval '1 second' WHERE {}
-        RETURNING *, CASE kind WHEN 'sign' THEN set_config('synchronous_commit', 'off', true) END)
-"""
-_THIS = f"{{}} AND {_UNFINISHED} AND id = %s"
-_NEXT = """
-    id = (SELECT id FROM keys_protocolsession AS session WHERE {} AND finished_at IS NULL
-           ORDER BY filled NULLS LAST, created_at LIMIT 1 FOR UPDATE SKIP LOCKED)
-"""
 
 
 def claim(
@@ -137,28 +102,13 @@ def claim(
     Sessions are claimed in the order in which their rooms were filled. A user who has ``limit`` claimed sessions must
     wait. Otherwise a user whose counterparties stay silent could keep all threads waiting.
     """
-    condition, given = _CLAIMABLE, [settings.VERTEX_LEASE, kinds]
-    if limit is not None:
-        condition, given = condition + _WITHIN_LIMIT, [*given, limit, kinds]
-    which, named = (_NEXT, []) if session_id is None else (_THIS, [session_id])
-    session = _load(_CLAIM.format(which.format(condition)), [*given, *named])
+    session = queries.claim(kinds, session_id, seconds=settings.VERTEX_LEASE, limit=limit)
     return (session, Lease(session.id, session.fence)) if session else None
 
 
 def load_session(session_id: UUID) -> ProtocolSession:
     """Return a session with its share, the share's identity and the call."""
-    session = _load("WITH claimed AS (SELECT * FROM keys_protocolsession WHERE id = %s)", [session_id])
+    session = queries.load(session_id)
     if session is None:
         raise LeaseLost(str(session_id))
     return session
-
-
-def _load(claimed: str, parameters: list[Any]) -> ProtocolSession | None:
-    """Return the session that the SQL clause `WITH claimed AS (...)` finds, or None."""
-    models: dict[str, type[Model]] = {"session": ProtocolSession, "share": KeyShare, "identity": PartyIdentity}
-    session: ProtocolSession
-    for session, share, identity, operation in fetch(claimed + _LOADED, parameters, **models, operation=Operation):
-        attach(session, share=share, operation=operation)
-        attach(share, identity=identity)
-        return session
-    return None

@@ -11,25 +11,14 @@ from functools import partial
 
 from django.conf import settings
 
-from keys.models import ProtocolSession, SessionMessage
-from keys.sessions.batches import execute_all, flush_all, together
-from keys.sessions.lease import HELD, Lease, LeaseLost
+from keys.models import ProtocolSession
+from keys.sessions import queries
+from keys.sessions.crews import execute_all, flush_all, together
+from keys.sessions.lease import Lease, LeaseLost
 from keys.shares.session_keys import NOTHING_SENT, SessionRecord, record_read, record_write
 from keystore import JournalChanged, KeyGone, Tampered, keystore
 from mpc.hashing import TH
 from mpc.protocol import Frame
-from vertex.postgres.rows import select
-
-# Store the messages of a round, and extend the session's lease, if the worker still has it.
-_STORE = f"""
-    WITH session AS (
-        UPDATE keys_protocolsession SET round = %s, lease_until = now() + %s * interval '1 second'
-         WHERE {HELD} RETURNING id)
-    INSERT INTO keys_sessionmessage (session_id, outbound, round, sender, receiver, sealed)
-    SELECT session.id, %s, %s, sender, receiver, sealed
-      FROM session, unnest(%s::bytea[], %s::bytea[], %s::bytea[]) AS message (sender, receiver, sealed)
-    RETURNING round
-"""  # noqa: S608 - both parts are constants
 
 
 class RolledBack(Exception):
@@ -53,7 +42,7 @@ class SessionLog:
             self.seed = self._open(bytes(session.sealed_seed or b""), b"seed")
             self._check_key()
         self._stored: dict[bool, dict[int, list[Frame]]] = {True: defaultdict(list), False: defaultdict(list)}
-        for row in select(SessionMessage, "session_id = %s ORDER BY id", [session.id]):
+        for row in queries.messages_of(session.id):
             place = (row.outbound, row.round, bytes(row.sender), bytes(row.receiver))
             frame = Frame(row.round, place[2], place[3], self._open(bytes(row.sealed), self._place(*place)))
             self._stored[row.outbound][row.round].append(frame)
@@ -117,7 +106,7 @@ class SessionLog:
     def _check_key(self) -> None:
         """Check that the keystore's record names the same key as the session's row. Raises RolledBack if not.
 
-        Earlier versions of Vertex wrote records without a key. In such a record, add the row's key.
+        A stored record may name no key. Then add the row's key to it.
         """
         ref = str(self._session.data_key)
         if self._record is None or self._record.data_key is None:
@@ -140,9 +129,18 @@ class SessionLog:
         keys, ref, number = keystore().keys, str(self._session.data_key), frames[0].round
         places = [self._place(outbound, number, each.sender, each.receiver) for each in frames]
         sealed = [keys.wrap(ref, each.body, self._aad(place)) for each, place in zip(frames, places, strict=True)]
-        senders, receivers = [each.sender for each in frames], [each.receiver for each in frames]
-        mine, begun = [settings.VERTEX_LEASE, self._session.id, self._lease.fence], time.monotonic()
-        if not together(execute_all, (_STORE, [number, *mine, outbound, number, senders, receivers, sealed])):
+        messages = queries.Messages(
+            session_id=self._session.id,
+            fence=self._lease.fence,
+            lease_seconds=settings.VERTEX_LEASE,
+            outbound=outbound,
+            round=number,
+            senders=[each.sender for each in frames],
+            receivers=[each.receiver for each in frames],
+            sealed=sealed,
+        )
+        begun = time.monotonic()
+        if not together(execute_all, messages):
             raise LeaseLost(str(self._session.id))
         self._lease.renewed = begun
         self._stored[outbound][number].extend(frames)

@@ -14,14 +14,14 @@ from django.db import connection, transaction
 
 from keys.models import ProtocolSession
 from keys.receipts import receipts
-from keys.sessions.batches import commit_all, together
+from keys.sessions import queries
+from keys.sessions.crews import commit_all, together
 from keys.sessions.failure_notices import Notice, read_notices
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.relays import exchange
 from keys.sessions.rooms import is_unknown_room, restore_room
 from relay.client import Exchanged, Message, RelayRefused
-from vertex.postgres.rows import fetch
 
 RECEIPT, STATEMENT = "receipt/", "statement/"
 SETTLED = "settled"  # name of the unsigned message by which a party says that it no longer needs the room
@@ -137,11 +137,7 @@ def _post_and_read(
 
 def _stored_messages(session: ProtocolSession, subjects: list[bytes]) -> dict[str, bytes]:
     """Return the stored receipts and statements to post to the session's room, by message name."""
-    query = """
-        SELECT %s || encode(fingerprint, 'hex'), encoded FROM keys_receipt WHERE subject = ANY(%s)
-         UNION ALL SELECT %s || encode(digest, 'hex'), preimage FROM keys_statement WHERE subject = %s
-    """
-    return dict(fetch(query, [RECEIPT, subjects, STATEMENT, session.sid]))
+    return queries.receipts_and_statements(subjects, session.sid, receipt_prefix=RECEIPT, statement_prefix=STATEMENT)
 
 
 def _receipt_name(encoded: bytes) -> str:

@@ -11,7 +11,7 @@ from django.conf import settings
 
 from keys.models import Inbox, ProtocolSession
 from keys.models.node import new_address
-from keys.sessions.batches import step_aside, together
+from keys.sessions.crews import step_aside, together
 from mpc.hashing import TH
 from relay.client import MAX_WAIT, Exchanged, ExchangeQuery, Message, Relay, RoomExchange
 from vertex.errors import ApiError
@@ -89,7 +89,7 @@ class _Exchange:
 
 
 def exchange(session: ProtocolSession, messages: Sequence[Message], *, after: str, wait: float, want: int) -> Exchanged:
-    """Do `Relay.exchange` in a session's room, with `wait` in seconds. The sessions of a batch share the request."""
+    """Do `Relay.exchange` in a session's room, with `wait` in seconds. The sessions of a crew share the request."""
     asked = _Exchange(session, messages, after, want, time.monotonic() + wait)
     while (answer := together(_exchange_all, asked, remote=True)) is None:
         asked.messages = ()

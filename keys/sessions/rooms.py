@@ -12,7 +12,7 @@ from django.conf import settings
 
 from keys import clock
 from keys.models import KeyShare, ProtocolSession
-from keys.sessions.batches import step_aside
+from keys.sessions.crews import step_aside
 from keys.sessions.relays import inbox, relay
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
@@ -109,7 +109,7 @@ def join(
 
     ``now`` is the database's time. By default it is the time at which the session was created, which saves a query.
     """
-    # Earlier versions of Vertex stored sessions without `sizes`.
+    # A stored session may have no `sizes`.
     min_size, max_size = session.params.get("sizes", (1, settings.VERTEX_MAX_PARTIES * 2))
     try:
         return relay(session.relay).join(

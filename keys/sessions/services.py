@@ -19,7 +19,8 @@ from audit import services as audit
 from keys import clock
 from keys.calls import abandoned, operations
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
-from keys.sessions.batches import step_aside
+from keys.sessions import queries
+from keys.sessions.crews import step_aside
 from keys.sessions.dispatch import dispatch
 from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.failure_notices import send_notice
@@ -35,7 +36,7 @@ from mpc.errors import Blame
 from mpc.hello import HELLO_ROUND
 from relay.client import Joined, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
-from vertex.postgres.rows import attach, execute, fetch, insert, new, now_plus, select, update
+from vertex.postgres.rows import attach, new
 from vertex.requests import bound_request_id
 
 log = structlog.get_logger()
@@ -102,7 +103,7 @@ def session_open(
             joins = handler_of(session).durable
             session.woken = not joins
             # If this process dies before it stores the relay's answer, the periodic sweep joins again at this time.
-            insert(session, poll_at=now_plus(10 * settings.VERTEX_SWEEP))
+            queries.insert_session(session, poll_in=10 * settings.VERTEX_SWEEP)
             begin(session)
             about = {"session": str(session.id), "room": room.uuid}
             audit.record_each(
@@ -141,8 +142,7 @@ def process_join_answer(session: ProtocolSession, joined: Joined) -> None:
     if joined.full:
         room_full(room=session.room, filled=joined.filled, size=joined.room_size)
     else:
-        waiting = {"state": State.WAITING, "room_size": joined.room_size}
-        update(ProtocolSession, "id = %s AND state = 'joining'", [session.id], waiting)
+        queries.mark_waiting(session.id, room_size=joined.room_size)
 
 
 def room_full(*, room: str, filled: int | None, size: int | None) -> None:
@@ -153,11 +153,9 @@ def room_full(*, room: str, filled: int | None, size: int | None) -> None:
     """
     if size is None:
         return
-    waits = "state IN ('joining', 'waiting') AND deadline > statement_timestamp()"
-    ready = {"state": State.READY, "filled": filled, "room_size": size, "woken": True, "poll_at": None}
-    for session in select(ProtocolSession, f"room = %s AND {waits}", [room]):
-        deadline = now_plus(handler_of(session).time_limit.total_seconds())
-        if update(ProtocolSession, f"id = %s AND {waits}", [session.id], ready | {"deadline": deadline}):
+    for session in queries.awaiting_room(room):
+        seconds = handler_of(session).time_limit.total_seconds()
+        if queries.mark_ready(session.id, filled=filled, room_size=size, seconds=seconds):
             enqueue(session)
 
 
@@ -166,7 +164,8 @@ def room_messages(*, rooms: Collection[str]) -> None:
 
     Skip sessions that earlier news have woken and that no worker has continued yet.
     """
-    _wake("room = ANY(%s) AND state IN ('running', 'settling') AND NOT woken", [list(rooms)], polled=False)
+    for session in queries.wake_rooms(rooms):
+        enqueue(session)
 
 
 def room_refused(*, room: str, err_type: str, party: str | None = None) -> None:
@@ -184,20 +183,8 @@ def wake(session: ProtocolSession, *, polled: bool = False) -> None:
     Set ``polled`` if nothing has happened but the time to poll the room has come. The session's `poll_at` then stays,
     and its worker posts all receipts again.
     """
-    _wake("id = %s", [session.id], polled=polled)
-
-
-def _wake(condition: str, parameters: list[Any], *, polled: bool) -> None:
-    """Wake all unfinished sessions that meet a condition in SQL. Lock them in the same order as a batch does."""
-    query = f"""
-        UPDATE keys_protocolsession AS session SET woken = true, poll_at = CASE WHEN %s THEN poll_at END
-         WHERE id = ANY(ARRAY(SELECT id FROM keys_protocolsession WHERE (finished_at IS NULL) IS TRUE AND {condition}
-                               ORDER BY id FOR NO KEY UPDATE))
-        RETURNING {{session:-params-posted-settled}}, lease_until > statement_timestamp()
-    """  # noqa: S608 - all conditions are in this module
-    for session, is_claimed in fetch(query, [polled, *parameters], session=ProtocolSession):
-        if not is_claimed:
-            enqueue(session)
+    for unclaimed in queries.wake(session.id, keep_poll_at=polled):
+        enqueue(unclaimed)
 
 
 def enqueue(session: ProtocolSession) -> None:
@@ -218,11 +205,7 @@ def in_flight(key: KeyShare, *, besides: ProtocolSession | None = None) -> bool:
 
     ``besides`` is a session to ignore.
     """
-    query = """
-        SELECT FROM keys_protocolsession WHERE share_id = %s AND id IS DISTINCT FROM %s AND finished_at IS NULL
-           AND kind IN ('keygen', 'import', 'reshare') AND state <> 'settling'
-    """
-    return bool(execute(query, [key.id, besides.id if besides else None]))
+    return queries.has_unfinished_protocol(key.id, besides=besides.id if besides else None)
 
 
 def worker_lost_error() -> ApiError:

@@ -5,10 +5,10 @@ from threading import BoundedSemaphore
 from uuid import UUID
 
 from keys.models import ProtocolSession
+from keys.sessions import queries
 from keys.sessions.dispatch import dispatch
 from keys.sessions.worker import run_next_session
 from vertex.liveness import compared
-from vertex.postgres.rows import execute
 
 
 class Turns:
@@ -37,7 +37,7 @@ class Turns:
             has_run = run_next_session(self._queue, session_id, threads=self._threads)
         finally:
             self._free.release()
-        if not has_run and _has_work(session_id):
+        if not has_run and queries.has_work(session_id):
             self._waiting[session_id] = kind
         elif longest := next(iter(self._waiting.copy()), None):
             with suppress(KeyError):  # another thread has queued it
@@ -47,8 +47,3 @@ class Turns:
 def _signs_with_compared_key(session_id: UUID) -> bool:
     signature = ProtocolSession.objects.filter(id=session_id, kind="sign")
     return any(compared(bytes(party)) for party in signature.values_list("share__identity__public", flat=True))
-
-
-def _has_work(session_id: UUID) -> bool:
-    query = "SELECT FROM keys_protocolsession WHERE id = %s AND woken AND finished_at IS NULL"
-    return bool(execute(query, [session_id]))

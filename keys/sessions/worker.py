@@ -15,7 +15,8 @@ from audit import services as audit
 from keys import clock
 from keys.calls import operations
 from keys.models import ProtocolSession
-from keys.sessions.batches import hurry, member_of
+from keys.sessions import queries
+from keys.sessions.crews import hurry, member_of
 from keys.sessions.driver import Driver, NotAllJoined, Parked
 from keys.sessions.failure_notices import Notice
 from keys.sessions.handler import SessionHandler, handler_of, kinds_of
@@ -30,7 +31,6 @@ from keystore import KeystoreUnavailable
 from mpc.errors import Blame, ProtocolError
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
-from vertex.postgres.rows import execute
 from vertex.requests import bound_request_id
 
 log = structlog.get_logger()
@@ -63,9 +63,9 @@ def run_next_session(queue: str, session_id: UUID | None = None, *, threads: int
 
 
 def _run_claimed(session: ProtocolSession, lease: Lease) -> None:
-    batch = (session.params["batch"], session.relay) if session.params.get("batch") else None
+    crew = (session.params["batch"], session.relay) if session.params.get("batch") else None
     try:
-        with bound_request_id(session.operation.request_id if session.operation else ""), member_of(batch, session.id):
+        with bound_request_id(session.operation.request_id if session.operation else ""), member_of(crew, session.id):
             while not _run_once(session, lease):
                 session = load_session(session.id)
     except LeaseLost:
@@ -263,7 +263,7 @@ def seed_destroy(session: ProtocolSession, lease: Lease) -> None:
     session_material_destroy(session)
     with transaction.atomic():
         lease.update(later=True, sealed_seed=None, data_key=None)
-        execute("DELETE FROM keys_sessionmessage WHERE session_id = %s", [session.id])
+        queries.delete_messages(session.id)
     session.sealed_seed = session.data_key = None
 
 

@@ -25,10 +25,9 @@ from django.utils import timezone
 from audit import services as audit
 from keys import clock
 from keys.models import WebhookDelivery, WebhookEndpoint
-from keys.webhooks import signing
+from keys.webhooks import queries, signing
 from keys.webhooks.events import QUEUE, SEND, request_sending
 from vertex import liveness, outbound
-from vertex.postgres.rows import execute
 
 log = structlog.get_logger()
 State = WebhookDelivery.State
@@ -79,9 +78,7 @@ def schedule_due_deliveries() -> bool:
 
     The periodic sweep calls this.
     """
-    due = bool(
-        execute("SELECT FROM keys_webhookdelivery WHERE state = 'pending' AND next_at <= %s LIMIT 1", [clock.now()])
-    )
+    due = queries.has_due_delivery(clock.now())
     if due:
         request_sending()
     return due

@@ -3,7 +3,7 @@
 It takes a snapshot, performs the first permitted transition, and starts again. A crash between two steps does no harm,
 because the next snapshot shows what is left to do.
 
-The keys of a batch take their steps side by side, and share commits and disk flushes. The steps of each key keep their
+The keys of a crew take their steps side by side, and share commits and disk flushes. The steps of each key keep their
 order, and each is durable before the next begins.
 """
 
@@ -15,7 +15,7 @@ from typing import Any
 import structlog
 
 from keys.receipts import audit_heads
-from keys.sessions.batches import one_commit, short_waits, step_aside, together
+from keys.sessions.crews import one_commit, short_waits, step_aside, together
 from keystore.directory import one_flush
 from reshare.engine.lock import exclusively, those_free
 from reshare.engine.snapshot import Snapshot, take_snapshots

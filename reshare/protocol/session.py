@@ -18,7 +18,7 @@ from keys.models import ApiUser, KeyShare, PartyIdentity, ProtocolSession
 from keys.policies.check import Permit, check_again
 from keys.policies.content import encode_rules
 from keys.receipts import receipts
-from keys.sessions.batches import commit_all, together
+from keys.sessions.crews import commit_all, together
 from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.shares import bans

@@ -6,7 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from cluster.bench import company, delay, growth, move, rest, service, sustained
-from cluster.bench.rows import Size
+from cluster.bench.queries import Size
 from cluster.cluster import Cluster
 from tests.bench.test_figures import names_of
 

@@ -12,7 +12,7 @@ from django.db import connection, transaction
 from django.test import Client
 
 from cluster.bench.growth import REQUESTS
-from cluster.bench.rows import Size, examples, multiply
+from cluster.bench.queries import Size, examples, multiply
 from keys.models import Operation
 from keys.services.users import api_key_create
 from keys.sessions.worker import run_next_session

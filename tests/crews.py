@@ -1,4 +1,4 @@
-"""Batches for tests, in which all members are there before the first one begins."""
+"""Crews for tests, in which all members are there before the first one begins."""
 
 import time
 from collections.abc import Callable
@@ -8,24 +8,24 @@ from uuid import UUID
 
 from django.db import connections
 
-from keys.sessions import batches
+from keys.sessions import crews
 
 
-def in_batch(*calls: Callable[[], Any]) -> list[Any]:
-    """Make each call as a session of one batch, in this order. Return their results or errors."""
+def in_crew(*calls: Callable[[], Any]) -> list[Any]:
+    """Make each call as a session of one crew, in this order. Return their results or errors."""
 
     def run(number: int) -> Any:
         try:
-            with batches.member_of("test", UUID(int=number)):
+            with crews.member_of("test", UUID(int=number)):
                 return calls[number]()
         finally:
             connections.close_all()
 
     made: list[Future[Any]] = []
-    with ThreadPoolExecutor(len(calls)) as pool, batches.member_of("test", UUID(int=len(calls))):
+    with ThreadPoolExecutor(len(calls)) as pool, crews.member_of("test", UUID(int=len(calls))):
         for number in range(len(calls)):
             made.append(pool.submit(run, number))
             deadline = time.monotonic() + 1
-            while len(batches._batches["test"]._queue) <= number and time.monotonic() < deadline:
+            while len(crews._crews["test"]._queue) <= number and time.monotonic() < deadline:
                 time.sleep(0.001)
     return [each.exception() or each.result() for each in made]

@@ -1,4 +1,4 @@
-"""Tests of batches: sessions share their steps, and none can stop another."""
+"""Tests of crews: sessions share their steps, and none can stop another."""
 
 import os
 import stat
@@ -12,13 +12,13 @@ from django.db import OperationalError, transaction
 
 from audit import services as audit
 from audit.models import Event
-from keys.sessions import batches, relays
-from keys.sessions.batches import commit_all, flush_all, hurry, together
+from keys.sessions import crews, relays
+from keys.sessions.crews import commit_all, flush_all, hurry, together
 from keys.shares.session_keys import SessionRecord, record_write
 from keystore import KeystoreUnavailable, keystore
 from relay.client import RelayRefused
 from relay.wire import MAX_ROOMS
-from tests.batches import in_batch
+from tests.crews import in_crew
 from tests.life import Vertex
 from vertex.postgres.rows import fetch
 
@@ -28,20 +28,20 @@ def count_parts(items: list[int]) -> list[tuple[int, int]]:
 
 
 def test_each_session_gets_its_own_result_and_a_step_has_a_limit() -> None:
-    results = in_batch(*(partial(together, count_parts, number) for number in range(MAX_ROOMS + 2)))
+    results = in_crew(*(partial(together, count_parts, number) for number in range(MAX_ROOMS + 2)))
     assert results == list(enumerate([MAX_ROOMS] * MAX_ROOMS + [2, 2]))
-    assert not batches._batches
+    assert not crews._crews
 
 
 def test_request_waits_for_sessions_that_are_a_step_behind() -> None:
     ask = partial(together, count_parts, 0, remote=True)
-    assert in_batch(ask, lambda: together(list, 1) and ask()) == [(0, 2), (0, 2)]
+    assert in_crew(ask, lambda: together(list, 1) and ask()) == [(0, 2), (0, 2)]
 
 
 def test_session_that_hangs_stops_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(batches, "PATIENCE", 0.2)
+    monkeypatch.setattr(crews, "PATIENCE", 0.2)
     ended = threading.Event()
-    assert in_batch(partial(ended.wait, 10), lambda: (together(list, 1), ended.set())) == [True, (1, None)]
+    assert in_crew(partial(ended.wait, 10), lambda: (together(list, 1), ended.set())) == [True, (1, None)]
 
 
 def test_session_that_hurries_goes_first() -> None:
@@ -53,7 +53,7 @@ def test_session_that_hurries_goes_first() -> None:
         for _ in range(3):
             order.append(together(list, name))
 
-    in_batch(partial(run, "calm"), partial(run, "urgent"))
+    in_crew(partial(run, "calm"), partial(run, "urgent"))
     assert order == ["calm", "urgent", "urgent", "urgent", "calm", "calm"]
 
 
@@ -71,12 +71,12 @@ def written() -> list[str]:
 
 
 def test_sessions_share_a_commit(vertex: Vertex) -> None:
-    first, second = in_batch(*(partial(together, commit_all, partial(write, name)) for name in "ab"))
+    first, second = in_crew(*(partial(together, commit_all, partial(write, name)) for name in "ab"))
     assert (first, written()) == (second, ["a", "b"])
 
 
 def test_failed_write_costs_only_its_own_session(vertex: Vertex) -> None:
-    results = in_batch(*(partial(together, commit_all, partial(write, name)) for name in ("a", "bad", "c")))
+    results = in_crew(*(partial(together, commit_all, partial(write, name)) for name in ("a", "bad", "c")))
     assert ([type(each) for each in results], written()) == ([int, ValueError, int], ["a", "c"])
 
 
@@ -98,7 +98,7 @@ def test_sessions_share_the_flush_of_the_journal_and_go_on_only_after_it(
     monkeypatch.setattr(
         os, "fsync", lambda fd: seen.append("directory" if stat.S_ISDIR(os.fstat(fd).st_mode) else "file")
     )
-    in_batch(partial(swap, "a"), partial(swap, "b"))
+    in_crew(partial(swap, "a"), partial(swap, "b"))
     assert seen == ["file", "file", "directory", "goes on", "goes on"]
 
 
@@ -110,13 +110,13 @@ def test_no_session_goes_on_if_the_flush_fails(vertex: Vertex, monkeypatch: pyte
     writes = [partial(record_write, uuid4(), SessionRecord("key", 1), known=None) for _ in range(2)]
     keystore()
     monkeypatch.setattr(os, "fsync", fsync)
-    results = in_batch(*(partial(together, flush_all, each) for each in writes))
+    results = in_crew(*(partial(together, flush_all, each) for each in writes))
     assert [type(each) for each in results] == [KeystoreUnavailable] * 2
 
 
 def test_step_whose_commit_is_uncertain_is_not_repeated() -> None:
     step = Mock(side_effect=OperationalError("the connection is lost"), __name__="step")
-    assert in_batch(*[partial(together, step, 0)] * 2) == [step.side_effect] * 2
+    assert in_crew(*[partial(together, step, 0)] * 2) == [step.side_effect] * 2
     assert step.call_count == 1
 
 
@@ -130,5 +130,5 @@ def test_sessions_ask_alone_if_the_relay_does_not_serve_them_together(
     session.share.identity.public = bytes(32)
     monkeypatch.setattr(relays, "relay", lambda url: client)
     ask = partial(relays.exchange, session, [], after="", wait=0, want=1)
-    assert in_batch(ask, ask) == [client.exchange.return_value] * 2
+    assert in_crew(ask, ask) == [client.exchange.return_value] * 2
     assert client.exchange_all.call_count == 1

@@ -1,11 +1,13 @@
-"""Copies of the rows that a real key and its last signature have left in a vertex's database, in any number.
+"""The SQL of the benchmarks, which watch the moves of keys and fill a vertex's database.
 
-Copies differ from the original in their ids and times. They belong to many keys and two users.
+A database is filled with copies of the rows that a real key and its last signature have left. Copies differ from the
+original in their ids and times. They belong to many keys and two users.
 """
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 import psycopg
@@ -24,6 +26,45 @@ class Size:
     keys: int
     signatures: int
     events: int
+
+
+def has_ended(connection: Connection, key_id: str) -> bool:
+    """Return whether a vertex has ended the sessions of a share, and the reshares that these sessions began."""
+    query = """
+        SELECT NOT EXISTS (
+            SELECT FROM keys_protocolsession AS session LEFT JOIN reshare_reshare AS reshare ON session_id = session.id
+             WHERE share_id = %s AND (finished_at IS NULL OR reshare.id IS NOT NULL AND ended_at IS NULL))
+    """
+    return connection.execute(query, [key_id]).fetchone() == (True,)
+
+
+def may_confirm(connection: Connection, key_id: str) -> bool:
+    """Return whether an operator may confirm the deletion of this share."""
+    query = "SELECT EXISTS (SELECT FROM audit_deletion WHERE key_id = %s AND own AND ready_at IS NOT NULL)"
+    return connection.execute(query, [key_id]).fetchone() == (True,)
+
+
+def vote_times(connection: Connection) -> list[tuple[bytes, datetime]]:
+    """Return the public key of each old share, and the time at which the vertex confirmed its deletion."""
+    return connection.execute(
+        """SELECT public_key, decided_at FROM audit_deletion JOIN keys_keyshare ON key_id = keys_keyshare.id
+            WHERE own AND decided_at IS NOT NULL"""
+    ).fetchall()
+
+
+def activation_times(connection: Connection) -> list[tuple[bytes, datetime]]:
+    """Return the public key of each share of the second generation, and the time from which it could sign."""
+    query = "SELECT public_key, activated_at FROM keys_keyshare WHERE generation = 2 AND activated_at IS NOT NULL"
+    return connection.execute(query).fetchall()
+
+
+def journal_names(connection: Connection) -> list[str]:
+    """Return the name of each share in the keystore's journal, without the kind of the record."""
+    rows = connection.execute(
+        """SELECT encode(public, 'hex') || '.' || encode(gid, 'hex')
+             FROM keys_keyshare JOIN keys_partyidentity AS party ON party.id = identity_id"""
+    )
+    return [name for (name,) in rows]
 
 
 def fill(url: str, key_id: str, size: Size) -> None:

@@ -1,6 +1,6 @@
-"""Batches: sessions that run at the same time in one worker, and share commits, disk flushes and requests (ADR 52).
+"""Crews: the sessions of a move that run at the same time in one worker, and share commits, disk flushes and requests.
 
-Each session has its own thread, and the threads of a batch take turns. A shared step begins when no session has other
+Each session has its own thread, and the threads of a crew take turns. A shared step begins when no session has other
 work. One thread then performs it for all that have reached it. If that fails, each session performs the step alone.
 """
 
@@ -9,8 +9,6 @@ from collections.abc import Callable, Hashable, Iterator, Sequence, Sized
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from itertools import groupby
-from operator import itemgetter
 from queue import Empty, SimpleQueue
 from threading import Lock
 from typing import Any, TypeVar
@@ -22,9 +20,9 @@ from django.db import InterfaceError, OperationalError, connection, transaction
 from psycopg.errors import DeadlockDetected, LockNotAvailable
 
 from audit import services as audit
+from keys.sessions import queries
 from keystore.directory import one_flush
 from relay.client import MAX_ROOMS
-from vertex.postgres.rows import execute, execute_later, fetch_each
 
 log = structlog.get_logger()
 S = TypeVar("S")
@@ -38,9 +36,9 @@ _OWN_WORK, _LOCAL_STEP, _REMOTE_STEP = range(3)  # the order of turns, in which 
 
 @dataclass(eq=False)
 class _Member:
-    """A session in a batch, with its `item` and `result` of the last shared step. `has_turn` wakes its thread."""
+    """A session in a crew, with its `item` and `result` of the last shared step. `has_turn` wakes its thread."""
 
-    batch: "_Batch"
+    crew: "_Crew"
     session: UUID
     hurries: bool = False
     goes_first: bool = False
@@ -49,8 +47,8 @@ class _Member:
     has_turn: SimpleQueue[None] = field(default_factory=SimpleQueue)
 
 
-class _Batch:
-    """The sessions of one batch: the one whose turn it is, those that wait for a turn, and those at shared steps."""
+class _Crew:
+    """The sessions of one crew: the one whose turn it is, those that wait for a turn, and those at shared steps."""
 
     def __init__(self) -> None:
         self._lock = Lock()
@@ -59,7 +57,7 @@ class _Batch:
         self._steps: dict[tuple[Step, bool], list[_Member]] = {}
 
     def pass_turn(self, member: _Member, waiting: Sequence[_Member] = (), work: int = _OWN_WORK) -> None:
-        """End a member's turn, if it has one. Let the members in `waiting` queue for a turn for this kind of work."""
+        """Queue the members in `waiting` with the rank of `work`. Let the next thread run if `member` has the turn."""
         with self._lock:
             self._queue |= {each: (not each.goes_first, work, time.monotonic()) for each in waiting}
             if self._working in (member, None):
@@ -125,44 +123,44 @@ def _may_be_committed(error: Exception) -> bool:
     return isinstance(error, OperationalError | InterfaceError) and not is_busy
 
 
-_batches: WeakValueDictionary[Hashable, _Batch] = WeakValueDictionary()
+_crews: WeakValueDictionary[Hashable, _Crew] = WeakValueDictionary()
 _finding = Lock()
 _member: ContextVar[_Member | None] = ContextVar("member", default=None)
 
 
 @contextmanager
 def member_of(name: Hashable | None, session: UUID) -> Iterator[None]:
-    """Let this thread's session belong to the batch of this name. Without a name, the session works alone."""
+    """Let this thread's session belong to the crew of this name. Without a name, the session works alone."""
     if name is None:
         yield
         return
     with _finding:
-        member = _Member(_batches.setdefault(name, _Batch()), session)
+        member = _Member(_crews.setdefault(name, _Crew()), session)
     connection.close()
-    member.batch.pass_turn(member, [member])
-    member.batch.wait_for_turn(member)
+    member.crew.pass_turn(member, [member])
+    member.crew.wait_for_turn(member)
     token = _member.set(member)
     try:
         yield
     finally:
         _member.reset(token)
-        member.batch.pass_turn(member)
+        member.crew.pass_turn(member)
 
 
 def hurry() -> None:
-    """Let this thread's session go before the others of its batch, once its next shared step has ended."""
+    """Let this thread's session go before the others of its crew, once its next shared step has ended."""
     if (member := _member.get()) is not None:
         member.hurries = True
 
 
 def step_aside() -> None:
-    """Let the other sessions of this thread's batch go on. Call this before a wait that concerns only this session."""
+    """Let the other sessions of this thread's crew go on. Call this before a wait that concerns only this session."""
     if (member := _member.get()) is not None:
-        member.batch.pass_turn(member)
+        member.crew.pass_turn(member)
 
 
 def together(step: Callable[[list[S]], Sequence[T]], item: S, *, remote: bool = False) -> T:
-    """Perform a step together with other sessions of this thread's batch. Return the result for `item`.
+    """Perform a step together with other sessions of this thread's crew. Return the result for `item`.
 
     `step` takes the items of all these sessions, and returns their results in the same order. It must be safe to repeat
     after an error. Set `remote` if it waits for other parties. The caller must hold no lock. In a transaction, it
@@ -171,7 +169,7 @@ def together(step: Callable[[list[S]], Sequence[T]], item: S, *, remote: bool = 
     if (member := _member.get()) is not None and not connection.in_atomic_block:
         member.item, member.result = item, _ALONE
         connection.close()
-        member.batch.take_part(member, step, remote=remote)
+        member.crew.take_part(member, step, remote=remote)
         if isinstance(member.result, Exception):
             raise member.result
         if member.result is not _ALONE:
@@ -185,8 +183,8 @@ def short_waits(keys: Sized) -> Iterator[None]:
     """If there are several keys, raise OperationalError when any statement waits for a lock for `LOCK_WAIT`."""
     with ExitStack() as stack:
         if len(keys) > 1:
-            execute(f"SET lock_timeout = {LOCK_WAIT}")
-            stack.callback(execute, "RESET lock_timeout")
+            queries.set_lock_timeout(LOCK_WAIT)
+            stack.callback(queries.reset_lock_timeout)
         yield
 
 
@@ -197,7 +195,7 @@ def one_commit(keys: Sized) -> Iterator[None]:
         yield
         return
     with transaction.atomic(), audit.recorded_last():
-        execute_later(f"SET LOCAL lock_timeout = {LOCK_WAIT}")
+        queries.set_local_lock_timeout_later(LOCK_WAIT)
         yield
 
 
@@ -213,8 +211,7 @@ def flush_all(writes: Sequence[Callable[[], T]]) -> list[T]:
         return [write() for write in writes]
 
 
-def execute_all(statements: list[tuple[str, list[Any]]]) -> list[bool]:
-    """Run statements with one commit, and return whether each returned a row. This is a step for `together`."""
-    with one_commit(statements):
-        alike = groupby(statements, key=itemgetter(0))
-        return [bool(rows) for sql, each in alike for rows in fetch_each(sql, [values for _, values in each])]
+def execute_all(writes: Sequence[queries.Change | queries.Messages]) -> list[bool]:
+    """Write to sessions with one commit, and return whether each write was stored. This is a step for `together`."""
+    with one_commit(writes):
+        return queries.write_each(writes)
