@@ -43,7 +43,7 @@ GROUPS: dict[str, tuple[str, ...]] = {
 
 
 class OperatorEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """An operator to create or update, as given in the input of ``manage.py ensure_operators``."""
+    """An operator to create or update, as given in the input of ``vertex ensure_operators``."""
 
     username: str
     groups: list[str]
