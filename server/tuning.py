@@ -1,4 +1,7 @@
-"""Settings of the interpreter for the processes that serve calls. ADR 51 says what they save."""
+"""Settings of the interpreter for the processes that serve calls.
+
+Huge pages and batch scheduling each save about 5 % on a virtual machine, which is close to the noise there.
+"""
 
 import ctypes
 import faulthandler
