@@ -80,7 +80,7 @@ def _step(group: Group, chain_code: bytes, point: Point, index: int) -> tuple[in
     """Return the offset from a key to its child at ``index``, and the child's chain code.
 
     On secp256k1 this is BIP32, which has no child key if the offset is not below the group's order. On Ed25519, 15 of
-    16 offsets are not below the order, so every offset is reduced modulo the order (adr 0008).
+    16 offsets are not below the order, so every offset is reduced modulo the order.
     """
     data = point.to_bytes() + index.to_bytes(4, "big")
     if group is SECP256K1:
