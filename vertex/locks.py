@@ -65,13 +65,12 @@ def check_locks_held() -> None:
 @contextmanager
 def try_database_lock(number: int, database: BaseDatabaseWrapper) -> Iterator[bool]:
     """Hold the lock with this number on this connection. Yield False if another process has the lock."""
-    with database.cursor() as cursor:
-        mine = queries.try_lock_on(cursor, number)
-        try:
-            yield mine
-        finally:
-            if mine:
-                queries.unlock_on(cursor, number)
+    mine = queries.try_lock_on(database, number)
+    try:
+        yield mine
+    finally:
+        if mine:
+            queries.unlock_on(database, number)
 
 
 class ProcessLock:
@@ -86,11 +85,11 @@ class ProcessLock:
 
     def try_take(self) -> bool:
         """Take the lock if it is free. Return whether it was."""
-        return queries.try_lock_on(self._connection.cursor(), self._number)
+        return queries.try_lock_on(self._connection, self._number)
 
     def check_held(self) -> None:
         """Raise psycopg.Error if the connection is broken, and the lock is therefore lost."""
-        queries.ping_on(self._connection.cursor())
+        queries.ping_on(self._connection)
 
     def close(self) -> None:
         """Close the connection, which releases the lock."""

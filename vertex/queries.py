@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 
 import psycopg
-from django.db.backends.utils import CursorWrapper
+from django.db.backends.base.base import BaseDatabaseWrapper
 
 from vertex.postgres.rows import execute, fetch_each
 
@@ -37,18 +37,20 @@ def ping() -> None:
     execute("SELECT")
 
 
-def try_lock_on(cursor: CursorWrapper | psycopg.Cursor[Any], number: int) -> bool:
-    """Take a lock on this cursor's connection if the lock is free. Return whether it was."""
-    cursor.execute(_TRY_LOCK, [number])
-    row = cursor.fetchone()
+def try_lock_on(database: BaseDatabaseWrapper | psycopg.Connection[Any], number: int) -> bool:
+    """Take a lock on this connection if the lock is free. Return whether it was."""
+    with database.cursor() as cursor:
+        cursor.execute(_TRY_LOCK, [number])
+        row = cursor.fetchone()
     return bool(row and row[0])
 
 
-def unlock_on(cursor: CursorWrapper, number: int) -> None:
-    """Release a lock of this cursor's connection."""
-    cursor.execute(_UNLOCK, [number])
+def unlock_on(database: BaseDatabaseWrapper, number: int) -> None:
+    """Release a lock of this connection."""
+    with database.cursor() as cursor:
+        cursor.execute(_UNLOCK, [number])
 
 
-def ping_on(cursor: psycopg.Cursor[Any]) -> None:
-    """Raise psycopg.Error if this cursor's connection is broken."""
-    cursor.execute("SELECT 1")
+def ping_on(database: psycopg.Connection[Any]) -> None:
+    """Raise psycopg.Error if this connection is broken."""
+    database.execute("SELECT 1")

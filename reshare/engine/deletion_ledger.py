@@ -8,26 +8,21 @@ from typing import Any
 
 from audit import services as audit
 from audit.models import Deletion
-from keys.models import ApiUser, KeyShare, ShareExport
+from keys.models import KeyShare, ShareExport
 from keys.selectors import public_key_hex
 from mpc.identity import encode_keygen_id
 from reshare import webhook_events
+from reshare.engine import queries
 from reshare.models import Reshare
 from reshare.rule.facts import counts_for
 from reshare.rule.types import Attempt, Kind, Ledger, OrderKind, Receipt
 from reshare.rule.view import View
-from vertex.postgres.rows import fetch, select
 
 
 def local_shares(row: Reshare) -> dict[bytes, KeyShare]:
     """Return the old shares of this attempt that are on this vertex, by party."""
-    query = """
-        SELECT {share}, public FROM keys_keyshare AS share
-          JOIN keys_partyidentity AS identity ON identity.id = identity_id
-         WHERE gid = %s AND public = ANY(%s) ORDER BY share.id DESC
-    """
     parties = [bytes.fromhex(party) for party in row.old_parties]
-    found = {bytes(party): share for share, party in fetch(query, [row.gid, parties], share=KeyShare)}
+    found = queries.old_shares_by_party(row, parties)
     return found | ({bytes(row.identity.public): row.old_share} if row.old_share is not None else {})
 
 
@@ -57,7 +52,7 @@ def statement_of(row: Reshare, party: bytes, share: KeyShare | None, stored: Ite
 
 
 def _exports(share: KeyShare | None) -> list[ShareExport]:
-    return select(ShareExport, "share_id = %s ORDER BY created_at", [share.id]) if share else []
+    return queries.exports_of(share.id) if share else []
 
 
 def _quorum(parties: list[str], threshold: int, generation: int, share: KeyShare | None) -> dict[str, Any]:
@@ -71,7 +66,7 @@ def _quorum(parties: list[str], threshold: int, generation: int, share: KeyShare
 
 def _rows_of(row: Reshare) -> dict[bytes, Deletion]:
     """Return an attempt's rows in the deletion ledger, by party."""
-    return {bytes(each.party): each for each in select(Deletion, "attempt = %s", [row.attempt], without="statement")}
+    return {bytes(each.party): each for each in queries.deletions_of(row.attempt)}
 
 
 def own_row(row: Reshare, share: KeyShare) -> Deletion:
@@ -84,7 +79,7 @@ def open_row(row: Reshare, party: bytes, share: KeyShare | None, stored: Iterabl
     """Create the row of an old party's share in the deletion ledger, unless another worker has just done so."""
     asker = share or row
     if not type(asker).user.is_cached(asker):
-        [asker.user] = select(ApiUser, "id = %s", [asker.user_id])
+        asker.user = queries.user_by_id(asker.user_id)
     user = asker.user
     return audit.deletion_open(
         attempt=row.attempt,

@@ -6,18 +6,16 @@ They are read from the database, the keystore with its journal, and the receipts
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Any
-
-from django.db.models import Model
 
 from keys import clock
-from keys.models import KeyShare, PartyIdentity
+from keys.models import KeyShare
 from keys.receipts import receipts
 from keys.receipts.storage_proofs import verify_possession
 from keys.shares.erasure import session_keys_left, share_key_exists
 from keys.shares.storage import journal_name
 from keystore import keystore
 from mpc.reshare import ReshareStatement
+from reshare.engine import queries
 from reshare.evidence import acceptor_record, other_attempts, preimages
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
@@ -25,7 +23,6 @@ from reshare.rule import guards
 from reshare.rule.facts import SIGNED_BY_NEW
 from reshare.rule.types import Attempt, Ballot, Deadline, Kind, Ledger, Mode, New, Old, Order, OrderKind, Receipt, Run
 from reshare.rule.view import View, unfinished
-from vertex.postgres.rows import attach, fetch, fetch_each
 
 OLD_STATES = [str(state) for state in Old]
 NEW_STATES = frozenset(str(state) for state in New)
@@ -44,37 +41,23 @@ class Snapshot:
     now: datetime  # time of the database server when the snapshot was taken
 
 
-def take_snapshot(identity: bytes, gid: bytes) -> Snapshot:
-    """Read everything that the commit rule must know about one party and one generation of shares (`gid`)."""
-    return take_snapshots([(identity, gid)])[0]
-
-
 def take_snapshots(shares: Sequence[tuple[bytes, bytes]]) -> list[Snapshot]:
-    """Take the snapshot of each party and generation. Their queries share the round trips to the database."""
-    query = """
-        SELECT {attempt:-hellos}, {identity}, {old}, {new}, deletion.state, clock_timestamp(),
-               EXISTS (SELECT FROM reshare_sharingorder AS given
-                        WHERE given.identity_id = identity.id AND given.gid = attempt.gid)
-          FROM reshare_reshare AS attempt
-          JOIN keys_partyidentity AS identity ON identity.id = attempt.identity_id
-          LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
-          LEFT JOIN keys_keyshare AS new ON new.id = new_share_id
-          LEFT JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND party = public
-         WHERE public = %s AND attempt.gid = %s AND rid IS NOT NULL
+    """Read everything that the commit rule must know about each party and generation of shares (`gid`).
+
+    Their queries share the round trips to the database.
     """
-    models: dict[str, type[Model]] = {"identity": PartyIdentity, "old": KeyShare, "new": KeyShare}
-    attempts = fetch_each(query, shares, attempt=Reshare, **models)
+    attempts = queries.attempts_of_each(shares)
     signed = receipts.find_by_gids(gid for _, gid in shares)
     return [_snapshot(*share, found, held) for share, found, held in zip(shares, attempts, signed, strict=True)]
 
 
-def _snapshot(identity: bytes, gid: bytes, found: list[tuple[Any, ...]], held: list[receipts.Receipt]) -> Snapshot:
+def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], held: list[receipts.Receipt]) -> Snapshot:
     rows, ledger, now, has_orders = _attempts(found)
     shares = [row.old_share for row in rows.values() if row.old_share is not None]
     # After a restore of the database, the row may describe a time at which this party had no share yet.
     old_share = next((share for share in shares if share.state in OLD_STATES), None)
     if old_share is None and (not rows or any(identity.hex() in row.old_parties for row in rows.values())):
-        old_share = _old_share(identity, gid)
+        old_share = queries.share_of(identity, gid, OLD_STATES)
     record = acceptor_record.read(identity, gid)
     parties = {identity, *(bytes.fromhex(party) for row in rows.values() for party in row.old_parties)}
     signed = [receipt for receipt in held if receipt.party in parties or receipt.subject in rows]
@@ -106,36 +89,15 @@ def _snapshot(identity: bytes, gid: bytes, found: list[tuple[Any, ...]], held: l
     )
 
 
-def _attempts(found: list[tuple[Any, ...]]) -> tuple[dict[bytes, Reshare], dict[bytes, Ledger], datetime, bool]:
+def _attempts(found: list[queries.FoundAttempt]) -> tuple[dict[bytes, Reshare], dict[bytes, Ledger], datetime, bool]:
     """Return the party's attempts and the states of its rows in the deletion ledger, both by `rid`.
 
     Also return the present time, and whether there may be orders about this generation (`SharingOrder`).
     """
-    rows, ledger = {}, {}
-    for row, party, old, new, state, *_ in found:
-        attach(row, identity=party, old_share=old, new_share=new)
-        for share in (old, new):
-            if share is not None:
-                attach(share, identity=party)
-        rows[row.rid] = row
-        if state is not None:
-            ledger[row.rid] = Ledger(state)
-    now, has_orders = found[0][-2:] if found else (clock.now(), True)
+    rows = {each.rid: each.row for each in found}
+    ledger = {each.rid: Ledger(each.deletion_state) for each in found if each.deletion_state is not None}
+    now, has_orders = (found[0].now, found[0].has_orders) if found else (clock.now(), True)
     return rows, ledger, now, has_orders
-
-
-def _old_share(identity: bytes, gid: bytes) -> KeyShare | None:
-    """Return the party's share of this generation, or None if the party never held one."""
-    query = """
-        SELECT {share}, {identity} FROM keys_keyshare AS share
-          JOIN keys_partyidentity AS identity ON identity.id = identity_id
-         WHERE public = %s AND gid = %s AND state = ANY(%s) ORDER BY share.id LIMIT 1
-    """
-    models: dict[str, type[Model]] = {"share": KeyShare, "identity": PartyIdentity}
-    for share, party in fetch(query, [identity, gid, OLD_STATES], **models):
-        share.identity = party
-        return share
-    return None
 
 
 def _orders(view: View, rows: dict[bytes, Reshare], has_orders: bool) -> frozenset[Order]:

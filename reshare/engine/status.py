@@ -9,7 +9,7 @@ from audit import services as audit
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
 from reshare import webhook_events
-from reshare.engine import deletion_ledger
+from reshare.engine import deletion_ledger, queries
 from reshare.engine.alarms import alarms_of
 from reshare.engine.snapshot import Snapshot
 from reshare.models import Reshare
@@ -17,7 +17,6 @@ from reshare.orders import attempt_orders, moves
 from reshare.rule.facts import conflicts
 from reshare.rule.types import Attempt, Kind, Ledger, OrderKind
 from reshare.rule.view import View
-from vertex.postgres.rows import update_later
 
 log = structlog.get_logger()
 State = Reshare.State
@@ -157,7 +156,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
             if attempt.digest is not None:
                 deletion_ledger.update_from_receipts(row, attempt, snapshot.view)
             if changes:
-                update_later(row, changes)
+                queries.update_attempt_later(row, changes)
             if "state" in changes:
                 webhook_events.state_changed(row, state)
                 data: dict[str, Any] = {"rid": row.attempt, "gid": snapshot.view.gid.hex()}

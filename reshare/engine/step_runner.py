@@ -1,14 +1,14 @@
 """The effects of the commit rule's steps on the journal, the database and the keystore."""
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from django.db import transaction
 from django.utils import timezone
 
 from audit import services as audit
-from keys.models import KeyShare, PartyIdentity
+from keys.models import KeyShare
 from keys.policies.content import decode_rules
 from keys.receipts import audit_heads, receipts
 from keys.receipts.storage_proofs import prove_possession
@@ -19,7 +19,7 @@ from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult
 from reshare import webhook_events
-from reshare.engine import deletion_ledger
+from reshare.engine import deletion_ledger, queries
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence import acceptor_record, certificates
 from reshare.evidence.certificates import CertificateKind
@@ -29,7 +29,6 @@ from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journa
 from reshare.rule.table import Move
 from reshare.rule.types import Kind, Ledger, New, Old, Receipt
 from vertex.locks import check_locks_held
-from vertex.postgres.rows import execute_later, select, update, update_later
 
 State = KeyShare.State
 Results = Mapping[bytes, ReshareResult]  # results of protocols that have just ended; the key is the attempt's `rid`
@@ -126,7 +125,7 @@ class StepRunner:
     def _identity(self) -> Identity:
         for row in self._snapshot.rows.values():
             return identity_open(row.identity)
-        return identity_open(*select(PartyIdentity, "public = %s", [self._snapshot.view.me]))
+        return identity_open(queries.party_identity(self._snapshot.view.me))
 
     def _set_old(self, state: Old) -> bool:
         share = self._snapshot.old_share
@@ -137,9 +136,8 @@ class StepRunner:
             fields |= {"sealed_share": None, "data_key": None, "erased_at": timezone.now()}
             fields["erasure"] = self._checks or share.erasure
         elif state == Old.SUPERSEDED:  # wait while another process uses the share to sign
-            execute_later("SELECT FROM keys_keyshare WHERE id = %s FOR UPDATE", [share.id])
-        before = [share.id, _names(OLD_FROM[state])]
-        return bool(update(KeyShare, "id = %s AND state = ANY(%s)", before, fields))
+            queries.lock_share_later(share.id)
+        return queries.update_share(share.id, fields, if_state_in=OLD_FROM[state])
 
     def _set_new(self, rid: bytes, state: New) -> bool:
         row = self._row(rid)
@@ -154,9 +152,7 @@ class StepRunner:
             fields["activated_at"] = timezone.now()
         elif state == New.DISCARDED:
             fields |= {"sealed_share": None, "data_key": None, "erased_at": timezone.now()}
-        return bool(
-            update(KeyShare, "id = %s AND state = ANY(%s)", [row.new_share.id, _names(NEW_FROM[state])], fields)
-        )
+        return queries.update_share(row.new_share.id, fields, if_state_in=NEW_FROM[state])
 
     def _quarantine(self, row: Reshare) -> bool:
         key = row.new_share or _new_share(row)
@@ -165,7 +161,7 @@ class StepRunner:
         if entry is None or key.state != State.CREATED:
             return False
         row.new_share, changed = share_row_from_journal(entry)
-        update_later(row, {"new_share_id": row.new_share_id})
+        queries.update_attempt_later(row, {"new_share_id": row.new_share_id})
         return changed
 
     def _set_ledger(self, rid: bytes, state: Ledger) -> bool:
@@ -262,10 +258,6 @@ class StepRunner:
                 checks, store = share.erasure if share else {}, keystore()
                 return deletion_ledger.attestation(row, share, checks, kind=store.kind, method=store.method)
         return {}
-
-
-def _names(states: Iterable[Old | New]) -> list[str]:
-    return list(map(str, states))
 
 
 def _new_share(row: Reshare) -> KeyShare:

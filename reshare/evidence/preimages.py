@@ -14,9 +14,9 @@ from mpc.errors import ProtocolError
 from mpc.reshare import HelloComplete, ReshareStatement, verify_preimage
 from mpc.shares import chain_code_hash
 from mpc.wire import Description
+from reshare.evidence import queries
 from reshare.models import Reshare
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch, select
 
 
 @lru_cache(maxsize=256)
@@ -43,7 +43,7 @@ def _statement_by_digest(digest: bytes) -> ReshareStatement:
     Raise Statement.DoesNotExist if it is not stored yet. Don't return None instead, because the cache would keep that
     result even after the description is stored.
     """
-    for row in select(Statement, "digest = %s", [digest]):
+    for row in queries.statements_with_digest(digest):
         return verified_statement(bytes(row.preimage))
     raise Statement.DoesNotExist
 
@@ -54,11 +54,7 @@ def stored_preimage(rid: bytes) -> bytes | None:
     A dishonest party can make a second valid description of an attempt. Prefer the one whose digest this vertex has
     accepted.
     """
-    query = """
-        SELECT preimage FROM keys_statement AS known WHERE subject = %s
-         ORDER BY EXISTS (SELECT FROM reshare_reshare WHERE rid = subject AND digest = known.digest) DESC, id LIMIT 1
-    """
-    return next((preimage for (preimage,) in fetch(query, [rid])), None)
+    return queries.preimage_accepted_or_first(rid)
 
 
 def public_share(statement: ReshareStatement, party: bytes) -> bytes | None:

@@ -3,7 +3,7 @@
 from typing import Any
 from uuid import UUID
 
-from django.db.models import Model, QuerySet
+from django.db.models import QuerySet
 from django.dispatch import receiver
 from django.utils import timezone
 
@@ -11,13 +11,13 @@ from audit import services as audit
 from audit.models import Deletion
 from audit.services import DeleteShare, OperatorAnswer
 from audit.signals import deletion_confirmed, deletion_rejected
-from keys.models import KeyShare, PartyIdentity, Policy, ProtocolSession
+from keys.models import KeyShare
 from reshare import webhook_events
 from reshare.models import MovedKey, Reshare
+from reshare.orders import queries
 from reshare.orders.wake import wake_worker
 from reshare.rule.types import OrderKind
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch, update_later
 
 State = Reshare.State
 
@@ -26,22 +26,15 @@ def add_order(row: Reshare, kind: OrderKind, *, actor: str, reason: str) -> None
     """Add an order to an attempt's row, which the caller must have locked in its transaction."""
     if kind not in row.orders:
         row.orders |= {str(kind): {"actor": actor, "at": timezone.now().isoformat(), "reason": reason}}
-        update_later(row, {"orders": row.orders})
+        queries.store_orders_later(row)
     wake_worker(row)
 
 
 def _locked(deletion: Deletion) -> Reshare:
-    query = """
-        SELECT {attempt:-hellos}, {identity}, {session} FROM reshare_reshare AS attempt
-          JOIN keys_partyidentity AS identity ON identity.id = identity_id
-          LEFT JOIN keys_protocolsession AS session ON session.id = session_id
-         WHERE rid = %s AND public = %s FOR UPDATE OF attempt
-    """
-    which = [bytes.fromhex(deletion.attempt), bytes(deletion.party)]
-    for row, identity, session in fetch(query, which, attempt=Reshare, identity=PartyIdentity, session=ProtocolSession):
-        row.identity, row.session = identity, session
-        return row
-    raise ApiError("not_found", "there is no such reshare")
+    row = queries.lock_attempt(bytes.fromhex(deletion.attempt), bytes(deletion.party))
+    if row is None:
+        raise ApiError("not_found", "there is no such reshare")
+    return row
 
 
 @receiver(deletion_confirmed)
@@ -96,21 +89,8 @@ def confirm_by_policy(row_id: UUID) -> bool:
     All new shares must be stored. If the old share was exported, a person must confirm instead, and state that the
     exports are destroyed.
     """
-    query = """
-        SELECT {attempt}, {identity}, {old}, {policy}, {session} FROM reshare_reshare AS attempt
-          JOIN keys_partyidentity AS identity ON identity.id = identity_id
-          JOIN keys_keyshare AS old ON old.id = old_share_id
-          LEFT JOIN keys_policy AS policy ON policy.id = old.policy_id
-          LEFT JOIN keys_protocolsession AS session ON session.id = session_id
-         WHERE attempt.id = %s
-    """
-    models: dict[str, type[Model]] = {"identity": PartyIdentity, "old": KeyShare, "policy": Policy}
-    found = fetch(query, [row_id], attempt=Reshare, **models, session=ProtocolSession)
-    if not found:
-        return False
-    [(row, identity, old, policy, session)] = found
-    row.identity, row.old_share, row.session, old.policy = identity, old, session, policy
-    if not confirms_itself(row):
+    row = queries.attempt_with_policy(row_id)
+    if row is None or not confirms_itself(row):
         return False
     deletion = Deletion.objects.filter(attempt=row.attempt, party=bytes(row.identity.public)).first()
     if deletion is None or deletion.ready_at is None or deletion.statement["exports"]:

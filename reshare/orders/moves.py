@@ -6,7 +6,7 @@ the commit of their reshare and its completion.
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import timedelta
-from typing import Any
+from typing import Any, cast
 from uuid import UUID
 
 import structlog
@@ -14,11 +14,12 @@ from django.db import transaction
 from django.db.models import Prefetch
 
 from audit import services as audit
-from keys.models import ApiUser, KeyShare, Policy, Rule
+from keys.models import KeyShare, Policy, Rule
 from keys.policies.content import policies_with_rules
 from reshare.models import Move, MovedKey
+from reshare.orders import queries
 from vertex.errors import ApiError
-from vertex.postgres.rows import attach, execute, execute_later, fetch, fetch_each
+from vertex.postgres.rows import attach
 
 log = structlog.get_logger()
 AT_ONCE = 10  # maximum number of a move's keys between commit and completion
@@ -28,35 +29,6 @@ UNANSWERED = 60
 CHANGED = "the key has changed since operators were shown it: ask again"
 _AT_REST = (KeyShare.State.CREATED, KeyShare.State.ACTIVE)
 _USABLE = (*_AT_REST, KeyShare.State.RETIRING)
-
-# The number of deletions that `move` may confirm now. The parameters are `AT_ONCE` and `UNANSWERED`.
-_PLACES = """
-    SELECT greatest(0, %s - count(*)) FROM reshare_reshare AS begun
-     WHERE begun.state IN ('voting', 'committed')
-       AND (SELECT move_id FROM reshare_movedkey WHERE id = begun.moved_id) = move.id
-       AND (begun.state = 'committed'
-            OR (begun.orders -> 'confirm' ->> 'at')::timestamptz > statement_timestamp() - %s * interval '1 second')
-"""
-# The deletions that wait for a move's confirmation, as many as it may confirm now.
-_READY = f"""
-    SELECT {{move}}, {{moved}}, moved.deletion FROM reshare_move AS move, LATERAL (
-        SELECT moved.*, deletion.id AS deletion FROM reshare_reshare AS attempt
-          JOIN reshare_movedkey AS moved ON moved.id = attempt.moved_id
-          JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND deletion.key_id = moved.share_id
-         WHERE moved.move_id = move.id AND refused = '' AND attempt.state = 'voting'
-           AND own AND deletion.state = 'pending' AND ready_at IS NOT NULL
-         ORDER BY attempt.public_key LIMIT ({_PLACES})) AS moved
-     WHERE move.id IN (SELECT move_id FROM reshare_movedkey WHERE id = ANY(%s)) AND move.state = 'approved'
-"""  # noqa: S608 - both parts are constants
-_HAS_PLACE = f"SELECT FROM reshare_move AS move WHERE ({_PLACES}) > 0 AND id = %s AND state = 'approved'"
-_WITH_MOVE = "SELECT {move}, {key} FROM reshare_movedkey AS key JOIN reshare_move AS move ON move.id = move_id"
-# The oldest undecided move that names a share of this party. A refresh gives the key a new share, but keeps the party.
-_WAITING = """
-    SELECT move.id FROM keys_keyshare AS share
-      JOIN reshare_movedkey AS key ON key.share_id = share.id JOIN reshare_move AS move ON move.id = move_id
-     WHERE identity_id = %s AND refused = '' AND move.state = 'waiting' AND move.created_at > statement_timestamp() - %s
-     ORDER BY move.created_at LIMIT 1
-"""
 
 
 def approved_key(
@@ -70,16 +42,10 @@ def approved_key(
     """
     # A key that joins a quorum has no `gid` yet. Once it has, its next reshare needs another decision.
     gid = bytes(share.gid).hex() if share.gid is not None else ""
-    query = f"""
-        {_WITH_MOVE} WHERE share_id = %s AND new_parties = to_jsonb(%s::text[]) AND new_threshold = %s
-           AND facts ->> 'gid' = %s AND (approved_at IS NOT NULL OR state = 'rejected')
-           AND coalesce(approved_at, created_at) > statement_timestamp() - %s
-         ORDER BY state = 'rejected', refused <> '', approved_at DESC LIMIT 1
-    """
     parties = sorted(new_parties)
     # An earlier refusal must prevent neither a refresh after a theft, nor the repair of a reshare that hangs.
     repairs = (parties, new_threshold) == (sorted(share.parties), share.threshold) or share.state not in _AT_REST
-    rows = fetch(query, [share.id, parties, new_threshold, gid, LIFE], move=Move, key=MovedKey)
+    rows = queries.decided_moves(share.id, gid, parties, new_threshold, within=LIFE)
     found = [(move, key) for move, key in rows if not (repairs and (key.refused or move.state == Move.State.REJECTED))]
     approved = any(move.state == Move.State.APPROVED and not key.refused for move, key in found)
     if not (approved or refresh) and share.state in _AT_REST:
@@ -89,7 +55,9 @@ def approved_key(
 
 def _check_no_move_waits(share: KeyShare) -> None:
     """Raise ApiError `reshare_conflict` if operators can still decide about a move of this key."""
-    for (move_id,) in fetch(_WAITING, [share.identity_id, audit.PROPOSAL_LIFE]):
+    # Search by the party, because a refresh gives the key a new share but keeps the party.
+    move_id = queries.oldest_waiting_move(share.identity_id, within=audit.PROPOSAL_LIFE)
+    if move_id is not None:
         decision = audit.open_proposal(kind="move", subject=str(move_id))
         text = (
             f"the move {move_id} of this key waits for operators, for at most {audit.PROPOSAL_LIFE.days} days: repeat "
@@ -100,8 +68,7 @@ def _check_no_move_waits(share: KeyShare) -> None:
 
 def check_still_approved(moved_id: int) -> None:
     """Raise ApiError `reshare_conflict` if a move no longer allows the reshare of one of its keys (`MovedKey`)."""
-    [(move, key)] = fetch(f"{_WITH_MOVE} WHERE key.id = %s", [moved_id], move=Move, key=MovedKey)
-    _checked(move, key)
+    _checked(*queries.move_and_key(moved_id))
 
 
 def _checked(move: Move, key: MovedKey) -> MovedKey:
@@ -114,17 +81,12 @@ def _checked(move: Move, key: MovedKey) -> MovedKey:
 
 def own_facts(shares: Iterable[UUID | None]) -> dict[UUID | None, dict[str, Any]]:
     """Return the facts about this vertex's shares that can change after a request, by the id of the share."""
-    query = """
-        SELECT {share:-sealed_share-parties}, {owner}, (SELECT count(*) FROM keys_shareexport WHERE share_id = share.id)
-          FROM keys_keyshare AS share JOIN keys_apiuser AS owner ON owner.id = user_id WHERE share.id = %s
-    """
-    found = fetch_each(query, [[share] for share in shares if share is not None], share=KeyShare, owner=ApiUser)
-    rows = [row for each in found for row in each]
+    rows = queries.shares_with_owner_and_exports(share for share in shares if share is not None)
     ids = {policy for share, owner, _ in rows for policy in (share.policy_id, owner.default_policy_id) if policy}
     policies = (
         Policy.objects.prefetch_related(Prefetch("rules", Rule.objects.order_by("name"))).in_bulk(ids) if ids else {}
     )
-    facts = {}
+    facts: dict[UUID | None, dict[str, Any]] = {}
     for share, owner, copies in rows:
         attach(share, user=owner, policy=policies.get(share.policy_id))
         attach(owner, default_policy=policies.get(owner.default_policy_id))
@@ -166,20 +128,23 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
     deletion has a transaction of its own. With several in one, two workers could wait for each other for ever.
     """
     confirmed = set()
-    ready = fetch(_READY, [AT_ONCE, UNANSWERED, list(moved_ids)], move=Move, moved=MovedKey) if moved_ids else []
+    ready = queries.ready_deletions(moved_ids, at_once=AT_ONCE, unanswered=UNANSWERED) if moved_ids else []
     for move, key, deletion in ready:
         if leave_out_changed([key]):
             continue
         try:
             with transaction.atomic():
                 # With this lock, nothing is confirmed after a pause, and two workers can't both take the last place.
-                execute_later("SELECT FROM reshare_move WHERE id = %s FOR NO KEY UPDATE", [move.id])
-                if not execute(_HAS_PLACE, [AT_ONCE, UNANSWERED, move.id]):
+                queries.lock_move_later(move.id)
+                if not queries.move_has_place(move.id, at_once=AT_ONCE, unanswered=UNANSWERED):
                     continue
-                if not execute("SELECT FROM audit_deletion WHERE id = %s FOR UPDATE SKIP LOCKED", [deletion]):
+                if not queries.try_lock_deletion(deletion):
                     continue  # a wait would hold up the whole move; the key's own worker tries again
                 audit.deletion_confirm(
-                    deletion_id=deletion, actor=move.approved_by, reason=f"move {move}", proposed_by=move.proposed_by
+                    deletion_id=deletion,
+                    actor=cast("str", move.approved_by),
+                    reason=f"move {move}",
+                    proposed_by=move.proposed_by,
                 )
             confirmed.add(key.pk)
         except ApiError:  # another worker, or an operator, has just decided about it

@@ -8,9 +8,9 @@ from collections.abc import Collection
 
 from keys.models import KeyShare, Operation, PartyIdentity
 from reshare.models import SharingOrder
+from reshare.orders import queries
 from reshare.rule.facts import conflicts
 from reshare.rule.types import Acceptor, Attempt, Order, OrderKind, Receipt
-from vertex.postgres.rows import fetch
 
 Kind = SharingOrder.Kind
 
@@ -24,12 +24,7 @@ def read(
     again.
     """
     found = set()
-    query = """
-        SELECT {given} FROM reshare_sharingorder AS given
-          JOIN keys_partyidentity AS identity ON identity.id = identity_id
-         WHERE public = %s AND gid = %s
-    """
-    for (row,) in fetch(query, [identity, gid], given=SharingOrder):
+    for row in queries.sharing_orders_of(identity, gid):
         if row.kind == Kind.DELETE:
             if _is_wanted(row):
                 found.add(Order(OrderKind.DELETE))

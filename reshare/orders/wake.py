@@ -9,8 +9,8 @@ from keys import clock
 from keys.models import ProtocolSession
 from keys.sessions import services as sessions
 from reshare.models import Reshare
+from reshare.orders import queries
 from vertex.celery import app
-from vertex.postgres.rows import select
 
 
 def wake_worker(row: Reshare) -> None:
@@ -31,11 +31,7 @@ def sweep() -> int:
     `listen` calls this every few seconds. The older an attempt, the longer it waits until it is due again.
     """
     now = clock.now()
-    due = """
-        rid IS NOT NULL AND ended_at IS NULL AND (poll_at IS NULL OR poll_at < %s)
-        AND NOT EXISTS (SELECT FROM keys_protocolsession WHERE id = session_id AND finished_at IS NULL) LIMIT 100
-    """
-    rows = select(Reshare, due, [now], without="hellos")
+    rows = queries.due_attempts(now)
     for row in rows:
         age = (now - row.created_at).total_seconds()
         pause = min(60.0, max(settings.VERTEX_SWEEP, age / 10))

@@ -5,8 +5,8 @@ from mpc.wire import MAX_K_STEP, MAX_RECEIPT_BYTES, MAX_RECEIPTS
 from reshare.engine.snapshot import attempt_of, held_rule_receipts
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare
+from reshare.protocol import queries
 from reshare.rule.facts import tolerated_liars
-from vertex.postgres.rows import fetch, select
 
 
 def highest_k(row: Reshare) -> int:
@@ -19,7 +19,7 @@ def highest_k(row: Reshare) -> int:
         return 0
     me, gid = bytes(row.identity.public), bytes(row.old_share.gid)
     record = acceptor_record.read(me, gid)
-    attempts = select(Reshare, "gid = %s AND identity_id = %s AND rid IS NOT NULL", [gid, row.identity_id])
+    attempts = queries.begun_attempts(row.identity_id, gid)
     known = [attempt_of(attempt) for attempt in attempts]
     by_party: dict[bytes, int] = {}
     for attempt, each in zip(known, attempts, strict=True):
@@ -37,12 +37,10 @@ def completion_receipts(row: Reshare) -> list[bytes]:
     """Return the DELETED receipts that completed the previous reshare, for parties that lack them."""
     if row.old_share is None or row.old_share.gid is None:
         return []
-    made = fetch("SELECT DISTINCT rid FROM reshare_reshare WHERE new_gid = %s", [row.old_share.gid])
     deleted = [
         encoded
-        for (rid,) in made
-        if rid is not None
-        for encoded, receipt in receipts.find(bytes(rid))
+        for rid in queries.attempts_that_made(bytes(row.old_share.gid))
+        for encoded, receipt in receipts.find(rid)
         if receipt.kind == receipts.DELETED and len(encoded) <= MAX_RECEIPT_BYTES
     ]
     return deleted[:MAX_RECEIPTS]

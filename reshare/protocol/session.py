@@ -8,13 +8,12 @@ from typing import Any, ClassVar, cast
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Model
 from django.utils import timezone
 
 from audit import services as audit
 from keys.caller import check_caller
 from keys.calls import operations
-from keys.models import ApiUser, KeyShare, PartyIdentity, ProtocolSession
+from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, check_again
 from keys.policies.content import encode_rules
 from keys.receipts import receipts
@@ -36,10 +35,11 @@ from reshare.engine.status import missing_receipts
 from reshare.evidence import other_attempts, preimages
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
+from reshare.protocol import queries
 from reshare.protocol.hello import completion_receipts, highest_k
 from reshare.protocol.old_quorum import old_quorum_of
 from vertex.errors import ApiError
-from vertex.postgres.rows import attach, fetch, fetch_each, now_plus, select, update
+from vertex.postgres.rows import attach, now_plus
 
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
 
@@ -135,9 +135,9 @@ class ReshareHandler(SessionHandler):
             lease.update(later=True, sid=hello.rid)
             limits = {"began_at": now_plus(), "store_by": hello.store_by, "vote_by": hello.vote_by}
             begun = {"rid": hello.rid, "hellos": hello.hellos, "run": run, "state": State.RUNNING, **limits}
-            rows = update(Reshare, "id = %s AND rid IS NULL", [row.id], begun | preimages.attempt_columns(hello))
+            is_new = queries.begin_attempt(row.id, begun | preimages.attempt_columns(hello))
             _keep_from_hellos({each for known in hello.receipts.values() for each in known})
-            if rows:
+            if is_new:
                 row.rid = hello.rid
                 webhook_events.state_changed(row, State.RUNNING)
                 data = {"rid": hello.rid.hex(), "k": hello.k, "gid": hello.gid.hex(), "d": hello.d}
@@ -161,8 +161,7 @@ class ReshareHandler(SessionHandler):
     def finish(self, session: ProtocolSession, lease: Lease, result: ReshareResult) -> None:
         row = session.reshare
         with transaction.atomic():
-            through = {"digest": result.digest, "new_gid": result.gid_new, "run": Run.THROUGH}
-            if not update(Reshare, "id = %s AND (digest IS NULL OR digest = %s)", [row.id, result.digest], through):
+            if not queries.store_digest(row.id, result.digest, new_gid=result.gid_new, run=Run.THROUGH):
                 raise Abort("this vertex knows another digest of this attempt, so a party has signed two digests")
             receipts.store_statement(subject=result.rid, digest=result.digest, preimage=result.preimage)
             lease.update(round=6)
@@ -192,8 +191,7 @@ class ReshareHandler(SessionHandler):
         about them may contradict the receipts about this attempt.
         """
         row = _known_row(session)
-        same_shares = "identity_id = %s AND gid = %s AND rid IS NOT NULL AND id <> %s ORDER BY created_at"
-        others = select(Reshare, same_shares, [row.identity_id, row.gid, row.id])
+        others = queries.other_attempts_of(row)
         return {bytes(each.rid or b""): {*each.old_parties, *each.new_parties} for each in [row, *others]}
 
     def keeps_other_receipt(self, session: ProtocolSession, receipt: receipts.Receipt) -> bool:
@@ -264,20 +262,10 @@ def _known_row(session: ProtocolSession) -> Reshare:
 
 def _read_row(session: ProtocolSession) -> Reshare:
     """Read the session's reshare from the database, with its identity, shares and user. Set `session.reshare` to it."""
-    query = """
-        SELECT {attempt:-hellos}, {identity}, {old}, {new}, {owner} FROM reshare_reshare AS attempt
-          JOIN keys_apiuser AS owner ON owner.id = attempt.user_id
-          JOIN keys_partyidentity AS identity ON identity.id = identity_id
-          LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
-          LEFT JOIN keys_keyshare AS new ON new.id = new_share_id
-         WHERE session_id = %s
-    """
-    models: dict[str, type[Model]] = {"identity": PartyIdentity, "old": KeyShare, "new": KeyShare}
-    [(row, identity, old, new, user)] = fetch(query, [session.id], attempt=Reshare, **models, owner=ApiUser)
-    attach(row, identity=identity, old_share=old, new_share=new)
+    row, user = queries.attempt_of_session(session.id)
     attach(session, reshare=row)
-    for share in filter(None, (old, new, session.share)):
-        attach(share, identity=identity, user=user)
+    for share in filter(None, (row.old_share, row.new_share, session.share)):
+        attach(share, identity=row.identity, user=user)
     return row
 
 
@@ -318,6 +306,5 @@ def _keep_from_hellos(received: set[bytes]) -> None:
     for encoded in received:
         with suppress(receipts.BadReceipt):
             verified[encoded] = receipts.parse(encoded)
-    query = "SELECT FROM reshare_reshare WHERE rid = %s AND old_parties || new_parties ? %s LIMIT 1"
-    known = fetch_each(query, [[each.subject, each.party.hex()] for each in verified.values()])
+    known = queries.each_takes_part((each.subject, each.party) for each in verified.values())
     receipts.store_all(dict(compress(verified.items(), known)))

@@ -27,7 +27,7 @@ State = KeyShare.State
 
 
 def request_clean_up() -> bool:
-    """Discard keys that were not used in time, and have a worker delete old rows. Return whether there are any.
+    """Discard keys that were not used in time, and have a worker delete old rows. Return whether old rows are left.
 
     The periodic sweep calls this. It needs a worker for the old rows, because only workers can open the keystore.
     """

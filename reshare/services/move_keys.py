@@ -25,8 +25,8 @@ from mpc.wire import MAX_RULES_BYTES
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
+from reshare.services import queries
 from vertex.errors import ApiError
-from vertex.postgres.rows import fetch
 from vertex_input.repeated_rules import RepeatedRules
 
 MAX_KEYS = 1_000  # maximum number of keys in one move
@@ -235,18 +235,8 @@ def _lapsed(move: Move) -> str:
 
 
 def _progress(move: Move) -> list[dict[str, Any]]:
-    query = """
-        SELECT {key}, attempt.state, encode(rid, 'hex'), session.error,
-               ARRAY(SELECT keygen_id::text FROM audit_deletion AS deletion
-                      WHERE deletion.attempt = encode(rid, 'hex') AND deletion.state <> 'erased')
-          FROM reshare_movedkey AS key
-          LEFT JOIN LATERAL (SELECT state, rid, session_id FROM reshare_reshare WHERE moved_id = key.id
-                              ORDER BY created_at DESC LIMIT 1) AS attempt ON true
-          LEFT JOIN keys_protocolsession AS session ON session.id = session_id
-         WHERE move_id = %s ORDER BY key.id
-    """
     lapsed = _lapsed(move)
-    return [_key_progress(lapsed, *row) for row in fetch(query, [move.id], key=MovedKey)]
+    return [_key_progress(lapsed, *row) for row in queries.keys_with_last_attempt(move.id)]
 
 
 def _key_progress(

@@ -34,6 +34,7 @@ from reshare.evidence import acceptor_record, certificates, preimages
 from reshare.evidence.certificates import Certificate
 from reshare.models import Reshare
 from reshare.rule.types import Acceptor
+from reshare.services import queries
 from reshare.services.decommission import GONE, decommissioned
 from reshare.services.receive_receipts import ensure_row
 from vertex.errors import ApiError
@@ -124,11 +125,9 @@ def _compare_parties(generations: Mapping[bytes, list[bytes]]) -> None:
 
 def check_durability() -> None:
     """Raise NotDurable if fsync, synchronous_commit or full_page_writes is off."""
-    with connection.cursor() as cursor:
-        for setting in DURABLE:
-            cursor.execute("SELECT current_setting(%s)", [setting])
-            if cursor.fetchone()[0] == "off":
-                raise NotDurable(f"PostgreSQL runs with {setting} off: shares could be lost, or erased ones come back")
+    for setting in DURABLE:
+        if queries.database_setting(setting) == "off":
+            raise NotDurable(f"PostgreSQL runs with {setting} off: shares could be lost, or erased ones come back")
 
 
 def _generations(rows: QuerySet[Any]) -> set[str]:

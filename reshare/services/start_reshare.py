@@ -21,8 +21,8 @@ from mpc.schemes import scheme_of
 from reshare.models import Reshare
 from reshare.orders.attempt_orders import has_open_attempt, may_supersede, policy_confirms
 from reshare.orders.moves import approved_key
+from reshare.services import queries
 from vertex.errors import ApiError
-from vertex.postgres.rows import insert, select
 
 Role = Reshare.Role
 
@@ -197,7 +197,7 @@ def _open(
     )
 
     def begin(session: ProtocolSession) -> None:
-        [locked] = select(KeyShare, "id = %s FOR UPDATE", [key.id])
+        locked = queries.lock_share(key.id)
         if permit is not None:
             _check_may_reshare(locked)
             use_permits([permit])
@@ -209,7 +209,7 @@ def _open(
                 "another protocol that makes or deals this share is in flight: repeat the call once it has ended",
             )
         row.session = session
-        insert(row)
+        queries.insert_attempt_later(row)
 
     # Store now whether the old share may be deleted without an operator's confirmation. A policy that is attached later
     # must not allow that. In a move, only the move confirms deletions, so that operators can pause them.

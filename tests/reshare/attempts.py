@@ -17,12 +17,17 @@ from keystore import keystore
 from mpc.identity import Identity
 from mpc.reshare import HelloComplete, ReshareResult
 from reshare.engine.executor import advance
-from reshare.engine.snapshot import Snapshot, take_snapshot
+from reshare.engine.snapshot import Snapshot, take_snapshots
 from reshare.models import Reshare
 from tests.decided import abort, confirm, decide
 from tests.mpc.simulator import Network, identity, key, reshare_parties
 
 OLD = "abc"
+
+
+def take_snapshot(party: bytes, gid: bytes) -> Snapshot:
+    """Return the snapshot of one party and one generation of shares."""
+    return take_snapshots([(party, gid)])[0]
 
 
 @cache

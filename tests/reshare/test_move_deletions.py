@@ -11,7 +11,7 @@ from django.utils import timezone
 from audit.models import Deletion, Event
 from keys.models import ShareExport
 from reshare.models import Move
-from reshare.orders import moves
+from reshare.orders import moves, queries
 from reshare.services.move_keys import move_detail
 from reshare.services.start_reshare import existing_request
 from tests.decided import abort, confirm
@@ -113,7 +113,7 @@ def test_limit_holds_if_another_worker_has_just_taken_the_last_place(
     vertex: Vertex, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(moves, "AT_ONCE", 1)
-    monkeypatch.setattr(moves, "_READY", moves._READY.replace("LIMIT (", "LIMIT 1 + ("))  # an outdated count
+    monkeypatch.setattr(queries, "_READY", queries._READY.replace("LIMIT (", "LIMIT 1 + ("))  # an outdated count
     keys = [vertex.keygen("abc", 2), vertex.keygen("abc", 2)]
     approve(ask(keys[0][0], *(wanted(key[0], key, key) for key in keys)))
     for key in keys:

@@ -12,14 +12,13 @@ from keys.models import KeyShare, Operation, Policy, ProtocolSession
 from keys.shares.erasure import share_key_exists
 from mpc.identity import verify
 from reshare.engine.executor import advance
-from reshare.engine.snapshot import take_snapshot
 from reshare.evidence import acceptor_record
 from reshare.models import SharingOrder
 from reshare.protocol.old_quorum import old_quorum_of
 from reshare.services import delete_share
 from tests.decided import confirm, decide, with_approval
 from tests.life import Party, Vertex
-from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public
+from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public, take_snapshot
 from tests.reshare.requests import new_parties, reshare
 from vertex.errors import ApiError
 

@@ -16,7 +16,6 @@ from keys.shares.storage import share_open
 from keys.vertex_identity import WrongKeystore
 from keystore import KeystoreUnavailable, keystore
 from reshare import tasks
-from reshare.engine.snapshot import take_snapshot
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare
 from reshare.rule.types import Acceptor
@@ -24,7 +23,7 @@ from reshare.rule.view import EMPTY
 from reshare.services import reconcile
 from reshare.services.reconcile import NotDurable, check_durability
 from tests.life import Party, Vertex, in_parallel
-from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public
+from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public, take_snapshot
 from tests.reshare.requests import reshare
 from vertex.liveness import set_reconciled
 

@@ -1,0 +1,119 @@
+"""The SQL of snapshots, of the commit rule's steps, and of the deletion ledger."""
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from django.db.models import Model
+
+from audit.models import Deletion
+from keys.models import ApiUser, KeyShare, PartyIdentity, ShareExport
+from reshare.models import Reshare
+from vertex.postgres.rows import (
+    attach,
+    execute_later,
+    fetch,
+    fetch_each,
+    select,
+    update,
+    update_later,
+)
+
+
+class FoundAttempt(NamedTuple):
+    """An attempt's row with its identity and shares, and the facts that were read together with it."""
+
+    rid: bytes
+    row: Reshare
+    deletion_state: str | None  # state of this party's row in the deletion ledger, if it has one
+    now: datetime  # time of the database server
+    has_orders: bool  # whether this party has a `SharingOrder` about the attempt's generation
+
+
+def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAttempt]]:
+    """Return the attempts that have begun, for each party and generation (`gid`). This takes one round trip."""
+    query = """
+        SELECT {attempt:-hellos}, {identity}, {old}, {new}, deletion.state, clock_timestamp(),
+               EXISTS (SELECT FROM reshare_sharingorder AS given
+                        WHERE given.identity_id = identity.id AND given.gid = attempt.gid)
+          FROM reshare_reshare AS attempt
+          JOIN keys_partyidentity AS identity ON identity.id = attempt.identity_id
+          LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
+          LEFT JOIN keys_keyshare AS new ON new.id = new_share_id
+          LEFT JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND party = public
+         WHERE public = %s AND attempt.gid = %s AND rid IS NOT NULL
+    """
+    models: dict[str, type[Model]] = {"identity": PartyIdentity, "old": KeyShare, "new": KeyShare}
+    return [[_found_attempt(*row) for row in rows] for rows in fetch_each(query, shares, attempt=Reshare, **models)]
+
+
+def _found_attempt(
+    row: Reshare, party: PartyIdentity, old: KeyShare | None, new: KeyShare | None, *facts: Any
+) -> FoundAttempt:
+    attach(row, identity=party, old_share=old, new_share=new)
+    for share in (old, new):
+        if share is not None:
+            attach(share, identity=party)
+    return FoundAttempt(bytes(row.rid or b""), row, *facts)
+
+
+def update_attempt_later(row: Reshare, fields: dict[str, Any]) -> None:
+    """Set fields of an attempt in the database, with the transaction's next statement. `row` is not changed."""
+    update_later(row, fields)
+
+
+def share_of(identity: bytes, gid: bytes, states: list[str]) -> KeyShare | None:
+    """Return the party's share of this generation with its identity, or None if it has none in these states."""
+    query = """
+        SELECT {share}, {identity} FROM keys_keyshare AS share
+          JOIN keys_partyidentity AS identity ON identity.id = identity_id
+         WHERE public = %s AND gid = %s AND state = ANY(%s) ORDER BY share.id LIMIT 1
+    """
+    models: dict[str, type[Model]] = {"share": KeyShare, "identity": PartyIdentity}
+    for share, party in fetch(query, [identity, gid, states], **models):
+        share.identity = party
+        return share
+    return None
+
+
+def old_shares_by_party(row: Reshare, parties: list[bytes]) -> dict[bytes, KeyShare]:
+    """Return the shares that these parties have on this vertex, of the generation that an attempt replaces."""
+    query = """
+        SELECT {share}, public FROM keys_keyshare AS share
+          JOIN keys_partyidentity AS identity ON identity.id = identity_id
+         WHERE gid = %s AND public = ANY(%s) ORDER BY share.id DESC
+    """
+    return {bytes(party): share for share, party in fetch(query, [row.gid, parties], share=KeyShare)}
+
+
+def lock_share_later(share_id: UUID) -> None:
+    """Lock a share's row until the transaction ends. The transaction's next statement waits for the lock."""
+    execute_later("SELECT FROM keys_keyshare WHERE id = %s FOR UPDATE", [share_id])
+
+
+def update_share(share_id: UUID, fields: dict[str, Any], *, if_state_in: Iterable[str]) -> bool:
+    """Set fields of a share if it is in one of these states. Return whether it was."""
+    return bool(update(KeyShare, "id = %s AND state = ANY(%s)", [share_id, list(map(str, if_state_in))], fields))
+
+
+def exports_of(share_id: UUID) -> list[ShareExport]:
+    """Return the exports of a share, the oldest first."""
+    return select(ShareExport, "share_id = %s ORDER BY created_at", [share_id])
+
+
+def deletions_of(attempt: str) -> list[Deletion]:
+    """Return the ledger's rows about an attempt (`rid` in hex). Their statements are read only when they are used."""
+    return select(Deletion, "attempt = %s", [attempt], without="statement")
+
+
+def party_identity(public: bytes) -> PartyIdentity:
+    """Return the identity with this public key, which must be on this vertex."""
+    [identity] = select(PartyIdentity, "public = %s", [public])
+    return identity
+
+
+def user_by_id(user_id: UUID) -> ApiUser:
+    """Return an API user, which must exist."""
+    [user] = select(ApiUser, "id = %s", [user_id])
+    return user

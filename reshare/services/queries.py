@@ -1,0 +1,47 @@
+"""The SQL of the start of a reshare, of a move's progress, and of the check of PostgreSQL's settings."""
+
+from uuid import UUID
+
+from django.db import connection
+
+from keys.models import KeyShare
+from reshare.models import MovedKey, Reshare
+from vertex.postgres.rows import fetch, insert, select
+
+
+def lock_share(share_id: UUID) -> KeyShare:
+    """Lock a share's row until the transaction ends, and return it."""
+    [share] = select(KeyShare, "id = %s FOR UPDATE", [share_id])
+    return share
+
+
+def insert_attempt_later(row: Reshare) -> None:
+    """Insert a new attempt, together with the transaction's next statement."""
+    insert(row)
+
+
+def keys_with_last_attempt(
+    move_id: UUID,
+) -> list[tuple[MovedKey, str | None, str | None, dict[str, str] | None, list[str]]]:
+    """Return each key of a move, with the state, the `rid` (hex) and the session's error of its last attempt.
+
+    The last value has the keygen ids of that attempt's old parties that have not erased their shares.
+    """
+    query = """
+        SELECT {key}, attempt.state, encode(rid, 'hex'), session.error,
+               ARRAY(SELECT keygen_id::text FROM audit_deletion AS deletion
+                      WHERE deletion.attempt = encode(rid, 'hex') AND deletion.state <> 'erased')
+          FROM reshare_movedkey AS key
+          LEFT JOIN LATERAL (SELECT state, rid, session_id FROM reshare_reshare WHERE moved_id = key.id
+                              ORDER BY created_at DESC LIMIT 1) AS attempt ON true
+          LEFT JOIN keys_protocolsession AS session ON session.id = session_id
+         WHERE move_id = %s ORDER BY key.id
+    """
+    return fetch(query, [move_id], key=MovedKey)
+
+
+def database_setting(name: str) -> str:
+    """Return the value that a setting of PostgreSQL has for this connection."""
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT current_setting(%s)", [name])
+        return str(cursor.fetchone()[0])
