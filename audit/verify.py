@@ -1,6 +1,6 @@
 """``python -m audit.verify log.jsonl``: check an exported log, without a database, settings or Django.
 
-Sealed segments (`manage.py audit_seal`) are parts of the log. Name them in order, before the export.
+Sealed segments (`vertex audit_seal`) are parts of the log. Name them in order, before the export.
 
 The exit status is 0 for a correct log and 1 for a bad one. It is 2 if the log was not checked, because a key, a file or
 an argument can't be read.

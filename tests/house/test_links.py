@@ -70,7 +70,7 @@ def test_code_cites_only_existing_pages_and_headings():
 
 def test_nothing_cites_a_numbered_decision_record():
     texts = code() | {name_of(path): path.read_text() for path in DOCUMENTS}
-    assert [name for name, text in texts.items() if re.search(r"\bADRs?\b|\badr/", text)] == []
+    assert [name for name, text in texts.items() if re.search(r"\badrs?\b", text, re.IGNORECASE)] == []
 
 
 def test_readme_lists_every_page():

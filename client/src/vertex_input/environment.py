@@ -201,7 +201,7 @@ def _flaw(name: str, setting: Setting, written: str, variables: Mapping[str, str
         return "has a byte-order mark: save it as UTF-8 without one"
     if (setting.exact or setting.binds) and text != written.removeprefix("\ufeff"):
         return "has quotes, spaces or a line break (CR) around it, which could be part of it: remove them"
-    # Releases up to 0.2.0 replaced `$X` by the variable X, or by the setting's default.
+    # An installation of 0.1.0 may rely on `$X` standing for the variable X, or for the setting's default.
     was_replaced = text.lstrip("$") in variables or (setting.binds and setting.default is not REFUSED)
     if _PLACEHOLDER.fullmatch(text) or (text.startswith("$") and was_replaced):
         return "looks like the name of another variable: write the value itself"

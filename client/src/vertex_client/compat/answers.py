@@ -31,7 +31,7 @@ def with_stand_ins(kind: Any) -> Any:
 
     msgspec must never get a JsonDict. It would skip the constructor of `dict`, which crashes the interpreter.
     """
-    if isinstance(kind, type) and issubclass(kind, JsonDict) and is_dataclass(kind):
+    if JsonDict in getattr(kind, "__mro__", ()):
         columns = [(each.name, with_stand_ins(each.type), field(default=each.default)) for each in fields(kind)]
         return make_dataclass(kind.__name__, columns, namespace={"stands_for": kind})
     arguments = tuple(map(with_stand_ins, get_args(kind)))

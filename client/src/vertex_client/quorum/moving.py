@@ -167,7 +167,7 @@ class Moving(Changing):
     async def proof(self, at: str) -> AsyncIterator[dict[str, object]]:
         """Yield what proves the moves that a vertex knows: each move with its decision, then its keys with receipts.
 
-        `manage.py verify_moves` checks it without a network.
+        `vertex verify_moves` checks it without a network.
         """
         vertex = self.vertex(at)
         async for move in self._moves(at):

@@ -26,7 +26,7 @@ class PartyProgress:
 
     keygen_id: str
     vertex: str | None
-    role: Literal["remaining", "joining", "departing"]
+    role: Literal["remaining", "joining", "departing"] | str
     stored: bool | None
     vote: Literal["confirmed", "aborted"] | None
     deleted: bool | None
