@@ -2,7 +2,7 @@
 
 from dataclasses import field, fields, is_dataclass, make_dataclass
 from functools import cache
-from typing import Any, get_args, get_origin
+from typing import Any, get_args, get_origin, get_type_hints
 
 from vertex_client.answers.reshares import DecisionOption
 
@@ -32,7 +32,8 @@ def with_stand_ins(kind: Any) -> Any:
     msgspec must never get a JsonDict. It would skip the constructor of `dict`, which crashes the interpreter.
     """
     if JsonDict in getattr(kind, "__mro__", ()):
-        columns = [(each.name, with_stand_ins(each.type), field(default=each.default)) for each in fields(kind)]
+        hints = get_type_hints(kind)
+        columns = [(each.name, with_stand_ins(hints[each.name]), field(default=each.default)) for each in fields(kind)]
         return make_dataclass(kind.__name__, columns, namespace={"stands_for": kind})
     arguments = tuple(map(with_stand_ins, get_args(kind)))
     return kind if arguments == get_args(kind) else get_origin(kind)[arguments]
