@@ -121,7 +121,7 @@ def test_invalid_configurations_are_refused(more: dict[str, Any]) -> None:
 
 
 def test_party_outside_the_quorum_can_not_generate_a_key() -> None:
-    with pytest.raises(ValueError, match="not among"):
+    with pytest.raises(ValueError, match="add this party"):
         next(keygen(identity("Z"), config(), SystemRng()))
 
 
