@@ -46,7 +46,7 @@ def faults() -> Iterator[tuple[str, Fault | None]]:
         try:
             found: list[Fault | None] = list(check())
         except Exception as error:  # a server that does not answer must not stop the other checks
-            found = [Fault(f"{type(error).__name__}: {error}", f"see docs/monitoring.md on the {name}")]
+            found = [Fault(f"{type(error).__name__}: {error}", f"see docs/operators.md on the {name}")]
         yield from ((name, fault) for fault in found or [None])
 
 

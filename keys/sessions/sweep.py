@@ -1,4 +1,4 @@
-"""The periodic sweep, which continues or ends sessions that no process is working on."""
+"""The sessions' part of `listen`'s sweep, which continues or ends sessions that no process is working on."""
 
 from datetime import timedelta
 
