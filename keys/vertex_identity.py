@@ -1,7 +1,8 @@
 """The vertex's own ES256 identity key. Only workers can open its sealed private half.
 
-The key signs heads of the audit log, requests to rule servers, and party lists. These can't be confused: a head's
-statement starts with ``{`` and a JWT with ``ey``, and a party list has a type of its own in the JWT's header.
+The key signs heads of the audit log, requests to rule servers, party lists, letters and the vertex's card. These can't
+be confused: a head's statement starts with ``{``, a card with ``vertex-card`` and a JWT with ``ey``. Party lists and
+letters have types of their own in the JWT's header.
 """
 
 from typing import Any
@@ -78,7 +79,7 @@ def sign(message: bytes) -> bytes:
 
     Called by workers. `message` must be the statement of an audit-log head.
     """
-    return _private_key().sign(message, ec.ECDSA(SHA256()))
+    return private_key().sign(message, ec.ECDSA(SHA256()))
 
 
 def sign_jwt(claims: dict[str, Any], *, kind: str = "JWT") -> str:
@@ -86,10 +87,11 @@ def sign_jwt(claims: dict[str, Any], *, kind: str = "JWT") -> str:
 
     `kind` is the type (`typ`) in the JWT's header.
     """
-    return jwt.encode(claims, _private_key(), algorithm="ES256", headers={"typ": kind})
+    return jwt.encode(claims, private_key(), algorithm="ES256", headers={"typ": kind})
 
 
-def _private_key() -> ec.EllipticCurvePrivateKey:
+def private_key() -> ec.EllipticCurvePrivateKey:
+    """Return the private half of the vertex's identity key. Called by workers."""
     node = ensure_node()
     secret = keystore().keys.unwrap(node.data_key, bytes(node.sealed_secret), _AAD)
     key = load_der_private_key(secret, password=None)

@@ -4,6 +4,7 @@ from django.contrib import admin
 from django.urls import include, path
 
 import keys.urls
+import peers.urls
 import reshare.urls
 from node.health import Live, Ready, Version
 from node.metrics import Metrics
@@ -14,6 +15,7 @@ handler404 = "vertex.errors.not_found"
 handler500 = "vertex.errors.server_error"
 
 urlpatterns = [
+    *peers.urls.urlpatterns,
     *keys.urls.urlpatterns,
     *reshare.urls.urlpatterns,
     path("console/", include("console.urls")),

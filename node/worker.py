@@ -10,6 +10,7 @@ from keys.calls.sealed_secrets import ensure_box
 from keys.host_changes import check_restore
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
+from peers.own_keys import ensure_card
 from server.tuning import tune_process
 from vertex.liveness import start_heartbeat
 from vertex.postgres.pool import Pool
@@ -25,6 +26,7 @@ def _worker_init(**kwargs: Any) -> None:
     try:
         ensure_node()
         ensure_box()
+        ensure_card()
         check_restore()
     except KeystoreError as error:
         raise SystemExit(f"this worker can't use its keystore: {error}") from error

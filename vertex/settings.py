@@ -49,6 +49,8 @@ VERTEX_RELAY_API_KEY: str = env("VERTEX_RELAY_API_KEY")
 VERTEX_RELAY_CA: str = env("VERTEX_RELAY_CA")
 # Further relays that a request may name as `relay_address`, each with this vertex's API key there: host[:port]=key,…
 VERTEX_RELAY_ALLOWED: dict[str, str] = env("VERTEX_RELAY_ALLOWED")
+# Seconds after which a peer that doesn't answer counts as silent, so that other peers are asked to sign.
+VERTEX_PEER_TIMEOUT: float = env("VERTEX_PEER_TIMEOUT")
 
 # --- rules and limits ---------------------------------------------------------------------------------------------
 VERTEX_TWO_PERSON: bool = env("VERTEX_TWO_PERSON")
@@ -156,6 +158,7 @@ INSTALLED_APPS = [
     "audit",
     "keys",
     "reshare",
+    "peers",
     "node",
     "console",
 ]
@@ -263,6 +266,7 @@ SPECTACULAR_SETTINGS = {
         {"name": "bip340", "description": "Threshold Schnorr signatures of Bitcoin, taproot tweaks included (FROST)."},
         {"name": "keys", "description": "States and public keys, and receipts of key generation."},
         {"name": "reshares", "description": "Changes of a quorum: progress, votes, decisions and receipts."},
+        {"name": "peers", "description": "This vertex's card, and the vertices whose cards it has accepted."},
         {"name": "rooms", "description": "Rooms, in which the parties of a protocol exchange messages."},
         {"name": "operations", "description": "Asynchronous calls."},
         {"name": "admin", "description": "API users and their keys, for admins."},

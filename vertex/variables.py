@@ -12,6 +12,7 @@ MIN_SECRET = 32  # minimum length of a secret, in characters
 # The operators' groups that an OpenID provider can grant.
 PROVIDED_GROUPS = ("viewer", "operator", "approver", "auditor")
 
+_LONGEST_WAIT = 10  # seconds that a request may wait at the relay
 _TOKEN = optional(Secret(MIN_SECRET), secret=True)
 _CREDENTIAL = optional(one_line, secret=True)
 _RESHARE_TIME = Seconds(most_days=3_650)  # the protocol and the database keep these times in 31 bits
@@ -31,6 +32,13 @@ def group_pairs(text: str) -> list[str]:
         if groups.setdefault(theirs, ours.lower()) != ours.lower():
             raise InputError(f"names a group of the provider a second time in entry {number}: keep one")
     return [f"{theirs}={ours}" for theirs, ours in groups.items()]
+
+
+def peer_timeout(text: str) -> float:
+    """Return a time in seconds that fits into one request to the relay."""
+    if (seconds := Duration()(text)) > _LONGEST_WAIT:
+        raise InputError(f"must be at most {_LONGEST_WAIT} seconds")
+    return seconds
 
 
 SETTINGS = {
@@ -66,6 +74,7 @@ SETTINGS = {
     "VERTEX_RELAY_API_KEY": _CREDENTIAL,
     "VERTEX_RELAY_CA": optional(certificate_file),
     "VERTEX_RELAY_ALLOWED": optional(addresses.keys_by_host, {}, secret=True),
+    "VERTEX_PEER_TIMEOUT": Setting(peer_timeout, 2.0),
     # Rules and limits
     "VERTEX_TWO_PERSON": Setting(switch, True),
     "VERTEX_EXPORT": optional(switch, False),

@@ -15,7 +15,7 @@ from audit.models import AuditHead
 from vertex.requests import request_id
 
 _ACTION = re.compile(r"[a-z_]+(\.[a-z_]+)+\Z")
-_ACTOR = re.compile(r"(admin|system|user:[0-9a-f-]{36}|operator:.{1,150})\Z")
+_ACTOR = re.compile(r"(admin|system|user:[0-9a-f-]{36}|operator:.{1,150}|peer:.{1,64})\Z")
 _MAX_DATA = 65_536  # characters of an event's data as JSON
 _SIGNED = frozenset({"passkey", "proof"})  # fields whose signatures the check of the log needs
 _Event = tuple[str, str, str, list[str]]  # the arguments of `append`

@@ -21,7 +21,7 @@ from keys.models import ApiKey, Operator, Passkey
 from keys.models.people import EMERGENCY
 from vertex.errors import ApiError
 
-_OVERVIEW = ("keys", "reshare")
+_OVERVIEW = ("keys", "reshare", "peers")
 _AUDIT = (
     "audit.view_decision",
     "audit.view_deletion",

@@ -126,6 +126,10 @@ class Policy(models.Model):
     # The actions in `GRANTED` give the key or a share to another holder, who may then sign without the policy's rules.
     # `allows` lists the actions that this policy allows nevertheless.
     allows = models.JSONField(default=list, blank=True)
+    # The names of the peers that may ask for signatures under this policy.
+    callers = models.JSONField(default=list, db_default=[], blank=True)
+    # If true, `callers` counts although no rule of this policy judges what is signed.
+    callers_sign_anything = models.BooleanField(default=False, db_default=False)
     rules = models.ManyToManyField("keys.Rule", related_name="policies", blank=True)
     created_at = models.DateTimeField(auto_now_add=True)
 

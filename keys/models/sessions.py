@@ -40,6 +40,8 @@ class Operation(models.Model):
     deadline = models.DateTimeField()
     parent = models.ForeignKey("self", null=True, on_delete=models.CASCADE, related_name="parts")
     index = models.SmallIntegerField(null=True)  # the request's position in its batch
+    # True for a signature through one vertex. The app `peers` ends it, and the sessions of its attempts don't name it.
+    with_peers = models.BooleanField(default=False, db_default=False)
     created_at = models.DateTimeField(auto_now_add=True)
     finished_at = models.DateTimeField(null=True)
 
@@ -87,6 +89,7 @@ class ProtocolSession(models.Model):
     state = models.CharField(max_length=8, choices=State.choices, default=State.JOINING)
     operation = models.OneToOneField(Operation, null=True, on_delete=models.SET_NULL, related_name="session")
     share = models.ForeignKey(KeyShare, on_delete=models.PROTECT, related_name="sessions")
+    peer = models.CharField(max_length=64, default="", db_default="", blank=True)  # the peer that asked, if one did
     params = models.JSONField(default=dict)
     relay = models.CharField(max_length=300)
     room = models.CharField(max_length=64)

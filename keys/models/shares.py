@@ -98,6 +98,9 @@ class KeyShare(models.Model):
             models.Index(fields=["user", "created_at", "id"], name="share_of_user"),
             models.Index(fields=["state", "created_at"], name="share_by_state"),
             models.Index(fields=["scheme", "created_at"], name="share_by_scheme"),
+            models.Index(fields=["public_key"], name="share_by_public_key"),
+            models.Index(fields=["gid"], name="share_by_generation"),
+            models.Index(fields=["activated_at", "id"], name="share_by_activation"),
             GinIndex(NAME_WORDS, name="share_by_name"),
             models.Index(
                 fields=["created_at"], name="share_undecided", condition=~Q(suspended="") | ~Q(received_policies=[])

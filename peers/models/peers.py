@@ -1,0 +1,90 @@
+"""This vertex's card, its peers, their parties, and the counts of what they did."""
+
+import uuid
+
+from django.db import models
+from django.db.models import Q
+from django.db.models.functions import Lower
+
+UNFINISHED_ALARM = 5  # the value of `Activity.unfinished` from which on an alarm names the peer
+
+
+class OwnCard(models.Model):
+    """This vertex's card. A worker stores it, because only workers can sign it."""
+
+    id = models.PositiveSmallIntegerField(primary_key=True, default=1, editable=False)
+    text = models.TextField()
+
+    class Meta:
+        default_permissions = ()
+        constraints = [models.CheckConstraint(name="one_own_card", condition=Q(id=1))]
+
+
+class Peer(models.Model):
+    """Another vertex, whose card two operators have accepted. Its name never changes, because policies refer to it."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    name = models.CharField(max_length=64)
+    card = models.TextField()
+    identity_key = models.TextField(unique=True)  # PEM
+    letter_key = models.BinaryField(max_length=32, unique=True)
+    # The secret address at which the peer's letters arrive. A worker computes it, and a new card resets it.
+    letterbox = models.CharField(max_length=64, null=True, unique=True)
+    suspended_at = models.DateTimeField(null=True)
+    suspended_by = models.CharField(max_length=200, default="", blank=True)
+    created_at = models.DateTimeField(auto_now_add=True)
+
+    class Meta:
+        default_permissions = ("view",)
+        constraints = [models.UniqueConstraint(Lower("name"), name="one_peer_per_name")]
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def actor(self) -> str:
+        """The peer's name as a caller, and in the event log."""
+        return f"peer:{self.name}"
+
+
+class Activity(models.Model):
+    """The counts of a peer's signatures and letters. Each peer has one such row, created together with the peer.
+
+    `invited_…` count the requests for which this vertex invited the peer, and `asked_…` those that the peer made here.
+    """
+
+    peer = models.OneToOneField(Peer, primary_key=True, on_delete=models.CASCADE, related_name="activity")
+    last_contact = models.DateTimeField(null=True)  # the last valid letter, or the last signature
+    invited_done = models.BigIntegerField(default=0)
+    invited_refused = models.BigIntegerField(default=0)
+    invited_failed = models.BigIntegerField(default=0)
+    asked_done = models.BigIntegerField(default=0)
+    asked_refused = models.BigIntegerField(default=0)
+    asked_failed = models.BigIntegerField(default=0)
+    # The time of the last invitation, if that gave no signature. Peers without this time are invited first.
+    failed_at = models.DateTimeField(null=True)
+    # Rises with each session that the peer began here and did not finish, and falls with each that it finished.
+    unfinished = models.PositiveSmallIntegerField(default=0)
+    letters_refused = models.JSONField(default=dict)  # by reason, such as `forged`
+    # The peer has answered which parties it holds of the shares up to this one, in the order of their activation.
+    named_until = models.DateTimeField(null=True)
+    named_share = models.UUIDField(null=True)
+    ask_at = models.DateTimeField(null=True)  # the earliest time to ask the peer about further shares
+
+    class Meta:
+        default_permissions = ()
+
+    @property
+    def leaves_unfinished(self) -> bool:
+        """True if the peer has lately begun many more signatures here than it has finished."""
+        return self.unfinished >= UNFINISHED_ALARM
+
+
+class PeerParty(models.Model):
+    """A party of a key that belongs to a peer. Both the party and the peer have signed that."""
+
+    party = models.BinaryField(primary_key=True, max_length=32)
+    peer = models.ForeignKey(Peer, on_delete=models.CASCADE, related_name="parties")
+
+    class Meta:
+        default_permissions = ()

@@ -1,0 +1,1 @@
+"""The changes that operators make to peers."""

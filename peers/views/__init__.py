@@ -1,0 +1,1 @@
+"""The API's views and serializers for peers and for signatures."""
