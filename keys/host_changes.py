@@ -29,6 +29,7 @@ CHANGES = (
     "api_key.revoked",
     "decision.taken",
     "policy.attached",
+    "policy.caller_removed",
     "policy.detached",
     "policy.grants_removed",
     "policy.of_user",

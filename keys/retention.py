@@ -74,6 +74,7 @@ def _decisions(now: datetime) -> QuerySet[Any]:
     """
     old = now - timedelta(seconds=max(settings.VERTEX_OPERATION_LIFE, settings.VERTEX_APPROVAL_LIFE))
     ended = Decision.objects.exclude(state=Decision.State.PROPOSED).exclude(kind="move")
+    ended = ended.exclude(arguments__has_key="not_after", arguments__not_after__gte=int(now.timestamp()))
     return ended.filter(Q(decided_at=None) | Q(decided_at__lt=old), created_at__lt=old)
 
 

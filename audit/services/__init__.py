@@ -15,6 +15,7 @@ from audit.services.decisions import (
     request_decision,
     statement_hash,
     use_decision,
+    withdraw,
 )
 from audit.services.events import head_sign, record, record_each, recorded_last
 from audit.services.ledger import (
@@ -56,4 +57,5 @@ __all__ = [
     "seal",
     "statement_hash",
     "use_decision",
+    "withdraw",
 ]

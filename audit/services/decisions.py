@@ -6,7 +6,7 @@ If `VERTEX_TWO_PERSON` is off, one operator or the admin token decides.
 
 import hmac
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, ClassVar, NamedTuple
@@ -201,6 +201,17 @@ def reject(*, kind: str, subject: str, answer: OperatorAnswer) -> Decision | Non
         _end(decision, State.REJECTED, answer)
         _record("decision.rejected", decision, answer.actor, answer.proof)
     return decision
+
+
+def withdraw(decision_ids: Collection[UUID], *, asked_by: str) -> int:
+    """Mark those of these decisions as void that this actor asked for and that are still proposed. Return their number.
+
+    Call this in the transaction that ends the calls that wait for them. It locks only the decisions' rows.
+    """
+    asked = Decision.objects.filter(id__in=decision_ids, state=State.PROPOSED, asked_by=asked_by)
+    with transaction.atomic(savepoint=False):
+        locked = list(asked.select_for_update().order_by("id").values_list("id", flat=True))
+        return Decision.objects.filter(id__in=locked).update(state=State.VOID)
 
 
 def expire() -> int:

@@ -134,6 +134,7 @@ SENTENCES: dict[str, str] = {
     "passkey.registered": "{subject} added the passkey “{name}”",
     "passkey.removed": "{actor} removed the passkey “{name}” of {subject}",
     "policy.attached": "{actor} gave {subject} the policy {policy}",
+    "policy.caller_removed": "{actor} removed the peer “{name}” from the callers of the policy {subject}",
     "policy.created": "{actor} created the policy {subject}",
     "policy.deleted": "{actor} deleted the policy “{name}”",
     "policy.denied": "The rule “{rule}” refused {actor} a call ({action}) with {subject}",

@@ -11,6 +11,7 @@ from uuid import UUID
 from django.db.models import Q, QuerySet
 
 from keys.models import ApiUser, KeyShare, Policy, Rule
+from keys.policies.callers import check_attachable
 from keys.policies.conflicts import conflict
 from keys.policies.content import LIMIT, content_of, content_of_rule, rules_size
 from mpc.wire import MAX_RULES_BYTES
@@ -46,6 +47,7 @@ def check_added_rule(policy: Policy, rule: Rule) -> None:
 def check_policy_of_key(key: KeyShare, policy: Policy | None) -> None:
     """Raise ApiError if a key can't have this policy beside its user's default policy."""
     if policy is not None:
+        check_attachable(policy)
         _check_beside(content_of(policy), key.user.default_policy_id, key)
 
 
@@ -53,6 +55,7 @@ def check_default_policy(user: ApiUser, policy: Policy | None) -> None:
     """Raise ApiError if one of a user's keys can't have this default policy beside its own policy."""
     if policy is None:
         return
+    check_attachable(policy)
     content = content_of(policy)
     _check_signs([], [content], _ANY_SCHEME, "a key with this policy")
     for key in _one_of_each_kind(KeyShare.objects.filter(user=user)):

@@ -1,21 +1,22 @@
-"""Approval of calls by operators. An API user makes a call, operators approve it, then the user repeats the call.
+"""Approval of calls by operators. An API user or a peer makes a call, operators approve it, the caller repeats it.
 
 The rule `operator_approval` requires one operator. Giving a share or a key to another holder, or deleting a share in
 use, requires two.
 """
 
 from collections.abc import Mapping, Sequence
-from datetime import timedelta
+from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
-from django.conf import settings
+from django.db import transaction
 
 from audit import services as audit
 from audit.models import Decision
 from audit.services import AliasEvent, DecisionKind, Question
 from keys import clock
 from keys.models import ApiKey, KeyShare, Rule
+from keys.policies.approval_life import is_in_force
 from keys.policies.as_approval import approval_event
 from keys.policies.request import GuardedCall
 from keys.selectors import public_key_hex
@@ -24,7 +25,7 @@ from transactions.ethereum import NotATransaction, describe, parse_transaction
 from vertex.errors import ApiError
 
 State = Decision.State
-MAX_OPEN = 100  # maximum number of calls of one user that wait for operators
+MAX_OPEN = 100  # maximum number of calls of one user or peer that wait for operators
 
 
 class _Call(DecisionKind):
@@ -52,7 +53,7 @@ class PassCall(_Call):
 
     name = "call"
     title = "Approve this call"
-    meaning = "Its user can then repeat the call once. If you reject it, the same call is refused for a while."
+    meaning = "Its caller can then repeat the call once. If you reject it, the same call is refused for a while."
     done = "The call is approved."
     people = 1
 
@@ -96,13 +97,16 @@ CALLS: tuple[DecisionKind, ...] = (PassCall(), ExportKey(), BackUpShare(), Resha
 def statement_of(key: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any]:
     """Return the facts that operators see about a call. `arguments` are those of its decision."""
     call = GuardedCall(key, arguments["action"], arguments["request"])
+    peer, not_after = arguments.get("peer"), arguments.get("not_after")
     return {
+        **({"peer": peer} if peer else {}),
         "action": call.action,
         "user": key.user.name,
         "key_id": str(key.id),
         "public_key": public_key_hex(key.scheme, key.public_key),
         "rule": arguments["rule"],
-        "api_key": arguments["api_key"] or "any of this user",
+        **({} if peer else {"api_key": arguments["api_key"] or "any of this user"}),
+        **({} if not_after is None else {"open_until": f"{datetime.fromtimestamp(not_after, UTC):%F %T} UTC"}),
         **describe_call(call),
     }
 
@@ -123,12 +127,13 @@ def describe_call(call: GuardedCall) -> dict[str, Any]:
 class NotApproved(Exception):
     """The error for a call that operators have not approved.
 
-    `decision` is the id of the pending or rejected decision about the call, or None if there is none.
+    `decision` is the id of the pending or rejected decision about the call, or None if there is none. `waits` is true
+    if that decision is pending.
     """
 
-    def __init__(self, reason: str, decision: UUID | None = None) -> None:
+    def __init__(self, reason: str, decision: UUID | None = None, *, waits: bool = False) -> None:
         super().__init__(reason)
-        self.decision = decision
+        self.decision, self.waits = decision, waits
 
 
 class Rejected(NotApproved):
@@ -140,7 +145,7 @@ class Rejected(NotApproved):
 
 def check_not_rejected(call: GuardedCall, rule: Rule) -> None:
     """Raise Rejected if an operator has recently rejected this call under this rule."""
-    if (last := _last(call, rule)) is not None and last.state == State.REJECTED and _is_recent(last):
+    if (last := _last(call, rule)) is not None and last.state == State.REJECTED and is_in_force(last):
         raise Rejected(last.id)
 
 
@@ -157,8 +162,8 @@ def find_approval(call: GuardedCall, rule: Rule | None = None) -> Decision:
             if rule is not None
             else f"the call waits for operators, decision {last.id}: repeat it once they have approved"
         )
-        raise NotApproved(f"{waits}, in a new room if it names one", last.id)
-    if last is None or not _is_recent(last):
+        raise NotApproved(f"{waits}, in a new room if it names one", last.id, waits=True)
+    if last is None or not is_in_force(last):
         raise NotApproved("an operator must approve" if rule is not None else "two operators must approve")
     if last.state == State.REJECTED:
         raise Rejected(last.id)
@@ -180,16 +185,24 @@ def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of:
             raise
     else:
         return
-    waiting = Decision.objects.filter(user_id=call.key.user_id, state=State.PROPOSED, asked_by__startswith="user:")
-    if waiting.count() >= MAX_OPEN:
-        raise NotApproved(f"{MAX_OPEN} calls of this user await approval; repeat this one later")
-    audit.request_decision(
-        kind=_kind(call, rule),
-        subject=subject_of(call, rule),
-        arguments=arguments_of(call, rule, instead_of),
-        asked_by=f"user:{call.key.user_id}",
-    )
+    _check_open(call, at_most=MAX_OPEN - 1)
+    with transaction.atomic():
+        audit.request_decision(
+            kind=_kind(call, rule),
+            subject=subject_of(call, rule),
+            arguments=arguments_of(call, rule, instead_of),
+            asked_by=call.actor,
+        )
+        # The decision's event has locked the event log, so this count includes all simultaneous calls before this one.
+        _check_open(call, at_most=MAX_OPEN)
     find_approval(call, rule)
+
+
+def _check_open(call: GuardedCall, *, at_most: int) -> None:
+    """Raise NotApproved if the caller has more open decisions than this."""
+    if Decision.objects.filter(state=State.PROPOSED, asked_by=call.actor).count() > at_most:
+        caller = f"the peer {call.peer}" if call.peer else "this user"
+        raise NotApproved(f"{MAX_OPEN} calls of {caller} await approval; repeat this one later")
 
 
 def use_approval(call: GuardedCall, rule: Rule | None = None) -> None:
@@ -197,27 +210,31 @@ def use_approval(call: GuardedCall, rule: Rule | None = None) -> None:
 
     Call this in the transaction in which the call takes effect.
     """
-    if not audit.use_decision(find_approval(call, rule), actor=f"user:{call.key.user_id}"):
+    if not audit.use_decision(find_approval(call, rule), actor=call.actor):
         raise NotApproved("another call has used the approval: repeat this call to request a new one")
 
 
 def arguments_of(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule] = ()) -> dict[str, Any]:
     """Return the arguments of the decision about a call. `rule_id` and `room` are only for `/approvals`."""
-    arguments = {
+    arguments: dict[str, Any] = {
         "key_id": str(call.key.id),
         "action": call.action,
         "request": call.without_room,
         "rule": rule.name if rule is not None else None,
         "api_key": call.api_key if rule is None else "",
     }
+    if call.peer:
+        arguments["peer"] = call.peer
+    if call.not_after is not None:  # no call keeps an approval valid for longer than a proposal stays open
+        arguments["not_after"] = max(0, min(call.not_after, int((clock.now() + audit.PROPOSAL_LIFE).timestamp())))
     holding = rule or next(iter(instead_of), None)
     return arguments if holding is None else arguments | {"rule_id": str(holding.id), "room": call.room}
 
 
 def subject_of(call: GuardedCall, rule: Rule | None) -> str:
-    """Return the subject of the decision about a call, by which the repeated call finds the decision."""
+    """Return the subject of the decision about a call, by which the same caller's repeated call finds it."""
     by = rule.id.bytes if rule is not None else call.api_key.encode()
-    return TH("asked", by, call.digest).hex()
+    return TH("asked", by, call.digest, *([call.peer.encode()] if call.peer else [])).hex()
 
 
 def _kind(call: GuardedCall, rule: Rule | None) -> str:
@@ -226,8 +243,3 @@ def _kind(call: GuardedCall, rule: Rule | None) -> str:
 
 def _last(call: GuardedCall, rule: Rule | None) -> Decision | None:
     return audit.last_decision(kind=_kind(call, rule), subject=subject_of(call, rule))
-
-
-def _is_recent(decision: Decision) -> bool:
-    life = timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
-    return decision.decided_at is not None and clock.now() <= decision.decided_at + life

@@ -4,18 +4,16 @@ A decision is an approval if the rule `operator_approval` holds its call. Both h
 """
 
 from collections.abc import Mapping
-from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
 import msgspec
-from django.conf import settings
 from django.db.models import Q, QuerySet
 
 from audit import services as audit
 from audit.models import Decision
-from keys import clock
 from keys.models import Rule
+from keys.policies.approval_life import is_in_force
 from mpc.hashing import TH
 
 STATES = ("pending", "approved", "denied", "used", "expired")
@@ -76,8 +74,7 @@ def request_digest(arguments: Mapping[str, Any]) -> bytes:
 
 
 def _state(decision: Decision) -> str:
-    life = timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
-    if decision.state == Decision.State.TAKEN and decision.decided_at and clock.now() > decision.decided_at + life:
+    if decision.state == Decision.State.TAKEN and not is_in_force(decision):
         return "expired"
     return _STATE_OF.get(decision.state, "expired")
 

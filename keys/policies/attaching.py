@@ -4,27 +4,34 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
+from django.conf import settings
 from django.db import transaction
 
 from audit.models import Decision
 from audit.services import DecisionKind, Question, owner_actors
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.admission import check_default_policy, check_policy_of_key
+from keys.policies.callers import waiver_sentence
 from keys.policies.changes import change_or_propose, lock_key, lock_policy, lock_user, record_change
 from keys.policies.content import content_of
 from keys.policies.waiting import end_refused_sessions
 from keys.selectors import public_key_hex
 from vertex.errors import ApiError
 
+_ONE_KEY, _ALL_KEYS = "this key", "every key of this user"
 
-def key_policy_set(*, key_id: UUID, policy_id: UUID | None, actor: str) -> Decision | None:
+
+def key_policy_set(
+    *, key_id: UUID, policy_id: UUID | None, callers_sign_anything: bool = False, actor: str
+) -> Decision | None:
     """Attach a policy to a key share. If `policy_id` is None, detach the present policy.
 
     Two people must decide if the change could allow more calls than before. Return the decision if it still waits for
-    the second person, else None.
+    the second person, else None. With `callers_sign_anything` the actor confirms the policy's waiver.
     """
     with transaction.atomic():
         key, policy = lock_key(key_id), lock_policy(policy_id) if policy_id is not None else None
+        _check_has_waiver(policy, confirmed=callers_sign_anything)
         if policy is None and key.policy_id is None and not key.received_policies:
             raise ApiError("policy_not_found", "this key has no policy")
         if key.policy_id == policy_id and not key.received_policies:
@@ -33,23 +40,28 @@ def key_policy_set(*, key_id: UUID, policy_id: UUID | None, actor: str) -> Decis
             check_policy_of_key(key, policy)
             attach_to_keys([key], policy, actor)
             return None
-    return change_or_propose(PolicyOfKey.name, str(key_id), actor, policy_id=policy_id)
+    _check_waiver_confirmed(policy, _ONE_KEY, confirmed=callers_sign_anything)
+    return change_or_propose(PolicyOfKey.name, str(key_id), actor, acknowledged=True, policy_id=policy_id)
 
 
-def user_policy_set(*, user_id: UUID, policy_id: UUID | None, actor: str) -> Decision | None:
+def user_policy_set(
+    *, user_id: UUID, policy_id: UUID | None, callers_sign_anything: bool = False, actor: str
+) -> Decision | None:
     """Set a user's default policy. If `policy_id` is None, remove the present one.
 
     Two people must decide if the change could allow more calls than before. Return the decision if it still waits for
-    the second person, else None.
+    the second person, else None. With `callers_sign_anything` the actor confirms the policy's waiver.
     """
     with transaction.atomic():
         user, policy = lock_user(user_id), lock_policy(policy_id) if policy_id is not None else None
+        _check_has_waiver(policy, confirmed=callers_sign_anything)
         if _only_protects(user.default_policy_id, policy) or user.default_policy_id == policy_id:
             if user.default_policy_id != policy_id:
                 check_default_policy(user, policy)
             _set_default(user, policy, actor)
             return None
-    return change_or_propose(PolicyOfUser.name, str(user_id), actor, policy_id=policy_id)
+    _check_waiver_confirmed(policy, _ALL_KEYS, confirmed=callers_sign_anything)
+    return change_or_propose(PolicyOfUser.name, str(user_id), actor, acknowledged=True, policy_id=policy_id)
 
 
 class PolicyOfKey(DecisionKind):
@@ -70,7 +82,7 @@ class PolicyOfKey(DecisionKind):
             "policy_then": content_of(policy) if policy is not None else None,
             "policies_of_the_old_quorum": key.received_policies,
         }
-        return Question(statement, key.user_id, owner_actors(key.user.owner_name))
+        return _question(statement, key.user, waiver_sentence(policy, _ONE_KEY))
 
     def carry_out(self, decision: Decision) -> None:
         attach_to_keys([lock_key(UUID(decision.subject))], _named(decision.arguments), decision.decided_by or "")
@@ -91,14 +103,37 @@ class PolicyOfUser(DecisionKind):
             "policy_now": content_of(user.default_policy) if user.default_policy is not None else None,
             "policy_then": content_of(policy) if policy is not None else None,
         }
-        return Question(statement, user.id, owner_actors(user.owner_name))
+        return _question(statement, user, waiver_sentence(policy, _ALL_KEYS))
 
     def carry_out(self, decision: Decision) -> None:
         _set_default(lock_user(UUID(decision.subject)), _named(decision.arguments), decision.decided_by or "")
 
 
+def _question(statement: dict[str, Any], user: ApiUser, waiver: str) -> Question:
+    """Return the question about a policy of this user or of one of its keys. A waiver is stated, and is a condition."""
+    if not waiver:
+        return Question(statement, user.id, owner_actors(user.owner_name))
+    return Question({"waiver": waiver, **statement}, user.id, owner_actors(user.owner_name), f"confirm that {waiver}")
+
+
+def _check_has_waiver(policy: Policy | None, *, confirmed: bool) -> None:
+    if confirmed and (policy is None or not policy.callers_sign_anything):
+        text = "callers_sign_anything: the policy has no such waiver, and only create-policy sets it"
+        raise ApiError("bad_request_params", f"{text}. Leave this field out")
+
+
+def _check_waiver_confirmed(policy: Policy | None, keys: str, *, confirmed: bool) -> None:
+    """Raise ApiError if a call counts as the answer of one of two operators, and doesn't confirm the policy's waiver.
+
+    This needs no lock, because an existing policy never gets a waiver or further callers.
+    """
+    if settings.VERTEX_TWO_PERSON and not confirmed and (waiver := waiver_sentence(policy, keys)):
+        text = f'under this policy {waiver}. To confirm that, repeat the call with "callers_sign_anything": true'
+        raise ApiError("bad_request_params", text)
+
+
 def _only_protects(before: UUID | None, policy: Policy | None) -> bool:
-    return before is None and policy is not None and not (policy.confirms_deletion or policy.allows)
+    return before is None and policy is not None and not (policy.confirms_deletion or policy.allows or policy.callers)
 
 
 def attach_to_keys(keys: Sequence[KeyShare], policy: Policy | None, actor: str) -> None:

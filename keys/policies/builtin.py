@@ -115,6 +115,10 @@ class BuiltIn:
         """
         return "sign" in parameters.get("actions", ACTIONS)
 
+    def judges_content(self, parameters: dict[str, Any]) -> bool:
+        """Return whether this rule judges what is signed. The grant `callers` needs such a rule."""
+        return False
+
 
 def _concerned(call: GuardedCall, parameters: dict[str, Any]) -> bool:
     return call.action in parameters.get("actions", ACTIONS)
@@ -174,6 +178,9 @@ class MessagePrefix(BuiltIn):
             return None
         return "the message begins with none of the allowed prefixes"
 
+    def judges_content(self, parameters: dict[str, Any]) -> bool:
+        return True
+
 
 class Ethereum(BuiltIn):
     """A rule that allows signatures only of Ethereum transactions (EIP-1559 or legacy) within the rule's limits."""
@@ -214,6 +221,9 @@ class Ethereum(BuiltIn):
         if call.action != "sign" or limit is None:
             return None
         return Count(DAY, parse_transaction(call.message or b"").cost, int(limit), "wei")
+
+    def judges_content(self, parameters: dict[str, Any]) -> bool:
+        return True
 
 
 def _against(transaction: Transaction, parameters: dict[str, Any]) -> Any:
@@ -300,6 +310,9 @@ class OperatorApproval(BuiltIn):
 
     def binds_signatures(self, call: GuardedCall, parameters: dict[str, Any]) -> bool:
         return super().binds_signatures(call, parameters) and not _concerned(call, parameters)
+
+    def judges_content(self, parameters: dict[str, Any]) -> bool:
+        return "sign" in parameters.get("actions", ACTIONS)
 
 
 def _is_small(call: GuardedCall, parameters: dict[str, Any]) -> bool:

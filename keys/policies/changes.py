@@ -16,13 +16,17 @@ from keys.models import ApiUser, KeyShare, Policy, Rule
 from vertex.errors import ApiError, get_or_refuse
 
 
-def change_or_propose(kind: str, subject: str, actor: str, **arguments: UUID | None) -> Decision | None:
-    """Make a change, or propose it if two people must decide.
+def change_or_propose(
+    kind: str, subject: str, actor: str, *, acknowledged: bool = False, **arguments: UUID | None
+) -> Decision | None:
+    """Make a change, or propose it if two people must decide. `acknowledged`: the actor confirms the condition.
 
     Return the decision if it still waits for the second person, else None.
     """
     named = {name: str(value) if value is not None else None for name, value in arguments.items()}
-    decision = decide(kind=kind, subject=subject, answer=OperatorAnswer(actor), arguments=named)
+    decision = decide(
+        kind=kind, subject=subject, answer=OperatorAnswer(actor, acknowledged=acknowledged), arguments=named
+    )
     return decision if decision.state == Decision.State.PROPOSED else None
 
 

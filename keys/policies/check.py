@@ -2,6 +2,7 @@
 
 All rules of the key's policy and of its user's default policy must pass. Counts and approvals are used up only in the
 transaction in which the call takes effect. A repeated signature uses up nothing, but all other checks apply to it.
+A peer's call also needs the grant `callers`, which is checked first.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -13,7 +14,7 @@ from uuid import UUID
 
 from audit import services as audit
 from keys.models import KeyShare, Policy, Rule
-from keys.policies import approvals, counts, queries
+from keys.policies import approvals, callers, counts, queries
 from keys.policies.approvals import NotApproved, Rejected
 from keys.policies.builtin import KINDS, Approval
 from keys.policies.counts import LimitExceeded, Planned, Usage
@@ -48,6 +49,8 @@ class Permit:
     def to_data(self) -> dict[str, Any]:
         """Return the permit as JSON data, which is stored with the session."""
         call = {name: getattr(self.call, name) for name in ("action", "request", "extra_data", "api_key")}
+        # Only if they are set, so that a worker of the previous release can read the permits of other calls.
+        call |= {name: value for name in ("peer", "not_after") if (value := getattr(self.call, name)) not in ("", None)}
         checks = {"operators": self.operators, "decided": self.decided, "servers": self.servers}
         return {"asked": call, "heard": self.approved_until, **checks}
 
@@ -59,12 +62,17 @@ class Permit:
 
 
 class Denied(ApiError):
-    """The error for a call that a policy refuses."""
+    """The error for a call that a policy refuses.
 
-    def __init__(self, call: GuardedCall, rule: Rule | None, reason: str, decision: UUID | None = None) -> None:
+    ``waits``: whether the decision `decision_id` is open, so that operators can still let the call pass.
+    """
+
+    def __init__(
+        self, call: GuardedCall, rule: Rule | None, reason: str, decision: UUID | None = None, *, waits: bool = False
+    ) -> None:
         text = f"rule {rule.name}: {reason}" if rule is not None else reason
         super().__init__("policy_validation_failed", text, decision_id=decision)
-        self._call, self._rule, self.reason = call, rule, reason
+        self._call, self._rule, self.reason, self.waits = call, rule, reason, waits
 
     def record(self) -> None:
         """Record this refusal as an audit event.
@@ -74,7 +82,7 @@ class Denied(ApiError):
         rule = self._rule
         audit.record_refusal(
             action="policy.denied",
-            actor=f"user:{self._call.key.user_id}",
+            actor=self._call.actor,
             subject=str(self._call.key.id),
             data={
                 "rule": rule.name if rule is not None else None,
@@ -107,6 +115,8 @@ def policy_check(
     decided: bool = False,
     api_key: str = "",
     planned: Planned | None = None,
+    peer: str = "",
+    not_after: int | None = None,
 ) -> Permit:
     """Check a new call against its policies. Raise Denied if it can't pass now, and record the refusal.
 
@@ -115,11 +125,13 @@ def policy_check(
     ``operators``: whether two operators must approve the call even if no rule requires it. ``decided``: whether
     operators have approved this call in a decision about many keys. ``api_key``: the public part of the only API key
     that may repeat the approved call, or empty for any key of the user. ``planned``: the parts of limits that earlier
-    requests of the same batch will use up. This call's parts are added to it.
+    requests of the same batch will use up. This call's parts are added to it. ``peer`` and ``not_after``: see
+    `GuardedCall`.
     """
-    call = GuardedCall.from_fields(key, action, fields, api_key)
+    call = GuardedCall.from_fields(key, action, fields, api_key, peer=peer, not_after=not_after)
     bindings = _bindings(key)
     with denials_recorded():
+        _check_peers([call], bindings)
         _check_rules(call, bindings)
         planned = Planned() if planned is None else planned
         operators = operators or _needs_operators(call, bindings)
@@ -142,6 +154,7 @@ def check_again(permit: Permit) -> list[Binding]:
     """Check a call against its present policies, and return their rules. Raise Denied if they refuse the call."""
     bindings = _bindings(permit.call.key)
     with denials_recorded():
+        _check_peers([permit.call], bindings)
         _check_rules(permit.call, bindings)
         if _needs_operators(permit.call, bindings) and not (permit.operators or permit.decided):
             raise Denied(permit.call, None, "two operators must now approve this reshare: repeat the call to ask them")
@@ -169,6 +182,7 @@ def use_permits(permits: Sequence[Permit]) -> None:
     Call this in the transaction in which the calls take effect. If this raises Denied, roll the transaction back.
     """
     bindings = _bindings(permits[0].call.key, lock=True)
+    _check_peers((permit.call for permit in permits), bindings)
     for permit in permits:
         _check_rules(permit.call, bindings)
         _check_server_approvals(permit, bindings)
@@ -225,6 +239,19 @@ def _each_rule_once(bindings: Iterable[Binding], *, external: bool) -> list[Bind
     """Return one binding of each external or each built-in rule, always in the same order."""
     found = {each.rule.pk: each for each in bindings if (each.rule.kind == Rule.EXTERNAL) == external}
     return [found[identifier] for identifier in sorted(found)]
+
+
+def _check_peers(calls: Iterable[GuardedCall], bindings: Sequence[Binding]) -> None:
+    """Raise Denied if a peer makes one of these calls about one key, and the key's policies don't grant it that."""
+    granted = set[str]()
+    for call in calls:
+        if not call.peer:
+            continue
+        if call.action != "sign":
+            raise Denied(call, None, f"the peer {call.peer} asks for {call.action}, but peers may only ask for sign")
+        if call.peer not in granted and not callers.is_granted(call.peer, call.key, (each[:2] for each in bindings)):
+            raise Denied(call, None, f"no policy of this key lets the peer {call.peer} ask for signatures")
+        granted.add(call.peer)
 
 
 def _check_rules(call: GuardedCall, bindings: Iterable[Binding]) -> None:
@@ -300,7 +327,7 @@ def _operators_deny(call: GuardedCall, rule: Rule | None) -> Iterator[None]:
     try:
         yield
     except NotApproved as missing:
-        raise Denied(call, rule, str(missing), missing.decision) from missing
+        raise Denied(call, rule, str(missing), missing.decision, waits=missing.waits) from missing
 
 
 def _reason_now(call: GuardedCall, binding: Binding) -> str | None:

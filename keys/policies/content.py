@@ -11,6 +11,7 @@ from mpc.wire import MAX_RULES_BYTES
 
 LIMIT = f"the limit of {MAX_RULES_BYTES:,} bytes"
 TOO_LARGE = f"its rules were too large to travel with the key, because they exceed {LIMIT}"
+_LOCAL = ("callers", "callers_sign_anything")
 _UNREADABLE = "a policy that can't be read"
 
 
@@ -21,8 +22,15 @@ def content_of(policy: Policy) -> dict[str, Any]:
         "name": policy.name,
         "confirms_deletion": policy.confirms_deletion,
         "allows": sorted(policy.allows),
+        **callers_of(policy),
         "rules": sorted(map(content_of_rule, policy.rules.all()), key=lambda rule: str(rule["name"])),
     }
+
+
+def callers_of(policy: Policy) -> dict[str, Any]:
+    """Return a policy's callers and its waiver. Each is left out unless it is set, because statements are hashed."""
+    grants = {"callers": sorted(policy.callers), "callers_sign_anything": policy.callers_sign_anything}
+    return {name: value for name, value in grants.items() if value}
 
 
 def content_of_rule(rule: Rule) -> dict[str, Any]:
@@ -31,8 +39,11 @@ def content_of_rule(rule: Rule) -> dict[str, Any]:
 
 
 def policies_with_rules(key: KeyShare) -> list[dict[str, Any]]:
-    """Return the content of those of a share's policies that have a rule."""
-    return [content for content in map(content_of, _policies(key)) if content["rules"]]
+    """Return the content of those of a share's policies that have a rule, without the names of this vertex's peers."""
+    contents = (
+        {name: value for name, value in content_of(each).items() if name not in _LOCAL} for each in _policies(key)
+    )
+    return [content for content in contents if content["rules"]]
 
 
 def _json_size(rule: Mapping[str, Any]) -> int:

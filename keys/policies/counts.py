@@ -36,12 +36,12 @@ class Usage:
     def mark(self) -> bytes:
         """The hash (32 bytes) by which this rule recognises a repeated signature. Empty for other actions.
 
-        It names the user for an approval, because the operator has approved only that user's call.
+        For an approval it names the user and any peer, because the operator has approved only that caller's call.
         """
         if self.call.action != "sign":
             return b""
-        user = self.call.key.user_id.bytes if isinstance(self.claim, Approval) else b""
-        return TH("counted", self.rule.id.bytes, user, self.call.signature_id)
+        caller = self.call.key.user_id.bytes + self.call.peer.encode() if isinstance(self.claim, Approval) else b""
+        return TH("counted", self.rule.id.bytes, caller, self.call.signature_id)
 
     def count_id(self, claim: Count) -> CountId:
         return self.rule.id, self.call.subject, self.now // claim.seconds * claim.seconds

@@ -11,6 +11,7 @@ from audit.services import DecisionKind, Question
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies.admission import check_added_rule, check_new_policy
 from keys.policies.builtin import KINDS
+from keys.policies.callers import check_removable, lock_callers
 from keys.policies.changes import (
     change_or_propose,
     keys_under,
@@ -19,7 +20,7 @@ from keys.policies.changes import (
     lock_rules,
     record_change,
 )
-from keys.policies.content import content_of
+from keys.policies.content import callers_of, content_of
 from keys.policies.external import check_key
 from keys.policies.waiting import end_refused_sessions
 from vertex.errors import ApiError
@@ -74,14 +75,27 @@ def rule_delete(*, rule_id: UUID, actor: str) -> None:
 
 @transaction.atomic
 def policy_create(
-    *, name: str, rules: Sequence[UUID], confirms_deletion: bool = False, allows: Collection[str] = (), actor: str
+    *,
+    name: str,
+    rules: Sequence[UUID],
+    confirms_deletion: bool = False,
+    allows: Collection[str] = (),
+    callers: Collection[str] = (),
+    callers_sign_anything: bool = False,
+    actor: str,
 ) -> Policy:
     """Create a policy with these rules and grants. A policy without rules refuses nothing."""
+    peers = lock_callers(callers, sign_anything=callers_sign_anything)
     found = lock_rules(rules)
     check_new_policy(name, found)
-    return policy_store(
-        Policy(name=name, confirms_deletion=confirms_deletion, allows=sorted(set(allows))), found, actor
+    policy = Policy(
+        name=name,
+        confirms_deletion=confirms_deletion,
+        allows=sorted(set(allows)),
+        callers=peers,
+        callers_sign_anything=callers_sign_anything,
     )
+    return policy_store(policy, found, actor)
 
 
 def policy_store(policy: Policy, rules: Sequence[Rule], actor: str) -> Policy:
@@ -122,11 +136,12 @@ def policy_rule_add(*, policy_id: UUID, rule_id: UUID, actor: str) -> None:
 
 @transaction.atomic
 def grants_remove(*, policy_id: UUID, actor: str) -> None:
-    """Remove all grants of a policy: `confirms_deletion` and `allows`."""
+    """Remove all grants of a policy: `confirms_deletion`, `allows`, `callers` and the waiver."""
     policy = lock_policy(policy_id)
-    policy.confirms_deletion, policy.allows = False, []
-    policy.save(update_fields=["confirms_deletion", "allows"])
-    record_change("policy.grants_removed", actor, str(policy.id))
+    removed = callers_of(policy)
+    policy.confirms_deletion, policy.allows, policy.callers, policy.callers_sign_anything = False, [], [], False
+    policy.save(update_fields=["confirms_deletion", "allows", "callers", "callers_sign_anything"])
+    record_change("policy.grants_removed", actor, str(policy.id), **removed)
     end_refused_sessions(keys_under(policy))
 
 
@@ -156,6 +171,8 @@ class RemoveRule(DecisionKind):
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         policy, rule = self._named(subject)
         _check_held(policy, rule)
+        if _is_used(policy):
+            check_removable(policy, rule)
         statement = {"removed": rule.name, "kind": rule.kind, "parameters": rule.parameters}
         return Question(statement | {"keys": keys_under(policy).count(), "policy": content_of(policy)})
 

@@ -62,6 +62,15 @@ def rules_of_policies(first: UUID, second: UUID, *, lock: bool) -> list[tuple[Po
     return fetch(query, both, policy=Policy, rule=Rule)
 
 
+def has_waiver_for(peer: str, policy_id: UUID | None, user_id: UUID) -> bool:
+    """Return whether this policy or the user's default policy has the peer among its callers, and has the waiver."""
+    query = """
+        SELECT FROM keys_policy WHERE id IN (%s, (SELECT default_policy_id FROM keys_apiuser WHERE id = %s))
+           AND callers_sign_anything AND callers @> %s::jsonb
+    """
+    return bool(execute(query, [policy_id, user_id, json.dumps([peer])]))
+
+
 def is_counted(mark: bytes, now: int) -> bool:
     """Return whether a request with this mark was counted, and its record has not ended."""
     return bool(execute(_KNOWN, [mark, now]))

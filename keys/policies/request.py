@@ -35,7 +35,9 @@ class GuardedCall:
     """A call about one key, with the data that policies check.
 
     ``request``: the call's fields as JSON, without secrets. ``extra_data`` (hex) is for rule servers. ``api_key``: the
-    public part of the only API key that may repeat the approved call, or empty for any key of the user.
+    public part of the only API key that may repeat the approved call, or empty for any key of the user. ``peer``: the
+    name of the peer that asks, or empty if the key's user asks. ``not_after``: the time until which the call stays open
+    for approvals, in Unix seconds by the database's clock.
     """
 
     key: KeyShare
@@ -43,12 +45,28 @@ class GuardedCall:
     request: dict[str, Any]
     extra_data: str | None = None
     api_key: str = ""
+    peer: str = ""
+    not_after: int | None = None
 
     @classmethod
-    def from_fields(cls, key: KeyShare, action: Action, fields: Mapping[str, Any], api_key: str = "") -> "GuardedCall":
+    def from_fields(
+        cls,
+        key: KeyShare,
+        action: Action,
+        fields: Mapping[str, Any],
+        api_key: str = "",
+        *,
+        peer: str = "",
+        not_after: int | None = None,
+    ) -> "GuardedCall":
         """Return the call that has these validated fields."""
         request = plain({name: value for name, value in fields.items() if name != "room_size"})
-        return cls(key, action, request, request.pop("extra_data", None), api_key)
+        return cls(key, action, request, request.pop("extra_data", None), api_key, peer, not_after)
+
+    @property
+    def actor(self) -> str:
+        """The caller's name in the event log: `peer:<name>` or `user:<id>`."""
+        return f"peer:{self.peer}" if self.peer else f"user:{self.key.user_id}"
 
     @property
     def subject(self) -> str:

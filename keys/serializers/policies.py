@@ -32,7 +32,8 @@ MAX_URL, MAX_PEM, MAX_RULES = 2000, 8000, 100
 _OF_RULE = Unsupported("It belongs to a rule. Make one with add-built-in-rule, and add its id to the policy.")
 _OF_POLICY = Unsupported("It belongs to a policy, and only create-policy sets it.", harmless=(False,))
 _PARAMETERS = dict.fromkeys(KINDS_WITH, _OF_RULE)
-_GRANTS = dict.fromkeys(("allows", "confirms_deletion"), _OF_POLICY)
+_GRANTS = dict.fromkeys(("allows", "confirms_deletion", "callers", "callers_sign_anything"), _OF_POLICY)
+_CONFIRMS_WAIVER = "Confirms the policy's waiver. Required if the policy has one and two operators must decide."
 _CONTENT = {
     **_PARAMETERS,
     **_GRANTS,
@@ -95,6 +96,16 @@ class PolicySerializer(ChangeSerializer):
     allows = StrictListField(
         child=StrictChoiceField(Policy.GRANTED), required=False, default=list, max_length=MAX_RULES
     )
+    callers = StrictListField(
+        child=NameField(max_length=MAX_NAME),
+        required=False,
+        default=list,
+        max_length=MAX_RULES,
+        help_text="The names of the peers that may ask for signatures.",
+    )
+    callers_sign_anything = StrictBooleanField(
+        required=False, default=False, help_text="The waiver: `callers` needs no rule that judges what is signed."
+    )
 
 
 class RuleOfPolicySerializer(ChangeSerializer, RuleIdSerializer, PolicyIdSerializer):
@@ -105,6 +116,7 @@ class PolicyOfKeySerializer(ChangeSerializer, PolicyIdSerializer):
     unsupported = _CONTENT
 
     key_id = KeyIdField()
+    callers_sign_anything = StrictBooleanField(required=False, default=False, help_text=_CONFIRMS_WAIVER)
 
 
 class KeyIdSerializer(RequestSerializer):
@@ -118,6 +130,7 @@ class PolicyOfUserSerializer(ChangeSerializer):
 
     user_id = StrictUUIDField()
     policy_id = StrictUUIDField(required=False, allow_null=True, default=None)
+    callers_sign_anything = StrictBooleanField(required=False, default=False, help_text=_CONFIRMS_WAIVER)
 
 
 class EvaluatedSignSerializer(RequestSerializer):
@@ -179,6 +192,8 @@ class PolicyAnswer(serializers.Serializer[Any]):
     rules = serializers.ListField(child=serializers.UUIDField())
     confirms_deletion = serializers.BooleanField()
     allows = serializers.ListField(child=serializers.ChoiceField(choices=Policy.GRANTED))
+    callers = serializers.ListField(child=serializers.CharField())
+    callers_sign_anything = serializers.BooleanField()
 
 
 class PoliciesAnswer(serializers.Serializer[Any]):

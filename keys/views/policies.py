@@ -134,7 +134,7 @@ class ListPolicies(ReaderView):
             {
                 "policy_id": str(policy.id),
                 "rules": sorted(str(rule.id) for rule in policy.rules.all()),
-                **fields_of(policy, "name", "confirms_deletion", "allows"),
+                **fields_of(policy, "name", "confirms_deletion", "allows", "callers", "callers_sign_anything"),
             }
             for policy in policies
         ]
@@ -177,8 +177,8 @@ class RemoveGrants(PolicyChange):
     @refuses("policy_not_found")
     @extend_schema(request=GrantsOfPolicySerializer, responses={200: Empty})
     def post(self, request: Request) -> Response:
-        """Remove the grants of a policy. The grants `confirms_deletion` and `allows` permit actions that would
-        otherwise be refused or need an operator."""
+        """Remove the grants of a policy. The grants `confirms_deletion`, `allows`, `callers` and
+        `callers_sign_anything` permit actions that would otherwise be refused or need an operator."""
         return self.change(request, editing.grants_remove, GrantsOfPolicySerializer)
 
 

@@ -1,0 +1,21 @@
+"""The time for which an operator's answer about a call counts."""
+
+from datetime import UTC, datetime, timedelta
+
+from django.conf import settings
+
+from audit.models import Decision
+from keys import clock
+
+
+def is_in_force(decision: Decision) -> bool:
+    """Return whether the approval or rejection of a call still counts.
+
+    Both count for `VERTEX_APPROVAL_LIFE`. An approval also counts until the `not_after` that its operator was shown.
+    """
+    if decision.decided_at is None:
+        return False
+    ends = decision.decided_at + timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
+    if decision.state == Decision.State.TAKEN and "not_after" in decision.arguments:
+        ends = max(ends, datetime.fromtimestamp(decision.arguments["not_after"], UTC))
+    return clock.now() <= ends

@@ -1,0 +1,104 @@
+"""The grant `callers`: the peers that may ask for signatures under a policy.
+
+The grant counts only if its policy has a rule that judges what is signed, or has the waiver `callers_sign_anything`.
+A transaction that locks peers and policies locks the peers first.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+
+from django.db import transaction
+
+from keys.models import KeyShare, Policy, Rule
+from keys.policies import queries
+from keys.policies.builtin import KINDS
+from keys.policies.changes import record_change
+from vertex.errors import ApiError
+
+PeerFinder = Callable[[Collection[str]], Mapping[str, str]]
+_FINDERS: list[PeerFinder] = []
+_JUDGING = "ethereum, message_prefix, a rule server, or operator_approval for sign"
+
+
+def register(finder: PeerFinder) -> None:
+    """Add a function that maps those names that peers have, in upper or lower case, to the peers' own spelling.
+
+    The function must lock these peers until the commit, so that no policy names a peer that is being removed.
+    """
+    _FINDERS.append(finder)
+
+
+def lock_callers(names: Collection[str], *, sign_anything: bool) -> list[str]:
+    """Return the `callers` of a new policy as they are stored, and lock these peers until the commit.
+
+    Raise `bad_request_params` if a name is not a peer's, or if the policy has the waiver and no callers.
+    """
+    if sign_anything and not names:
+        text = "callers_sign_anything: the policy has no callers. Name peers in `callers`, or leave this field out"
+        raise ApiError("bad_request_params", text)
+    found = {given: name for finder in _FINDERS for given, name in finder(names).items()} if names else {}
+    if unknown := [name for name in names if name not in found]:
+        raise ApiError("bad_request_params", f'callers: no peer has the name "{unknown[0]}". GET /peers lists them')
+    return sorted(set(found.values()))
+
+
+def judges_content(rule: Rule) -> bool:
+    """Return whether a rule judges what is signed, and not only when or how often."""
+    return rule.kind == Rule.EXTERNAL or KINDS[rule.kind].judges_content(rule.parameters)
+
+
+def effective_callers(policy: Policy, rules: Iterable[Rule]) -> list[str]:
+    """Return the peers that may ask for signatures under a policy that has these rules."""
+    counts = policy.callers and (policy.callers_sign_anything or any(map(judges_content, rules)))
+    return list(policy.callers) if counts else []
+
+
+def is_granted(peer: str, key: KeyShare, read: Iterable[tuple[Policy, Rule]]) -> bool:
+    """Return whether a key's policy or its user's default policy lets a peer ask for signatures.
+
+    `read`: each rule of both policies, with its policy. A policy without rules is not among them, and needs a query.
+    """
+    if any(peer in effective_callers(policy, [rule]) for policy, rule in read):
+        return True
+    return queries.has_waiver_for(peer, key.policy_id, key.user_id)
+
+
+def check_attachable(policy: Policy) -> None:
+    """Raise `bad_request_params` if a policy has callers, but neither a rule that judges content nor the waiver."""
+    if policy.callers and not effective_callers(policy, policy.rules.all()):
+        text = f'the policy "{policy.name}" has callers, but no rule that judges what is signed'
+        advice = f"Add one ({_JUDGING}), or create a policy with callers_sign_anything"
+        raise ApiError("bad_request_params", f"{text}. {advice}")
+
+
+def check_removable(policy: Policy, rule: Rule) -> None:
+    """Raise `bad_request_params` if the callers of a policy in use depend on this rule."""
+    if policy.callers and judges_content(rule) and not effective_callers(policy, policy.rules.exclude(id=rule.id)):
+        text = f'the policy "{policy.name}" has callers, and no other rule of it judges what is signed'
+        raise ApiError("bad_request_params", f"{text}. First add another ({_JUDGING}), or remove the policy's grants")
+
+
+@transaction.atomic
+def remove_caller(*, name: str, actor: str) -> None:
+    """Remove a peer from the callers of all policies. A policy loses its waiver with its last caller.
+
+    Call this in the transaction that removes the peer, after locking the peer and before recording any event. `name` is
+    the peer's own spelling. The caller ends the peer's open requests.
+    """
+    # Lock all before the first event, and in the order in which a signature locks its two policies.
+    for policy in list(Policy.objects.select_for_update().filter(callers__contains=[name]).order_by("name")):
+        policy.callers = [each for each in policy.callers if each != name]
+        policy.callers_sign_anything = policy.callers_sign_anything and bool(policy.callers)
+        policy.save(update_fields=["callers", "callers_sign_anything"])
+        left = {"callers": policy.callers, "callers_sign_anything": policy.callers_sign_anything}
+        record_change("policy.caller_removed", actor, str(policy.id), name=name, **left)
+
+
+def waiver_sentence(policy: Policy | None, keys: str) -> str:
+    """Return the sentence that operators confirm to attach a policy with the waiver. It is empty for other policies.
+
+    `keys` names the keys that get the policy, such as "this key".
+    """
+    if policy is None or not policy.callers_sign_anything:
+        return ""
+    peers = f"the peer{'s' * (len(policy.callers) > 1)} {', '.join(policy.callers)}"
+    return f"{peers} can have anything signed with {keys}, because no rule has to judge what is signed"
