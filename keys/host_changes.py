@@ -28,6 +28,10 @@ RECORD = "audit/rules"
 CHANGES = (
     "api_key.revoked",
     "decision.taken",
+    "peer.accepted",
+    "peer.removed",
+    "peer.resumed",
+    "peer.suspended",
     "policy.attached",
     "policy.caller_removed",
     "policy.detached",

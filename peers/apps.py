@@ -6,7 +6,14 @@ class PeersConfig(AppConfig):
     verbose_name = "Peers"
 
     def ready(self) -> None:
+        from audit import names, services
         from keys.policies import callers
         from peers import as_callers
+        from peers.selectors import subject_names
+        from peers.services.accepting import AcceptPeer
+        from peers.services.suspending import ResumePeer
 
         callers.register(as_callers.lock_named)
+        names.register(subject_names)
+        services.register(AcceptPeer())
+        services.register(ResumePeer())

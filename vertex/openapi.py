@@ -54,6 +54,7 @@ _SHARED = {
 }
 _TAGS = {
     "approvals": "policies",
+    "card": "peers",
     "create-room": "rooms",
     "moves": "reshares",
     "party-list": "reshares",

@@ -59,6 +59,7 @@ READING_COMMANDS = {
     "audit_heads",
     "audit_verify",
     "backup_open",
+    "card",
     "doctor",
     "keystore_check",
     "verify_moves",

@@ -1,0 +1,48 @@
+"""Queries about peers for the API and the console. They change nothing."""
+
+import re
+from collections.abc import Collection
+
+from django.db.models import QuerySet
+from django.db.models.functions import Lower
+
+from keys.models import Policy
+from peers.models import Peer
+from peers.models.peers import UNFINISHED_ALARM
+from vertex.errors import ApiError
+
+NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
+SUBJECT = "peer:"  # with the peer's name, this is the subject of events and decisions about a peer
+
+
+def all_peers() -> QuerySet[Peer]:
+    """Return all peers with their counts, in the order of their names."""
+    return Peer.objects.select_related("activity").order_by(Lower("name"))
+
+
+def find_peer(name: str, *, lock: bool = False) -> Peer | None:
+    """Return the peer with this name, ignoring case, or None. `lock` locks the peer's row until the commit."""
+    rows = Peer.objects.select_for_update() if lock else all_peers()
+    return rows.filter(name__iexact=name).first() if NAME.fullmatch(name) else None
+
+
+def get_peer(name: str, *, lock: bool = False) -> Peer:
+    """Return a peer as `find_peer` does. Raise `not_found` if there is none."""
+    if (peer := find_peer(name, lock=lock)) is None:
+        raise ApiError("not_found", "there is no peer with this name: GET /peers lists the peers")
+    return peer
+
+
+def policies_naming(name: str) -> QuerySet[Policy]:
+    """Return the policies whose `callers` contain this name, which must be the peer's own spelling."""
+    return Policy.objects.filter(callers__contains=[name]).order_by("name")
+
+
+def peers_leaving_unfinished() -> QuerySet[Peer]:
+    """Return the peers that begin signatures here and don't finish them. A suspended peer can begin none."""
+    return all_peers().filter(activity__unfinished__gte=UNFINISHED_ALARM, suspended_at=None)
+
+
+def subject_names(ids: Collection[str]) -> dict[str, str]:
+    """Return the peer's name for each subject of an event or decision that is about a peer."""
+    return {each: each.removeprefix(SUBJECT) for each in ids if each.startswith(SUBJECT)}

@@ -1,0 +1,142 @@
+"""The acceptance of a card, as a new peer or in place of a peer's card. Two operators decide.
+
+Locks are taken in this order: this vertex's card, the peer, the event log.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Q
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import DecisionKind, OperatorAnswer, Question
+from audit.services.decisions import request_decision
+from audit.services.events import recorded_last
+from audit.services.people import PROPOSE, check_permission
+from peers.cards import Card, own_card, read_card
+from peers.models import Activity, OwnCard, Peer
+from peers.selectors import NAME, SUBJECT, find_peer, policies_naming
+from peers.signals import peer_admitted, peer_barred
+from vertex.errors import ApiError
+
+COMPARED = "confirm that you have compared all 30 digits with that vertex's operators, by phone or in person"
+
+
+@transaction.atomic
+def peer_accept(*, name: str, card: str, actor: str, digits: str | None = None, reason: str = "") -> Decision | None:
+    """Accept a card under this name, or propose that. The actor thereby states that the digits were compared.
+
+    Return the decision if it still waits for a second operator, else None. Raise `bad_request_params` for a name or a
+    card that can't be accepted, and if `digits` are not the card's.
+    """
+    if (change := _change(name, card, digits, actor)) is None:
+        return None
+    subject, arguments = change
+    answer = OperatorAnswer(actor, reason, acknowledged=True)
+    decision = audit.decide(kind=AcceptPeer.name, subject=subject, answer=answer, arguments=arguments)
+    return decision if decision.state == Decision.State.PROPOSED else None
+
+
+@transaction.atomic
+def peer_request(*, name: str, card: str, actor: str) -> Decision | None:
+    """Ask operators to accept a card, so that the actor sees its digits before answering. Check as `peer_accept` does.
+
+    Return None if the peer has this card already.
+    """
+    if (change := _change(name, card, None, actor)) is None:
+        return None
+    subject, arguments = change
+    return request_decision(kind=AcceptPeer.name, subject=subject, arguments=arguments, asked_by=actor)
+
+
+def _change(name: str, text: str, digits: str | None, actor: str) -> tuple[str, dict[str, str]] | None:
+    """Return the subject and the arguments of the decision, or None if the peer has this card already."""
+    check_permission(actor, PROPOSE)
+    card = read_card(text)
+    if digits is not None and "".join(digits.split()) != card.digits.replace(" ", ""):
+        raise ApiError("bad_request_params", "digits: the card has other digits. Ask that vertex's operators for it")
+    peer = _lock_and_check(name, card)
+    if peer is not None and peer.card == card.text:
+        return None
+    return SUBJECT + (peer.name if peer is not None else name), {"card": card.text}
+
+
+def _lock_and_check(name: str, card: Card) -> Peer | None:
+    """Return the locked peer that has this name, or None. Raise `bad_request_params` if the card can't have the name.
+
+    One vertex under two names could hold two parties of a key, so no two peers may have a key in common.
+    """
+    if not NAME.fullmatch(name):
+        text = "name: use 1 to 64 ASCII letters, digits, `_`, `.` or `-`, and begin with a letter or digit"
+        raise ApiError("bad_request_params", text)
+    if name.lower() == settings.VERTEX_NAME.lower():
+        raise ApiError("bad_request_params", "name: this is the name of this vertex. Choose another one for the peer")
+    OwnCard.objects.select_for_update().first()  # acceptances take turns here, because a new peer has no row to lock
+    own = own_card()
+    if card.identity_key == own.identity_key or card.letter_key == own.letter_key:
+        raise ApiError("bad_request_params", "card: it has a key of this vertex. Use the card of the other vertex")
+    peer = find_peer(name, lock=True)
+    same_keys = Peer.objects.filter(Q(identity_key=card.identity_key) | Q(letter_key=card.letter_key))
+    if (other := same_keys.exclude(name__iexact=name).first()) is not None:
+        text = f"card: the peer {other.name} has a key of this card. Remove that peer first, or keep its name"
+        raise ApiError("bad_request_params", text)
+    return peer
+
+
+class AcceptPeer(DecisionKind):
+    """The decision to accept a card. `Decision.subject` is ``peer:<name>``, and the argument `card` is its text."""
+
+    name = "peer"
+    title = "Accept this card"
+    meaning = (
+        "The vertex with this card can then ask for signatures under each policy whose callers name it, "
+        "and this vertex can invite it to sign."
+    )
+    done = "The card is accepted. The other vertex must accept this vertex's card too."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        if "card" not in arguments or not subject.startswith(SUBJECT):
+            raise ApiError("already_voted", "no card waits under this name: paste one on the page Peers")
+        name, card = subject.removeprefix(SUBJECT), read_card(arguments["card"])
+        peer = _lock_and_check(name, card)
+        if peer is not None and peer.card == card.text:
+            raise ApiError("already_voted", "this card is accepted already")
+        statement: dict[str, Any] = {
+            "peer": peer.name if peer is not None else name,
+            "vertex_name": card.name,
+            "digits": card.digits,
+            "card": card.text,
+        }
+        if peer is not None:
+            old = read_card(peer.card)
+            policies = list(policies_naming(peer.name).values_list("name", flat=True))  # the new card inherits them
+            statement |= {"old_vertex_name": old.name, "old_digits": old.digits, "policies": policies}
+        return Question(statement, condition=COMPARED)
+
+    def carry_out(self, decision: Decision) -> None:
+        name, card = decision.statement["peer"], read_card(decision.statement["card"])
+        with recorded_last():
+            peer = find_peer(name, lock=True)
+            peer = _create(name, card) if peer is None else _replace_card(peer, card)
+            peer_admitted.send(sender=Peer, peer=peer)
+            data = {"card": card.text, "digits": card.digits, "old_digits": decision.statement.get("old_digits")}
+            audit.record(action="peer.accepted", actor=decision.decided_by or "", subject=peer.actor, data=data)
+
+
+def _create(name: str, card: Card) -> Peer:
+    peer = Peer.objects.create(name=name, card=card.text, identity_key=card.identity_key, letter_key=card.letter_key)
+    Activity.objects.create(peer=peer)
+    return peer
+
+
+def _replace_card(peer: Peer, card: Card) -> Peer:
+    """Give a peer another card, and delete what the old keys have proved. A suspended peer stays suspended."""
+    peer_barred.send(sender=Peer, peer=peer)
+    peer.card, peer.identity_key, peer.letter_key, peer.letterbox = card.text, card.identity_key, card.letter_key, None
+    peer.save(update_fields=["card", "identity_key", "letter_key", "letterbox"])
+    peer.parties.all().delete()
+    Activity.objects.filter(peer=peer).update(named_until=None, named_share=None, ask_at=None)
+    return peer

@@ -1,0 +1,123 @@
+"""/card: this vertex's card. /peers: the vertices whose cards operators have accepted."""
+
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from audit.models import Decision
+from keys.selectors import READERS
+from keys.serializers.decisions import ReasonSerializer
+from keys.views.authentication import principal_in
+from keys.views.base import ApiView, OperatorDecision, valid
+from peers.cards import own_card, read_card
+from peers.models import Peer
+from peers.selectors import all_peers, get_peer
+from peers.services.accepting import peer_accept
+from peers.services.suspending import peer_remove, peer_resume, peer_suspend
+from peers.views.serializers import AcceptPeerSerializer, CardAnswer, PeerAnswer, PeerListAnswer
+from vertex.openapi import Empty, Waiting, refuses
+
+
+def _shown(peer: Peer) -> dict[str, Any]:
+    card, activity = read_card(peer.card), peer.activity
+    return {
+        "name": peer.name,
+        "vertex_name": card.name,
+        "digits": card.digits,
+        "card": card.text,
+        "state": "active" if peer.suspended_at is None else "suspended",
+        "created_at": peer.created_at,
+        "last_contact": activity.last_contact,
+        "invited": {
+            "done": activity.invited_done,
+            "refused": activity.invited_refused,
+            "failed": activity.invited_failed,
+        },
+        "asked": {"done": activity.asked_done, "refused": activity.asked_refused, "failed": activity.asked_failed},
+        "letters_refused": activity.letters_refused,
+        "leaves_unfinished": activity.leaves_unfinished,
+    }
+
+
+def _changed(name: str, waiting: Decision | None) -> Response:
+    """Answer 200 with the peer if the change is made, or 202 if another operator must approve it."""
+    if waiting is None:
+        return Response(_shown(get_peer(name)))
+    return Response({"decision_id": str(waiting.id)}, status=202, headers={"Location": f"/decisions/{waiting.id}"})
+
+
+class OwnCardView(ApiView):
+    """GET /card"""
+
+    @extend_schema(responses=CardAnswer)
+    def get(self, request: Request) -> Response:
+        """Get this vertex's card, which the operators of another vertex accept to make it their peer."""
+        card = own_card()
+        return Response({"card": card.text, "name": card.name, "digits": card.digits})
+
+
+class ReadByAll(OperatorDecision):
+    """A path at which operators make changes. API users and operators in every group can read it."""
+
+    def check_permissions(self, request: Request) -> None:
+        principal = principal_in(request)
+        if request.method != "GET" or not (principal.user is not None or principal.in_groups(READERS)):
+            super().check_permissions(request)
+
+
+class Peers(ReadByAll):
+    """GET, POST /peers"""
+
+    @extend_schema(responses=PeerListAnswer)
+    def get(self, request: Request) -> Response:
+        """List the peers, in the order of their names. API users may call this too."""
+        return Response({"results": [_shown(peer) for peer in all_peers()]})
+
+    @refuses("policy_validation_failed")
+    @extend_schema(request=AcceptPeerSerializer, responses={200: PeerAnswer, 202: Waiting()})
+    def post(self, request: Request) -> Response:
+        """Accept the card of another vertex, or replace the card of the peer with this name. With this call you state
+        that you have compared the card's digits over another channel. Two operators decide."""
+        fields = valid(AcceptPeerSerializer, request.data)
+        return _changed(fields["name"], peer_accept(**fields, actor=principal_in(request).actor))
+
+
+class PeerView(ReadByAll):
+    """GET, DELETE /peers/{name}"""
+
+    @refuses("not_found")
+    @extend_schema(responses=PeerAnswer)
+    def get(self, request: Request, name: str) -> Response:
+        """Get a peer. API users may call this too."""
+        return Response(_shown(get_peer(name)))
+
+    @refuses("not_found")
+    @extend_schema(responses={200: Empty})
+    def delete(self, request: Request, name: str) -> Response:
+        """Remove a peer, also from the `callers` of all policies. Its open requests end. Keys stay as they are."""
+        peer_remove(name=name, actor=principal_in(request).actor)
+        return Response({})
+
+
+class Suspend(OperatorDecision):
+    """POST /peers/{name}/suspend"""
+
+    @refuses("not_found")
+    @extend_schema(request=ReasonSerializer, responses={200: PeerAnswer})
+    def post(self, request: Request, name: str) -> Response:
+        """Suspend a peer at once. Its open requests end, and it is neither served nor invited until it is resumed."""
+        peer_suspend(name=name, actor=principal_in(request).actor, **valid(ReasonSerializer, request.data))
+        return _changed(name, None)
+
+
+class Resume(OperatorDecision):
+    """POST /peers/{name}/resume"""
+
+    @refuses("not_found", "already_voted", "policy_validation_failed")
+    @extend_schema(request=ReasonSerializer, responses={200: PeerAnswer, 202: Waiting()})
+    def post(self, request: Request, name: str) -> Response:
+        """End the suspension of a peer. Two operators decide."""
+        fields = valid(ReasonSerializer, request.data)
+        return _changed(name, peer_resume(name=name, actor=principal_in(request).actor, **fields))
