@@ -20,6 +20,11 @@ from relay.wire import (
     CLOCK_MARGIN,
     FAILURE_SLOT,
     INBOX,
+    LETTER_LIFE,
+    LETTERS_HEADER,
+    MAX_LETTER,
+    MAX_LETTERBOXES,
+    MAX_LETTERS,
     MAX_ROOMS,
     MAX_SIGNERS,
     MAX_WAIT,
@@ -32,10 +37,12 @@ from relay.wire import (
     SIGNER_DIGITS,
     SIGNERS_HEADER,
     Error,
+    ErrType,
     Exchanged,
     ExchangeQuery,
     Inbox,
     Joined,
+    Letter,
     Message,
     News,
     Room,
@@ -45,6 +52,10 @@ from relay.wire import (
 
 __all__ = [
     "FAILURE_SLOT",
+    "LETTER_LIFE",
+    "MAX_LETTER",
+    "MAX_LETTERBOXES",
+    "MAX_LETTERS",
     "MAX_ROOMS",
     "MAX_WAIT",
     "NOBODY",
@@ -55,6 +66,7 @@ __all__ = [
     "Exchanged",
     "Inbox",
     "Joined",
+    "Letter",
     "Message",
     "News",
     "Relay",
@@ -67,7 +79,9 @@ TIMEOUT = 5.0  # seconds without any data after which a call fails, not counting
 MAX_ERR_MSG = 500  # characters of an error message that are kept
 REPEAT_FOR = 2.0  # seconds for which a failed call is repeated; a relay restarts in about one second
 REPEAT_EVERY = 0.1
-TOO_OLD = "relay_too_old"  # the error type for a relay that doesn't know a field of the request
+TOO_OLD = "relay_too_old"  # the error type for a relay that doesn't know the route or a field of the request
+_UPGRADE = "the relay is too old for this vertex: its operator must upgrade it"
+LETTERS_BYTES = 8 << 20  # bytes of the letters in one request; half the relay's default limit on a body
 _GATEWAY = (502, 503, 504)  # a proxy's answers while the relay restarts
 T = TypeVar("T")
 log = logging.getLogger(__name__)
@@ -95,6 +109,7 @@ _JOINED = msgspec.json.Decoder(Joined)
 _EXCHANGED = msgspec.msgpack.Decoder(Exchanged)
 _ANSWERS = msgspec.msgpack.Decoder(list[RoomAnswer])
 _INBOX = msgspec.json.Decoder(Inbox)
+_POSTED = msgspec.msgpack.Decoder(list[ErrType | None])
 _EMPTY = msgspec.json.Decoder(dict[str, Any])
 
 
@@ -114,7 +129,7 @@ def _read(status: int, body: bytes, decoder: _Decoder[T]) -> T:
 def _exception(status: int, error: Error) -> RelayRefused | RelayUnavailable:
     message = "".join(filter(str.isprintable, error.err_msg[:MAX_ERR_MSG]))
     if error.err_type == "bad_request_params" and "unknown field" in message:
-        return RelayRefused(TOO_OLD, "the relay is too old for this vertex: its operator must upgrade it")
+        return RelayRefused(TOO_OLD, _UPGRADE)
     if message == "until is in the past":  # only older relays compare their clock with the vertex's
         message = f"the clocks of this vertex and the relay differ by more than {CLOCK_MARGIN} seconds: set them"
     if 400 <= status < 500 and status != HTTPStatus.TOO_MANY_REQUESTS:
@@ -125,9 +140,9 @@ def _exception(status: int, error: Error) -> RelayRefused | RelayUnavailable:
 class Relay:
     """The client for one relay and one API key. Every method can raise RelayRefused and RelayUnavailable.
 
-    Parties are named by their identities in hex. All calls except `create_room` are idempotent, so a call with an
-    unknown result can be repeated. ``trust``: the certificates (PEM) of the trusted authorities, by default those of
-    the system.
+    Parties are named by their identities in hex. All calls except `create_room` and `post_letters` are idempotent, so a
+    call with an unknown result can be repeated. ``trust``: the certificates (PEM) of the trusted authorities, by
+    default those of the system.
     """
 
     def __init__(self, base_url: str, api_key: str, *, timeout: float = TIMEOUT, trust: str | None = None) -> None:
@@ -258,8 +273,44 @@ class Relay:
         """Return the inbox's events that are newer than the cursor `after`.
 
         If there are none, wait up to `wait` ms (≤ 10 s) for one. The inbox gets the events of all rooms that a party
-        joined with this inbox."""
-        return self._call("GET", _inbox(inbox), _INBOX, wait=wait, query=f"&after={after}")
+        joined with this inbox, and the letters of its letterboxes. The relay deletes the letters that `after` covers.
+        """
+        position, _, number = after.partition("/")  # older relays ignore the header, but would refuse such a cursor
+        headers = [f"{LETTERS_HEADER}: {number or 0}"]
+        return self._call("GET", _inbox(inbox), _INBOX, wait=wait, query=f"&after={position}", headers=headers)
+
+    def put_letterboxes(self, inbox: str, letterboxes: Sequence[str]) -> None:
+        """Replace the inbox's letterboxes (up to `MAX_LETTERBOXES`, 64 hex digits each) for the next ten minutes.
+
+        A letterbox belongs to the inbox that has named it last. The call doesn't wait for a relay that restarts."""
+        path, body = f"{_inbox(inbox)}/letterboxes", msgspec.json.encode({"letterboxes": list(letterboxes)})
+        with _needs_letterboxes():
+            self._call("PUT", path, _EMPTY, body=body, repeat=False)
+
+    def post_letters(self, letters: Sequence[Letter]) -> list[str | None]:
+        """Post letters in their order, with as few requests as possible. Return None or an error type for each.
+
+        The types are `letterbox_not_found`, `letterbox_full`, `too_large` and `too_many_bytes`. A letter may arrive
+        twice if a connection breaks. If the call raises, some letters may have been posted."""
+        fitting = [each for each in letters if len(each.body) <= MAX_LETTER]
+        with _needs_letterboxes():
+            results = iter([result for part in _requests(fitting) for result in self._post_letters(part)])
+        return [next(results) if len(each.body) <= MAX_LETTER else "too_large" for each in letters]
+
+    def _post_letters(self, letters: list[Letter]) -> list[str | None]:
+        body = msgspec.msgpack.encode(letters)
+        try:
+            results = self._call("POST", "/relay/letters", _POSTED, body=body, kind="application/msgpack")
+        except RelayRefused as refusal:
+            if refusal.err_type != "too_large":
+                raise
+            if len(letters) == 1:
+                return ["too_large"]
+            half = len(letters) // 2  # this relay has a lower limit on a body
+            return self._post_letters(letters[:half]) + self._post_letters(letters[half:])
+        if len(results) != len(letters):
+            raise RelayUnavailable("the relay's answer does not have one result for each letter")
+        return results
 
     def _json(self, method: str, path: str, body: object, decoder: _Decoder[T]) -> T:
         return self._call(method, path, decoder, body=msgspec.json.encode(body))
@@ -327,6 +378,31 @@ class Relay:
         if self._logged_failure:
             self._logged_failure = ""
             log.warning("%s: the relay answers again", self._url)
+
+
+@contextmanager
+def _needs_letterboxes() -> Iterator[None]:
+    """Turn the answer of a relay without the routes of letters into the refusal `TOO_OLD`."""
+    try:
+        yield
+    except RelayRefused as refusal:
+        if refusal.err_type == "not_found":
+            raise RelayRefused(TOO_OLD, _UPGRADE) from None
+        raise
+
+
+def _requests(letters: Sequence[Letter]) -> Iterator[list[Letter]]:
+    """Split letters into lists that each fit into one request."""
+    part: list[Letter] = []
+    size = 0
+    for letter in letters:
+        if len(part) == MAX_LETTERS or size + len(letter.body) > LETTERS_BYTES:
+            yield part
+            part, size = [], 0
+        part.append(letter)
+        size += len(letter.body)
+    if part:
+        yield part
 
 
 def _if_given(**fields: Any) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The routes of rooms and inboxes. Handlers validate the request and return types of `relay.wire`."""
+"""The routes of rooms, inboxes and letters. Handlers validate the request and return types of `relay.wire`."""
 
 import re
 import time
@@ -14,8 +14,11 @@ from relay.wakes import Waiter
 from relay.wire import (
     CLOCK_MARGIN,
     INBOX,
+    LETTER_NUMBER,
+    LETTERS_HEADER,
     MAX_BATCH,
     MAX_JSON,
+    MAX_LETTERBOXES,
     MAX_SIGNERS,
     NAMED_HEADER,
     ROOM,
@@ -28,6 +31,8 @@ from relay.wire import (
     InboxQuery,
     Join,
     JoinQuery,
+    Letterboxes,
+    Letters,
     Refuse,
     Room,
     RoomExchanges,
@@ -36,6 +41,8 @@ from relay.wire import (
 
 _BATCH: msgspec.msgpack.Decoder[Batch] = msgspec.msgpack.Decoder(Batch)
 _ROOMS: msgspec.msgpack.Decoder[RoomExchanges] = msgspec.msgpack.Decoder(RoomExchanges)
+_LETTERS: msgspec.msgpack.Decoder[Letters] = msgspec.msgpack.Decoder(Letters)
+_LETTER_NUMBER = re.compile(LETTER_NUMBER.encode())
 _SECONDS = re.compile(rb"[1-9][0-9]{0,12}")
 _SIGNERS = re.compile(rb"([0-9a-f]{%d},?){0,%d}" % (SIGNER_DIGITS, MAX_SIGNERS))
 
@@ -52,8 +59,8 @@ class Request(msgspec.Struct, frozen=True):
     api_key: str
     name: str
 
-    async def json(self, kind: type[T]) -> T:
-        return decode(msgspec.json.Decoder(kind), await read_body(self.scope, self.receive, MAX_JSON))
+    async def json(self, kind: type[T], limit: int = MAX_JSON) -> T:
+        return decode(msgspec.json.Decoder(kind), await read_body(self.scope, self.receive, limit))
 
     def check(self, messages: Batch, party: str) -> None:
         """Refuse messages that another party has sent, or that are too long."""
@@ -152,8 +159,22 @@ async def done(request: Request) -> tuple[object, bytes]:
 async def inbox(request: Request) -> tuple[object, bytes]:
     query = read_query(request.scope, InboxQuery)
     await read_body(request.scope, request.receive, 0)
+    number = header(request.scope, LETTERS_HEADER.lower().encode()) or b""
+    if number and not _LETTER_NUMBER.fullmatch(number):
+        raise Refusal("bad_request_params", f"the header {LETTERS_HEADER} must be a whole number")
     with Waiter(request.receive) as waiter:
-        return await request.store.inbox(request.api_key, request.name, query, waiter), JSON
+        return await request.store.inbox(request.api_key, request.name, query, number.decode(), waiter), JSON
+
+
+async def letterboxes_put(request: Request) -> tuple[object, bytes]:
+    body = await request.json(Letterboxes, MAX_JSON + 64 * MAX_LETTERBOXES)
+    await request.store.put_letterboxes(request.api_key, request.name, body.letterboxes)
+    return {}, JSON
+
+
+async def letters_post(request: Request) -> tuple[object, bytes]:
+    letters = decode(_LETTERS, await read_body(request.scope, request.receive, request.settings.max_body))
+    return await request.store.post_letters(request.api_key, letters), MSGPACK
 
 
 _ROUTES: list[tuple[re.Pattern[str], Mapping[str, Handler]]] = [
@@ -165,6 +186,8 @@ _ROUTES: list[tuple[re.Pattern[str], Mapping[str, Handler]]] = [
     (re.compile(rf"/relay/rooms/({ROOM.pattern})/refuse"), {"POST": refuse}),
     (re.compile(rf"/relay/rooms/({ROOM.pattern})/done"), {"POST": done}),
     (re.compile(rf"/relay/inboxes/({INBOX.pattern})"), {"GET": inbox}),
+    (re.compile(r"/relay/letters"), {"POST": letters_post}),
+    (re.compile(rf"/relay/inboxes/({INBOX.pattern})/letterboxes"), {"PUT": letterboxes_put}),
 ]
 
 

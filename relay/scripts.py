@@ -9,8 +9,8 @@ import hiredis
 from redis import exceptions
 from redis.asyncio import ConnectionPool
 
-from relay.settings import INBOX_LIFE, INBOX_NEWS, UNJOINED_LIFE
-from relay.wire import FAILURE_SLOT, RELEASES_DIFFER
+from relay.settings import INBOX_LIFE, INBOX_NEWS, LETTERBOX_BYTES, LETTERBOX_LETTERS, UNJOINED_LIFE
+from relay.wire import FAILURE_SLOT, LETTER_LIFE, RELEASES_DIFFER
 
 TIMEOUT = 5.0  # seconds after which a script fails
 CONNECTIONS = 64
@@ -22,12 +22,15 @@ def _script(*parts: str) -> tuple[str, str]:
     text = f"local INBOX_LIFE, INBOX_NEWS, UNJOINED_LIFE = {INBOX_LIFE}, {INBOX_NEWS}, {UNJOINED_LIFE}\n"
     text += f"local ROOM_FORMAT, RELEASES_DIFFER = {ROOM_FORMAT}, '{RELEASES_DIFFER}'\n"
     text += f"local FAILURE_SLOT = '{FAILURE_SLOT}'\n"
+    text += f"local LETTERBOX_LETTERS, LETTERBOX_BYTES = {LETTERBOX_LETTERS}, {LETTERBOX_BYTES}\n"
+    text += f"local LETTER_LIFE = {LETTER_LIFE}\n"
     text += "".join((Path(__file__).with_name("lua") / f"{part}.lua").read_text() for part in parts)
     return hashlib.sha1(text.encode(), usedforsecurity=False).hexdigest(), text
 
 
 _SCRIPTS = {name: _script("common", "room", name) for name in ("make", "join", "exchange", "refuse", "done")}
-_SCRIPTS |= {"inbox": _script("common", "inbox"), "ping": _script("ping")}
+_SCRIPTS |= {name: _script("common", "letters", name) for name in ("post", "register")}
+_SCRIPTS |= {"inbox": _script("common", "letters", "deliver", "inbox"), "ping": _script("ping")}
 
 
 def split_refusal(stored: bytes) -> tuple[str | None, str | None]:
@@ -52,7 +55,8 @@ class Scripts:
             connection = await self._idle.get()
             try:
                 return await _call(connection, "EVALSHA", digest, 1, key, *arguments)
-            except (exceptions.NoScriptError, exceptions.ConnectionError):  # all scripts are idempotent
+            except (exceptions.NoScriptError, exceptions.ConnectionError):
+                # All scripts are idempotent but `post`, and a letter may arrive twice.
                 return await _call(connection, "EVAL", text, 1, key, *arguments)
             finally:
                 self._idle.put_nowait(connection)

@@ -20,6 +20,8 @@ USED_LIFE = 600  # seconds for which the uuid of an ended room can't be used aga
 # regularly.
 INBOX_LIFE = 600
 INBOX_NEWS = 1_000  # approximate number of events that an inbox keeps
+LETTERBOX_LETTERS, LETTERBOX_BYTES = 100, 8 << 20  # limits on the unacknowledged letters of one letterbox
+ANSWER_LETTER_BYTES = 4 << 20  # bytes of the letters in one answer; a longer answer would delay the next letters
 
 
 class SettingsError(ValueError):
@@ -38,6 +40,7 @@ class Settings:
     `max_memory` limits the bytes of all signing messages that a process keeps in memory.
 
     `max_rooms`, `max_bytes` and `max_waiters` are limits for each API key, so that no party can keep the others out.
+    The first two also limit its letterboxes and the bytes of its letters, which are counted apart from its rooms.
     """
 
     redis_url: str = field(repr=False)

@@ -1,4 +1,4 @@
-"""Rooms and inboxes in Redis. Each operation is one Lua script, so it is atomic.
+"""Rooms, inboxes and letterboxes in Redis. Each operation is one Lua script, so it is atomic.
 
 Only the messages of signatures are not in Redis: see `relay.signatures`.
 """
@@ -21,6 +21,7 @@ from relay.settings import Settings, full_life
 from relay.signatures import SLOT_SIZE, Signatures
 from relay.wakes import Waiter, Wakes
 from relay.wire import (
+    MAX_LETTER,
     MAX_NEWS,
     Error,
     Exchanged,
@@ -29,6 +30,7 @@ from relay.wire import (
     InboxQuery,
     Join,
     Joined,
+    Letter,
     Message,
     News,
     Refuse,
@@ -257,20 +259,38 @@ class Store:
         if ended:
             self.signatures.forget(uuid)
 
-    async def inbox(self, api_key: str, inbox: str, query: InboxQuery, waiter: Waiter) -> Inbox:
-        """Return the inbox's events after the cursor. If there are none, wait for one up to `query.wait` ms."""
+    async def put_letterboxes(self, api_key: str, inbox: str, letterboxes: Sequence[str]) -> None:
+        """Replace the inbox's letterboxes. The letters of those that it drops are deleted."""
+        await self._run("register", api_key, inbox, self._settings.max_rooms, " ".join(sorted(set(letterboxes))))
+
+    async def post_letters(self, api_key: str, letters: Sequence[Letter]) -> list[str | None]:
+        """Store letters. Return None for each that was stored, and an error type for each other."""
+        limits = self._settings.max_bytes, min(MAX_LETTER, self._settings.max_message)
+        posted: list[str | int | bytes] = []
+        for letter in letters:
+            posted += (letter.letterbox, letter.seconds, letter.body)
+        return [refused.decode() or None for refused in await self._run("post", api_key, *limits, *posted)]
+
+    async def inbox(self, api_key: str, inbox: str, query: InboxQuery, acknowledged: str, waiter: Waiter) -> Inbox:
+        """Return the inbox's events after the cursor, and its letters. If there are none, wait up to `query.wait` ms.
+
+        `acknowledged` is the value of `LETTERS_HEADER`. If it is empty, return no letters."""
+        space = min(lives.ANSWER_LETTER_BYTES, self._settings.max_answer * 3 // 4)  # JSON has letters in base64
         deadline = monotonic() + query.wait / 1000
         with self._wakes.waiting(api_key, f"inbox:{inbox}", waiter):
             while True:
                 waiter.reset()
                 last = monotonic() >= deadline or waiter.disconnected or self._wakes.ending
-                epoch, position, *news = await self._run(
-                    "inbox", api_key, inbox, *_split(query.after), _new_epoch(), MAX_NEWS
+                epoch, position, number, letters, *events = await self._run(
+                    "inbox", api_key, inbox, *_split(query.after), _new_epoch(), MAX_NEWS, acknowledged, space
                 )
-                if last or news:
+                if last or events or letters:
+                    news = [msgspec.json.decode(item, type=News) for item in events]
+                    for letterbox, body in zip(letters[::2], letters[1::2], strict=True):
+                        news.append(News(event="letter", letterbox=letterbox.decode(), letter=body))
                     return Inbox(
-                        news=tuple(msgspec.json.decode(item, type=News) for item in news),
-                        cursor=f"{epoch.decode()}:{position.decode()}",
+                        news=tuple(news),
+                        cursor=f"{epoch.decode()}:{position.decode()}" + (f"/{number.decode()}" if number else ""),
                         epoch=epoch.decode(),
                     )
                 await waiter.sleep(deadline - monotonic())

@@ -11,6 +11,10 @@ MAX_ROOMS = 16  # maximum number of rooms in one request
 MAX_NEWS = 500  # maximum number of events in one answer
 MAX_JSON = 16 << 10  # maximum size of a JSON body in bytes
 MAX_ROUND = (1 << 31) - 1
+MAX_LETTERS = 128  # maximum number of letters in one request
+MAX_LETTER = 2 << 20  # maximum size of a letter's body in bytes
+MAX_LETTERBOXES = 1_000  # maximum number of letterboxes of one inbox
+LETTER_LIFE = 600  # maximum seconds for which a letter is kept
 
 PROTOCOL_SLOT = "protocol"  # the `session` of a protocol's messages; receipts and evidence have other names
 FAILURE_SLOT = "failure"  # the `session` of a party's notice that it has failed; it ends the waits of the others
@@ -24,6 +28,8 @@ SECONDS_HEADER = "Vertex-Seconds"
 CLOCK_MARGIN = 600  # seconds that are added to `until` if only one side knows that header
 # A header of `refuse`, by which a vertex lets the relay pass `party` on. Older vertices send a secret in that field.
 NAMED_HEADER = "Vertex-Named"
+# A header of a read of an inbox, without which it gets no letters: the number of the last letter received, or 0.
+LETTERS_HEADER = "Vertex-Letters"
 NOBODY = "0" * 64  # the `party` of a refusal whose call names no known key
 
 ROOM = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -35,7 +41,12 @@ Identity = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 ErrType = Annotated[str, Meta(pattern=r"\A[a-z_]{1,64}\Z")]
 # The position up to which a client has read a room or an inbox. An empty cursor is the start. The part before
 # the colon changes if Redis loses its data, so that clients read from the start again.
-Cursor = Annotated[str, Meta(pattern=r"\A([0-9a-f]{16}:[0-9]{1,18}-[0-9]{1,18})?\Z")]
+_POSITION = "[0-9a-f]{16}:[0-9]{1,18}-[0-9]{1,18}"
+Cursor = Annotated[str, Meta(pattern=rf"\A({_POSITION})?\Z")]
+# The cursor of an answer with letters ends with a slash and the value for `LETTERS_HEADER`.
+LETTER_NUMBER = "[0-9]{1,15}"
+InboxCursor = Annotated[str, Meta(pattern=rf"\A({_POSITION}(/{LETTER_NUMBER})?)?\Z")]
+Letterbox = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 RoomUuid = Annotated[str, Meta(pattern=rf"\A{ROOM.pattern}\Z")]
 Size = Annotated[int, Meta(ge=1, le=(1 << 15) - 1)]
 Milliseconds = Annotated[int, Meta(ge=0, le=MAX_WAIT)]
@@ -123,6 +134,21 @@ class InboxQuery(Struct, frozen=True, forbid_unknown_fields=True):
     wait: Milliseconds = 0
 
 
+class Letter(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """A letter to post. The relay deletes it after `seconds`, unless its recipient has acknowledged it before."""
+
+    letterbox: Letterbox
+    body: bytes
+    seconds: Annotated[int, Meta(ge=1, le=LETTER_LIFE)]
+
+
+Letters = Annotated[list[Letter], Meta(max_length=MAX_LETTERS)]
+
+
+class Letterboxes(Struct, frozen=True, forbid_unknown_fields=True):
+    letterboxes: Annotated[list[Letterbox], Meta(max_length=MAX_LETTERBOXES)]
+
+
 class Room(Struct, frozen=True):
     room_uuid: RoomUuid
 
@@ -155,22 +181,30 @@ class Joined(Struct, frozen=True):
     refused_by: Identity | None = None
 
 
-class News(Struct, frozen=True, omit_defaults=True):
-    """An event in a room, delivered once. It is lost if Redis loses its data."""
+class News(Struct, frozen=True, omit_defaults=True, kw_only=True):
+    """An event in a `room`, or a `letter` in a `letterbox`. It is lost if Redis loses its data.
 
-    room: RoomUuid
-    event: Literal["full", "message", "refused"]
+    The relay doesn't look into a letter, so it may be any bytes."""
+
+    room: RoomUuid = ""
+    event: Literal["full", "message", "refused", "letter"]
     filled: int | None = None
     room_size: Size | None = None
     err_type: ErrType | None = None
     refused_by: Identity | None = None
+    letterbox: Letterbox = ""
+    letter: bytes = b""
+
+    def __post_init__(self) -> None:
+        if not (self.letterbox if self.event == "letter" else self.room):
+            raise ValueError("the news lacks its room or letterbox")
 
 
 class Inbox(Struct, frozen=True):
     """Events from an inbox. `epoch` changes if Redis has lost its data. The inbox is then read from the start."""
 
     news: tuple[News, ...]
-    cursor: Cursor
+    cursor: InboxCursor
     epoch: str
 
 
