@@ -6,8 +6,9 @@ from uuid import UUID
 
 from psycopg.sql import quote
 
+from keys.key_ids import PublicKey
 from keys.models import KeyShare, PartyIdentity
-from vertex.postgres.rows import attach, database_time, execute, fetch
+from vertex.postgres.rows import attach, database_time, execute, fetch, fetch_each
 
 
 def now() -> datetime:
@@ -27,6 +28,29 @@ def key_of_user(*, key_id: UUID, user_id: UUID, scheme: str | None) -> KeyShare 
         attach(key, identity=identity)
         return key
     return None
+
+
+def shares_with(public_keys: Sequence[PublicKey], *, user_id: UUID | None, scheme: str | None) -> list[list[KeyShare]]:
+    """Return for each public key its shares that are neither erased nor discarded, with the parties' identities.
+
+    If there are none, return the newest erased share, or else the newest discarded one. `user_id` and `scheme` narrow
+    the search if they are given. All public keys take one round trip together.
+    """
+    query = """
+        SELECT {share}, {identity} FROM keys_keyshare AS share
+          JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
+         WHERE share.public_key = ANY(%s) AND share.scheme = ANY(%s)
+           AND share.user_id = COALESCE(%s, share.user_id) AND share.scheme = COALESCE(%s, share.scheme)
+         ORDER BY share.state = 'discarded', share.state = 'erased',
+                  CASE WHEN share.state IN ('erased', 'discarded') THEN share.created_at END DESC
+         FETCH FIRST ROW WITH TIES
+    """
+    parameters = [[each.stored_forms, each.schemes, user_id, scheme] for each in public_keys]
+    found = fetch_each(query, parameters, share=KeyShare, identity=PartyIdentity)
+    for rows in found:
+        for key, identity in rows:
+            attach(key, identity=identity)
+    return [[key for key, _ in rows] for rows in found]
 
 
 def is_stopped() -> bool:

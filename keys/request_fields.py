@@ -10,6 +10,7 @@ from drf_spectacular.drainage import set_override
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
+from keys.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.request_names import MAX_UNKNOWN, RequestSerializer, Unsupported
 from mpc.derive import parse_path
 from mpc.wire import MAX_PATH
@@ -184,8 +185,22 @@ class StrictUUIDField(serializers.UUIDField):
         self.fail("invalid", value="")
 
 
-class KeyIdField(StrictUUIDField):
-    """A key's id as a JSON string. Text that is not like a UUID is answered like the id of an unknown key."""
+@extend_schema_field(KEY_ID_SCHEMA)
+class StrictKeyIdField(StrictUUIDField):
+    """A share's UUID or a public key in hex, as a JSON string.
+
+    A view passes the value to `key_of`, `key_seen_by` or `with_share_ids` of `keys.selectors`, and to nothing else.
+    """
+
+    default_error_messages: ClassVar[Any] = {"invalid": "It must be a valid UUID, or a public key in hex."}
+
+    def to_internal_value(self, data: Any) -> KeyId:  # type: ignore[override]
+        public_key = parse_public_key(data.strip()) if isinstance(data, str) else None
+        return public_key or super().to_internal_value(data)
+
+
+class KeyIdField(StrictKeyIdField):
+    """A share's UUID or a public key. Any other text is answered like the id of an unknown key."""
 
     def other_text(self) -> UUID:
         return UUID(int=0)

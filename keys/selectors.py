@@ -1,7 +1,8 @@
 """Queries for the rows that a caller may see."""
 
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 from uuid import UUID
 
 from django.contrib.postgres.expressions import ArraySubquery
@@ -10,6 +11,7 @@ from django.db.models.functions import Coalesce, Now
 
 from keys import queries
 from keys.accounts.tokens import TokenPrincipal
+from keys.key_ids import KeyId, PublicKey
 from keys.models import ApiKey, ApiUser, KeyShare, key_title
 from mpc.identity import encode_keygen_id
 from mpc.schemes import scheme_of
@@ -18,31 +20,102 @@ from vertex.postgres.rows import attach
 
 M = TypeVar("M", bound=Model | dict[str, Any])
 R = TypeVar("R", bound=Model)
+T = TypeVar("T")
+State = KeyShare.State
 READERS = frozenset({"viewer", "operator", "approver", "auditor"})
 UNKNOWN_KEY = "there is no such key"
+_MAX_LISTED = 20  # ids in the message of an error
 _TIMES = ("created_at", "activated_at", "erased_at")
 _UNCHANGED = ("user_id", "scheme", "state", "generation", "threshold", "policy_id", *_TIMES)
 
 
-def key_of(*, user: ApiUser, key_id: UUID, scheme: str | None = None) -> KeyShare:
-    """Return the user's key.
+def key_of(*, user: ApiUser, key_id: KeyId, scheme: str | None = None) -> KeyShare:
+    """Return the user's key, in one query. For a public key, return the share that `_share_meant` chooses.
 
     An unknown key and another user's key raise the same error, so that ids can't be probed.
     """
-    key = queries.key_of_user(key_id=key_id, user_id=user.id, scheme=scheme)
+    key: KeyShare | None
+    if isinstance(key_id, PublicKey):
+        key = _share_meant(queries.shares_with([key_id], user_id=user.id, scheme=scheme)[0])
+    else:
+        key = queries.key_of_user(key_id=key_id, user_id=user.id, scheme=scheme)
     if key is None:
         raise ApiError("key_id_not_exists", UNKNOWN_KEY)
     attach(key, user=user)
     return key
 
 
-def key_seen_by(principal: TokenPrincipal, *, key_id: UUID) -> KeyShare:
+def key_seen_by(principal: TokenPrincipal, *, key_id: KeyId, sole: bool = False) -> KeyShare:
     """Return the key with this id if the caller may read it. API users may read only their own keys.
 
-    An unknown key and a key that the caller may not read raise the same ApiError.
+    An unknown key and a key that the caller may not read raise the same ApiError. `with_share_ids` describes ``sole``.
     """
     keys = keys_seen_by(principal).select_related("identity")
-    return get_or_refuse(keys, "key_id_not_exists", UNKNOWN_KEY, id=key_id)
+    return get_or_refuse(keys, "key_id_not_exists", UNKNOWN_KEY, id=share_id_of(principal, key_id, sole=sole))
+
+
+def share_id_of(principal: TokenPrincipal, key_id: KeyId, *, scheme: str | None = None, sole: bool = False) -> UUID:
+    """Return the UUID of the share that a request names. `with_share_ids` describes the arguments and errors."""
+    return cast("UUID", with_share_ids(principal, key_id, scheme=scheme, sole=sole))
+
+
+def with_share_ids(principal: TokenPrincipal, fields: T, *, scheme: str | None = None, sole: bool = False) -> T:
+    """Return a request's validated fields with a share's UUID in the place of each public key, at any depth.
+
+    Only keys that the caller may read are considered. UUIDs are not checked and cost no query. Raise ApiError if a
+    public key is unknown or ambiguous. ``sole``: whether a key with several generations is ambiguous, which it is for a
+    call that destroys or confirms one of them.
+
+    If the call takes an Idempotency-Key, call this only once the call is known to be new. A repeated call must get the
+    first answer, whatever the public key means by then.
+    """
+    wanted = list(dict.fromkeys(_public_keys_in(fields)))
+    if not wanted:
+        return fields
+    if principal.user is None and not principal.in_groups(READERS):
+        raise ApiError("key_id_not_exists", UNKNOWN_KEY)
+    found = queries.shares_with(wanted, user_id=principal.user.id if principal.user else None, scheme=scheme)
+    ids = {each: _share_meant(shares, sole=sole).id for each, shares in zip(wanted, found, strict=True)}
+    return cast("T", _replaced(fields, ids))
+
+
+def _share_meant(shares: Sequence[KeyShare], *, sole: bool = False) -> KeyShare:
+    """Return the share that a public key means: the one that can sign now, or else the newest.
+
+    ``shares`` is a result of `queries.shares_with`. Shares with the same identity are generations of one key.
+    """
+    if not shares:
+        raise ApiError("key_id_not_exists", UNKNOWN_KEY)
+    ranked = sorted(shares, key=lambda s: (s.state in (State.ACTIVE, State.RETIRING), s.generation, s.created_at))
+    if ranked[-1].state not in (State.ERASED, State.DISCARDED):
+        keys = list({(share.user_id, share.identity_id): share for share in ranked}.values())
+        if len(keys) > 1:
+            raise _ambiguous("several keys have this public key", keys)
+        if sole and len(shares) > 1:
+            raise _ambiguous("the key with this public key has several generations", ranked)
+    return ranked[-1]
+
+
+def _ambiguous(reason: str, shares: Sequence[KeyShare]) -> ApiError:
+    listed = ", ".join(f"{each.id} (generation {each.generation}, {each.state})" for each in shares[:_MAX_LISTED])
+    more = f", and {len(shares) - _MAX_LISTED} more" if len(shares) > _MAX_LISTED else ""
+    return ApiError("bad_request_params", f"key_id: {reason}. Send one of their ids: {listed}{more}")
+
+
+def _public_keys_in(value: Any) -> Iterator[PublicKey]:
+    if isinstance(value, PublicKey):
+        yield value
+    elif isinstance(value, dict | list):
+        for each in value.values() if isinstance(value, dict) else value:
+            yield from _public_keys_in(each)
+
+
+def _replaced(value: Any, ids: Mapping[PublicKey, UUID]) -> Any:
+    if isinstance(value, dict):
+        return {name: _replaced(each, ids) for name, each in value.items()}
+    if isinstance(value, list):
+        return [_replaced(each, ids) for each in value]
+    return ids[value] if isinstance(value, PublicKey) else value
 
 
 def keys_seen_by(principal: TokenPrincipal) -> QuerySet[KeyShare]:

@@ -12,7 +12,7 @@ from audit import services as audit
 from keys.calls import worker_calls
 from keys.models import Operation
 from keys.request_fields import PageSerializer
-from keys.selectors import seen_by
+from keys.selectors import seen_by, with_share_ids
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
     ApiView,
@@ -44,12 +44,13 @@ from vertex.openapi import IDEMPOTENCY_KEY, protocol_call, refuses
 class PartyList(UserView):
     """POST /party-list"""
 
-    @protocol_call(PartyListSerializer, PartyListAnswer, "executor_result")
+    @protocol_call(PartyListSerializer, PartyListAnswer, "executor_result", "key_id_not_exists")
     def post(self, request: Request) -> Response:
         """Get this vertex's signed list of its own parties. Send it to the other vertices of a move."""
-        arguments = {"key_ids": [str(each) for each in valid(PartyListSerializer, request.data)["key_ids"]]}
+        key_ids = valid(PartyListSerializer, request.data)["key_ids"]
 
         def start(operation: Operation, deadline: datetime) -> None:
+            arguments = {"key_ids": [str(each) for each in with_share_ids(principal_in(request), key_ids)]}
             worker_calls.send_to_worker(operation, task="keys.party_list", arguments=arguments)
 
         return perform_call(request, action="party-list", start=start)
@@ -85,7 +86,9 @@ class Moves(UserView):
         fields = valid(MoveSerializer, request.data)
 
         def make() -> tuple[dict[str, Any], dict[str, Any]]:
-            answer = move_detail(move_request(user=user_in(request), **fields))
+            # The approval of a move confirms the deletion of each share that it names.
+            asked = with_share_ids(principal_in(request), fields, sole=True)
+            answer = move_detail(move_request(user=user_in(request), **asked))
             return answer, answer
 
         return run_call_now(request, action="move", make=make)

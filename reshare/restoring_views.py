@@ -6,8 +6,10 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.models import Operation
+from keys.selectors import share_id_of
 from keys.serializers.exports import AgreedAnswer, BackupImportSerializer, RestoredAnswer
 from keys.serializers.people import DecisionSerializer
+from keys.views.authentication import principal_in
 from keys.views.base import OperatorDecision, UserView, operator_answer, parse_key_id, perform_call, valid
 from reshare.services import restore_backup
 from vertex.openapi import protocol_call
@@ -61,7 +63,8 @@ class AgreeToShare(OperatorDecision):
 
         def start(operation: Operation, deadline: datetime) -> None:
             answer = operator_answer(request, fields)
-            restore_backup.agree(operation=operation, key_id=parse_key_id(key_id), answer=answer)
+            share_id = share_id_of(principal_in(request), parse_key_id(key_id), sole=True)
+            restore_backup.agree(operation=operation, key_id=share_id, answer=answer)
             operation.refresh_from_db()  # read the answer, which exists already if a second operator must approve
 
         return perform_call(request, action="share.agree", start=start)

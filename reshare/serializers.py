@@ -15,8 +15,8 @@ from keys.request_fields import (
     StrictCharField,
     StrictDictField,
     StrictIntegerField,
+    StrictKeyIdField,
     StrictListField,
-    StrictUUIDField,
 )
 from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers.answer_fields import Hex, KeygenId
@@ -171,7 +171,7 @@ class ReshareListAnswer(serializers.Serializer[Any]):
 
 
 class PartyListSerializer(RequestSerializer):
-    key_ids = StrictListField(child=StrictUUIDField(), min_length=1, max_length=MAX_PARTIES)
+    key_ids = StrictListField(child=StrictKeyIdField(), min_length=1, max_length=MAX_PARTIES)
 
 
 class PartyListAnswer(serializers.Serializer[Any]):

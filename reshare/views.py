@@ -10,6 +10,7 @@ from audit import services as audit
 from keys.models import Operation
 from keys.receipts.receipts import Bundle
 from keys.request_fields import PageSerializer
+from keys.selectors import share_id_of
 from keys.serializers.answers import KeyIdAnswer, ReceiptsAnswer, ReceivedAnswer
 from keys.serializers.calls import ReceiptsSerializer
 from keys.serializers.people import DecisionSerializer
@@ -113,9 +114,8 @@ class Delete(UserView):
         """
 
         def start(operation: Operation, deadline: datetime) -> None:
-            delete_share.delete_request(
-                user=user_in(request), operation=operation, key_id=parse_key_id(key_id), scheme=self.scheme
-            )
+            share_id = share_id_of(principal_in(request), parse_key_id(key_id), scheme=self.scheme, sole=True)
+            delete_share.delete_request(user=user_in(request), operation=operation, key_id=share_id, scheme=self.scheme)
             operation.refresh_from_db()  # read the answer, which `delete_request` may have stored
 
         return perform_call(request, action=f"{self.scheme}.delete", start=start)

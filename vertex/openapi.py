@@ -186,9 +186,10 @@ class ContractSchema(AutoSchema):
 
     def _resolve_path_parameters(self, variables: Any) -> list[dict[str, Any]]:
         found: list[dict[str, Any]] = super()._resolve_path_parameters(variables)
+        own = getattr(self.view, "path_schemas", {})
         for parameter in found:
             if parameter["name"].endswith("_id"):
-                parameter["schema"] = {"type": "string", "format": "uuid"}
+                parameter["schema"] = own.get(parameter["name"], {"type": "string", "format": "uuid"})
         return found
 
     def _get_response_bodies(self, direction: Any = "response") -> dict[str, Any]:

@@ -19,9 +19,10 @@ from keys.calls import performing
 from keys.calls.answers import Answer, Pending
 from keys.calls.call import NO_WAIT, Call, Preference, call_digest
 from keys.calls.sealed_secrets import AnswerKey
+from keys.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.models import Operation
 from keys.request_fields import PageSerializer, stray_in_uuid
-from keys.selectors import READERS, page_after
+from keys.selectors import READERS, page_after, with_share_ids
 from keys.sessions.rooms import Room
 from keys.sessions.services import report_refusal, session_cancel
 from keys.views.authentication import principal_in, user_in
@@ -39,6 +40,7 @@ class ApiView(RecordingView):
     """A view of the API. It doesn't answer HEAD, because some GETs create something."""
 
     http_method_names = ["get", "post", "delete"]
+    path_schemas = {"key_id": KEY_ID_SCHEMA}
 
     def dispatch(self, request: HttpRequest, *args: Any, **kwargs: str) -> HttpResponseBase:
         """Ignore white space around the ids in the path."""
@@ -107,7 +109,9 @@ class ProtocolCall(RoomCall):
         def begin(operation: Operation, deadline: datetime) -> None:
             room = Room.take(fields, deadline)
             with report_refusal(room, user_in(request)):
-                start(user=user_in(request), operation=operation, scheme=self.scheme, room=room, **fields)
+                # Signing replaces a public key itself, with the query that reads the share.
+                asked = fields if self.signs else with_share_ids(principal_in(request), fields, scheme=self.scheme)
+                start(user=user_in(request), operation=operation, scheme=self.scheme, room=room, **asked)
 
         name = f"{self.scheme}.{action}"
         return perform_call(
@@ -206,10 +210,10 @@ def operator_answer(request: Request, fields: Mapping[str, Any], *, acknowledged
     return OperatorAnswer(actor, fields["reason"], fields.get("statement_hash"), acknowledged=acknowledged)
 
 
-def parse_key_id(text: str) -> UUID:
-    """Return the key id in a URL's path. Text that is not a UUID is answered like the id of an unknown key."""
+def parse_key_id(text: str) -> KeyId:
+    """Return the UUID or the public key in a URL's path. Other text is answered like the id of an unknown key."""
     try:
-        return UUID(text)
+        return parse_public_key(text) or UUID(text)
     except ValueError as error:
         stray = stray_in_uuid(text)
         raise ApiError("key_id_not_exists", f"key_id: {stray}" if stray else "there is no such key") from error

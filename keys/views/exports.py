@@ -8,6 +8,7 @@ from rest_framework.response import Response
 
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation
+from keys.selectors import share_id_of
 from keys.serializers.exports import (
     BackupAnswer,
     ExportAnswer,
@@ -20,7 +21,7 @@ from keys.services.expected_key import after_comparison
 from keys.services.key_export import export_request
 from keys.services.key_import import import_request, importer_request
 from keys.shares.permissions import possible_errors
-from keys.views.authentication import user_in
+from keys.views.authentication import principal_in, user_in
 from keys.views.base import ProtocolCall, UserView, parse_key_id, perform_call, valid
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, protocol_call, refuses
 
@@ -89,7 +90,7 @@ class BackupExport(UserView):
             backup_request(
                 user=user_in(request),
                 operation=operation,
-                key_id=parse_key_id(key_id),
+                key_id=share_id_of(principal_in(request), parse_key_id(key_id), scheme=self.scheme),
                 scheme=self.scheme,
                 answer_to=answer_key.public,
             )

@@ -2,14 +2,13 @@
 
 from contextlib import suppress
 from typing import Any
-from uuid import UUID
 
 from django.conf import settings
 from django.db import Error as DatabaseError
 from rest_framework.exceptions import APIException, ValidationError
 from rest_framework.request import Request
 
-from keys.request_fields import StrictUUIDField
+from keys.request_fields import StrictKeyIdField, StrictUUIDField
 from keys.sessions.refusals import send_refusal
 from keys.sessions.rooms import Room, RoomRefused
 from keys.views.authentication import principal_in
@@ -40,7 +39,8 @@ def _rooms_in(request: Request) -> list[Room]:
     items = listed[: settings.VERTEX_MAX_BATCH] if isinstance(listed, list) else []
     rooms: dict[str, Room] = {}
     for fields in [body | item for item in items if isinstance(item, dict)] or [body]:
-        uuid, key_id = _uuid(fields.get("room_uuid")), _uuid(fields.get("key_id"))
+        uuid = _if_valid(StrictUUIDField(), fields.get("room_uuid"))
+        key_id = _if_valid(StrictKeyIdField(), fields.get("key_id"))
         size, address = fields.get("room_size"), fields.get("relay_address")
         valid_size = size is None or (type(size) is int and 1 <= size <= 2 * settings.VERTEX_MAX_PARTIES)
         if uuid is not None and valid_size and isinstance(address, str | None):
@@ -48,8 +48,8 @@ def _rooms_in(request: Request) -> list[Room]:
     return list(rooms.values())
 
 
-def _uuid(value: Any) -> UUID | None:
+def _if_valid(field: StrictUUIDField, value: Any) -> Any:
     try:
-        return StrictUUIDField().to_internal_value(value)
+        return field.to_internal_value(value)
     except ValidationError:
         return None

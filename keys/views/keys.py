@@ -89,7 +89,7 @@ class LiftBans(OperatorDecision):
     def post(self, request: Request, key_id: str) -> Response:
         """Lift the bans of a key's counterparties. The next reshare or refresh then sets up signing with them again. If
         two operators must decide, this call only proposes it."""
-        key = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        key = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id), sole=True)
         fields = valid(DecisionSerializer, request.data)
         decide(kind=bans.KIND, subject=str(key.id), answer=operator_answer(request, fields))
         return Response(_detail(key))

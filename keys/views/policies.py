@@ -11,6 +11,7 @@ from rest_framework.serializers import Serializer
 from audit.models import Decision
 from keys import selectors
 from keys.calls import performing
+from keys.key_ids import parse_public_key
 from keys.models import Policy, Rule
 from keys.policies import attaching, editing, received_rules
 from keys.policies.check import explain
@@ -50,6 +51,7 @@ class PolicyChange(AdminView):
         The answer is 200 if the change is made, or 202 with the decision's id if another operator must approve it.
         """
         fields = valid(serializer, body_or_query(request) if request.method == "DELETE" else request.data)
+        fields = selectors.with_share_ids(principal_in(request), fields)
         waiting = service(**fields, **more, actor=principal_in(request).actor)
         if waiting is None:
             return Response({})
@@ -199,7 +201,7 @@ class AttachReceived(AdminView):
     @extend_schema(request=KeyIdSerializer, responses={200: PolicyIdAnswer})
     def post(self, request: Request) -> Response:
         """Attach the rules that a key's old quorum sent. This vertex received them with its share, in a reshare."""
-        fields = valid(KeyIdSerializer, request.data)
+        fields = selectors.with_share_ids(principal_in(request), valid(KeyIdSerializer, request.data))
         policy = received_rules.received_rules_attach(**fields, actor=principal_in(request).actor)
         return Response({"policy_id": str(policy.id)})
 
@@ -238,6 +240,8 @@ class Evaluate(ApiView):
         fields = valid(EvaluateSerializer, request.data)
         key = selectors.key_seen_by(principal_in(request), key_id=fields["key_id"])
         asked = fields["request"]
+        if public_key := parse_public_key(str(asked.get("key_id")).strip()):  # rules see the UUID, as in a real call
+            asked["key_id"] = selectors.share_id_of(principal_in(request), public_key)
         if fields["action"] == "sign":
             asked |= valid(EvaluatedSignSerializer, asked)
         with performing.waiting_places.take(principal_in(request).actor):  # rule servers may answer slowly

@@ -12,6 +12,8 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from audit import services as audit
+from keys.key_ids import parse_public_key
+from keys.selectors import share_id_of
 from keys.views.authentication import principal_in
 from vertex.authority import documented
 from vertex.errors import ApiError
@@ -77,6 +79,9 @@ def _ids(request: Request, in_path: Mapping[str, Any]) -> dict[str, str]:
         given |= request.data if isinstance(request.data, dict) else {}
     given |= in_path
     texts = {name: str(given[name]) for name in _ID_FIELDS if name in given}
+    if public_key := parse_public_key(texts.get("key_id", "").strip()):
+        with suppress(ApiError):
+            texts["key_id"] = str(share_id_of(principal_in(request), public_key))
     return {
         name: text.lower()
         for name, text in texts.items()
