@@ -47,6 +47,7 @@ for address in pairs(wanted) do
   end
 end
 local item = count .. ' ' .. INBOX
+drop(item) -- an expired registration may have left the same item
 charge(LEDGER, item, count, NOW + 1000 * LIFE, LIFE)
 redis.call('HSET', STORED, 'ledger', LEDGER, 'item', item, 'addresses', ADDRESSES)
 redis.call('PEXPIREAT', STORED, whole(NOW + 1000 * LIFE - 1)) -- before its item, which `affords` must not have dropped

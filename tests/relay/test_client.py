@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from relay import client, connection
-from relay.client import Message, Relay, RelayRefused, RelayUnavailable
+from relay.client import Letter, Message, News, Relay, RelayRefused, RelayUnavailable
 
 ROOM = "3f2b8a10-0d5e-4c7a-9b1f-6e8d7c5b4a39"
 ME, OTHER = "a1" * 32, "b2" * 32
@@ -295,3 +295,49 @@ def test_unreachable_or_invalid_address_makes_the_relay_unavailable(url: str, mo
     for call in (create, exchange, inbox):
         with pytest.raises(RelayUnavailable):
             call(relay)
+
+
+def post_letter(relay: Relay) -> object:
+    return relay.post_letters([Letter(OTHER, b"x", 60)])
+
+
+def put_letterbox(relay: Relay) -> None:
+    relay.put_letterboxes(ME, [OTHER])
+
+
+@pytest.mark.parametrize("call", [post_letter, put_letterbox])
+def test_relay_without_letterboxes_is_too_old(fake_relay: FakeRelay, call: Callable[[Relay], object]) -> None:
+    with pytest.raises(RelayRefused, match=f"^{client.TOO_OLD}:"):
+        call(fake_relay.answers_with(404, b'{"err_msg": "this path does not exist", "err_type": "not_found"}'))
+
+
+@pytest.mark.parametrize("results", [[], [None, None], ["No Type"]], ids=["too few", "too many", "invalid"])
+def test_invalid_results_of_letters_are_refused(fake_relay: FakeRelay, results: list[str | None]) -> None:
+    with pytest.raises(RelayUnavailable):
+        post_letter(fake_relay.answers_with(200, msgspec.msgpack.encode(results)))
+
+
+@pytest.mark.parametrize("event", ["letter", "message"])
+def test_news_without_its_letterbox_or_room_is_refused(fake_relay: FakeRelay, event: str) -> None:
+    body = msgspec.json.encode({"news": [{"event": event}], "cursor": CURSOR, "epoch": ""})
+    with pytest.raises(RelayUnavailable):
+        inbox(fake_relay.answers_with(200, body))
+
+
+def test_client_passes_on_a_letter_of_any_size(fake_relay: FakeRelay) -> None:
+    news = tuple(News(event="letter", letterbox=OTHER, letter=bytes(size)) for size in (0, client.MAX_LETTER + 1))
+    body = msgspec.json.encode({"news": news, "cursor": f"{CURSOR}/7", "epoch": ""})
+    assert fake_relay.answers_with(200, body).inbox(ME).news == news
+
+
+def test_letters_share_requests(fake_relay: FakeRelay) -> None:
+    relay = fake_relay.answers_with(200, msgspec.msgpack.encode([None] * client.MAX_LETTERS))
+    assert relay.post_letters([]) == []
+    relay.post_letters([Letter(OTHER, b"x", 60)] * (2 * client.MAX_LETTERS))
+    assert fake_relay.requests == 2
+
+
+def test_registration_does_not_wait_for_a_restart(fake_relay: FakeRelay) -> None:
+    with pytest.raises(RelayUnavailable):
+        put_letterbox(fake_relay.answers_with(502, b""))
+    assert fake_relay.requests == 2
