@@ -4,6 +4,8 @@
 SYNONYMS: dict[str, str] = {
     "after": "cursor starting_after start_after after_id after_seq page_token",
     "allows": "allowed allowed_actions grants permissions",
+    "callers": "peers peer peer_names caller_names allowed_callers allowed_peers requesters initiators",
+    "callers_sign_anything": "waiver sign_anything sign_any sign_all sign_everything",
     "chain_code": "chain_code_hex",
     "deletions_required": "deletions required_deletions min_deletions deletions_needed",
     "derivation_path": "path hd_path key_path bip32_path bip44_path derive_path deriv_path derivation child_path",
@@ -51,9 +53,11 @@ FREE_FORM = frozenset({"metadata", "meta", "annotations", "labels", "tags", "con
 OWN_FIRST_WORDS = frozenset({"trace", "span", "request", "correlation", "idempotency", "client"})
 OWN_LAST_WORDS = FREE_FORM | {"comments", "note", "notes", "memo", "description", "reason", "version"}
 
-# Fields without which a call has less protection, or uses another key. Their names and synonyms are also found among
-# further words, as in `ttl_seconds`. So are the words given here.
+# Fields without which a call has less protection, uses another key, or shuts out peers. Their names and synonyms are
+# also found among further words, as in `ttl_seconds`. So are the words given here.
 PROTECTING: dict[str, str] = {
+    "callers": "",
+    "callers_sign_anything": "anything waive",
     "chain_ids": "",
     "derivation_path": "child bip32 bip44 address_index account_index key_index",
     "dry_run": "",

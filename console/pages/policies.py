@@ -11,6 +11,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
+from console.pages.callers import callers_of_policy
 from console.toolkit.admins import ReadOnlyAdmin
 from keys.models import Policy, Rule
 
@@ -23,8 +24,8 @@ def as_json(value: Any) -> SafeString:
 @admin.register(Policy)
 class PolicyAdmin(ReadOnlyAdmin):
     empty_text = "A policy is a set of rules for keys. Create it with POST /admin/policies/create-policy."
-    list_display = ["name", "rule_names", "grants", "created_at"]
-    fields = ["name", "rule_names", "grants", "id", "created_at"]
+    list_display = ["name", "rule_names", "peers", "grants", "created_at"]
+    fields = ["name", "rule_names", "peers", "grants", "id", "created_at"]
     search_fields = ["name", "id"]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Policy]:
@@ -34,6 +35,10 @@ class PolicyAdmin(ReadOnlyAdmin):
     def rule_names(self, policy: Policy) -> SafeString | str:
         rules = sorted((rule.name, reverse("admin:keys_rule_change", args=[rule.pk])) for rule in policy.rules.all())
         return format_html_join("\n", '<div><a class="vx-link" href="{1}">{0}</a></div>', rules) or "none"
+
+    @display(description="peers that may ask")
+    def peers(self, policy: Policy) -> str:
+        return callers_of_policy(policy)
 
     @display(description="allows besides")
     def grants(self, policy: Policy) -> str:

@@ -32,7 +32,7 @@ class OutcomeFilter(admin.SimpleListFilter):
 @admin.register(ProtocolSession)
 class ProtocolSessionAdmin(GrowingAdmin):
     empty_text = "Each signature, key generation and reshare in which this vertex takes part appears here."
-    list_display = ["kind", "key", "state_badge", "room_short", "created_at", "finished_at"]
+    list_display = ["kind", "key", "state_badge", "asking_peer", "room_short", "created_at", "finished_at"]
     list_filter = [("kind", KnownValuesFilter), OutcomeFilter]
     known_values = {"kind": ["export", "import", "keygen", "reshare", "sign"]}
     search_fields = ["id", "room", "share"]
@@ -43,6 +43,7 @@ class ProtocolSessionAdmin(GrowingAdmin):
         "kind",
         "key",
         "state_badge",
+        "asking_peer",
         "round",
         "relay",
         "room_short",
@@ -61,6 +62,10 @@ class ProtocolSessionAdmin(GrowingAdmin):
     @display(description="problem")
     def problem(self, session: ProtocolSession) -> str:
         return session.error["err_msg"] if session.error else "none"
+
+    @display(description="asked by peer")
+    def asking_peer(self, session: ProtocolSession) -> str:
+        return session.peer or "–"
 
     @display(description="room")
     def room_short(self, session: ProtocolSession) -> SafeString:

@@ -24,7 +24,7 @@ from audit.names import names_of
 from audit.searching import bytes_of, pattern, stored_id, whole_pattern
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
-from console.pages import spending
+from console.pages import callers, spending
 from console.pages.decisions import links
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
@@ -131,7 +131,9 @@ class KeyShareAdmin(GrowingAdmin):
             "lineage": self.lineage(shares) if len(shares) > 1 else "",
             "exports": share.exports.order_by("created_at"),
             "policies": [(share.policy, "this key"), (share.user.default_policy, "all keys of the user")],
-            "daily_limit": spending.daily_limit(share),
+            "callers": callers.callers_of_key(share),
+            "waiver": callers.waiver_of_key(share),
+            "daily_limits": spending.daily_limits(share),
             "address": spending.ethereum_address(share),
             "signed": spending.with_payments(signed),
             "history": [(event.time, sentence(event, names)) for event in history],

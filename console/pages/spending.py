@@ -1,7 +1,7 @@
 """The facts about money on a key's page: its Ethereum address, its daily limit and its last payments."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.utils.safestring import SafeString
 
@@ -16,6 +16,14 @@ from keys.sessions.signing_requests import items_of
 _APPROVALS = 50  # number of a key's latest approved calls in which the page looks for a signature's transaction
 
 
+class Signed(NamedTuple):
+    """The event of a signature, the sentence for its transaction, and the peer that asked. Unknown texts are empty."""
+
+    event: Event
+    payment: SafeString | str
+    peer: str
+
+
 def ethereum_address(share: KeyShare) -> str:
     """Return the address of an ECDSA key without a derivation path. Empty for other keys."""
     if share.scheme != Scheme.ECDSA or share.public_key is None:
@@ -26,34 +34,49 @@ def ethereum_address(share: KeyShare) -> str:
         return ""
 
 
-def daily_limit(share: KeyShare) -> str:
-    """Return the most that this key can send in a day, as text.
+def daily_limits(share: KeyShare) -> list[str]:
+    """Return the most that this key can send in a day, as text: first if all vertices are honest, then if some are not.
 
     It can be more than the limit at one vertex. A transaction needs only some of the vertices, and each vertex counts
-    only the transactions that it signs.
+    only the transactions that it signs. A vertex that was taken over counts nothing.
     """
     policies = [policy for policy in (share.policy, share.user.default_policy) if policy is not None]
     given = [rule.parameters for policy in policies for rule in policy.rules.all()]
     limits = [each for each in given if each.get("max_value_per_day") is not None]
     if not limits or not share.threshold:
-        return "no limit"
+        return ["no limit"]
     lowest = min(limits, key=lambda each: int(each["max_value_per_day"]))
     here, parties, chains = int(lowest["max_value_per_day"]), len(share.parties), lowest.get("chain_ids", [ETHEREUM])
-    in_all = amount(here * parties // share.threshold, chains)
-    return f"{in_all} in all, if each of the {parties} vertices allows {amount(here, chains)}"
+    threshold = share.threshold
+    total = {
+        f: amount(here * (parties - f) // (threshold - f), chains) for f in (0, 1, 2, threshold - 1) if f < threshold
+    }
+    return [
+        f"{total.pop(0)} in all, if each of the {parties} vertices allows {amount(here, chains)}",
+        *(f"{most} if {f} of them {'is' if f == 1 else 'are'} taken over" for f, most in total.items()),
+    ]
 
 
-def with_payments(events: Sequence[Event]) -> list[tuple[Event, SafeString | str]]:
-    """Return each event of a signature with the sentence for its transaction, which is empty if that is unknown.
+def with_payments(events: Sequence[Event]) -> list[Signed]:
+    """Return each event of a signature with its transaction and the peer that asked.
 
     The event log has only digests. A transaction is known as long as its session or its approval is stored.
     """
-    sessions = ProtocolSession.objects.filter(pk__in=uuids_in([event.data.get("session", "") for event in events]))
-    items = [item for session in sessions.only("params") for item in items_of(session)]
+    ids = uuids_in([event.data.get("session", "") for event in events])
+    sessions = ProtocolSession.objects.filter(pk__in=ids).only("params", "peer")
+    peers = {str(session.pk): session.peer for session in sessions}
+    items = [item for session in sessions for item in items_of(session)]
     known = {item["digest"]: item["payment"] for item in items if "payment" in item}
     known |= _approved({event.subject for event in events if event.data.get("digest") not in known})
     payments = [known.get(event.data.get("digest")) for event in events]
-    return [(event, heading(payment) if payment else "") for event, payment in zip(events, payments, strict=True)]
+    return [
+        Signed(
+            event,
+            heading(payment) if payment else "",
+            event.data.get("peer") or peers.get(event.data.get("session"), ""),
+        )
+        for event, payment in zip(events, payments, strict=True)
+    ]
 
 
 def _approved(key_ids: set[str]) -> dict[str, dict[str, Any]]:

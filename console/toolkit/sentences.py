@@ -174,6 +174,7 @@ SENTENCES: dict[str, str] = {
     "webhook.disabled": "The webhook to {url} was disabled, because its server wants no more messages",
     "webhook.retried": "{actor} sent a webhook's message again",
 }
+_DENIED_BY_NO_RULE = "This vertex refused {actor} a call ({action}) with {subject}: {reason}"
 
 
 def ids_of(event: Event) -> set[str]:
@@ -189,6 +190,8 @@ def names_for(events: Iterable[Event]) -> dict[str, str]:
 def sentence(event: Event, names: Mapping[str, str]) -> SafeString:
     """Return an event as a sentence in HTML. `names` is the result of `names_for`, which maps ids to names."""
     text = SENTENCES.get(event.action, f"{{actor}}: {event.action.replace('_', ' ')}, {{subject}}")
+    if event.action == "policy.denied" and event.data.get("rule") is None:
+        text = _DENIED_BY_NO_RULE
     values: dict[str, Any] = {**event.data, "subject": event.subject}
     fields = {field for _, field, _, _ in Formatter().parse(text) if field}
     shown = {field: _shown(field, values.get(field), names) for field in fields}

@@ -16,7 +16,7 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer
 from keys.models import ApiUser, KeyShare, Policy, Rule, WebhookDelivery, WebhookEndpoint
-from keys.policies import approvals, attaching, editing
+from keys.policies import approvals, attaching, callers, editing
 from keys.policies.check import policy_check
 from keys.policies.request import GuardedCall
 from keys.webhooks import endpoints, sending
@@ -143,6 +143,11 @@ def grants_removed() -> Act:
     return lambda: editing.grants_remove(policy_id=policy.id, actor="admin")
 
 
+def caller_removed() -> Act:
+    Policy.objects.create(name="p", callers=["b"])
+    return lambda: callers.remove_caller(name="b", actor="admin")
+
+
 POLICY_CALLS: dict[str, Callable[[], Act]] = {
     "webhook.created": lambda: webhook,
     "webhook.deleted": webhook_deleted,
@@ -159,6 +164,7 @@ POLICY_CALLS: dict[str, Callable[[], Act]] = {
     "policy.of_user": policy_of_user,
     "policy.denied": lambda: deletion_checked(share_with_rule(new_rule("allowed_actions", actions=["sign"]))),
     "policy.grants_removed": grants_removed,
+    "policy.caller_removed": caller_removed,
     "decision.asked": call_asked,
     "decision.taken": call_decided,
     "decision.rejected": call_rejected,

@@ -4,6 +4,7 @@ import json
 import threading
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -307,3 +308,10 @@ def test_old_questions_are_deleted(call: GuardedCall, server: Server) -> None:
     RuleRequest.objects.filter(id=old.id).update(created_at=timezone.now() - external.KEPT - timedelta(minutes=1))
     delete_old_questions()
     assert RuleRequest.objects.get().id == new.id
+
+
+def test_server_learns_the_peer_that_asks(call: GuardedCall, server: Server) -> None:
+    server.answer, asking = signed(), rule(server)
+    for peer in ("", "b"):
+        ask_server(asking, replace(call, peer=peer))
+    assert [claims.get("peer") for claims in server.received] == [None, "b"]

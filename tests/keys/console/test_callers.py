@@ -1,0 +1,103 @@
+"""Tests of what the console shows about the peers that may ask for signatures, and about their calls."""
+
+import time
+
+import pytest
+from django.db import transaction
+from pytest_django import Settings
+
+from audit import services as audit
+from audit.models import Decision
+from keys.models import KeyShare, Policy, ProtocolSession
+from keys.policies import attaching
+from tests.audit.console import PASSWORD, client_of
+from tests.keys.console.pages import visible
+from tests.keys.console.test_payments import PAY, SHOWN, key, page_of
+from tests.keys.policed import rule
+from tests.keys.policies.called import attach, denial, policy_for
+from tests.keys.policies.test_ethereum import dynamic
+from tests.keys.test_console import url
+
+__all__ = ["key"]
+pytestmark = pytest.mark.usefixtures("operators")
+
+
+def test_pages_of_key_and_policy_name_the_callers_and_the_waiver(key: KeyShare) -> None:
+    client, page = client_of("viewer"), url(KeyShare, "change", key.pk)
+    assert "Who may ask only its API user" in visible(client.get(page))
+    attach(key, policy_for("c", waiver=True, name="waived"))
+    assert "The peer c can have anything signed with this key. " in visible(client.get(page))
+    attach(key, judged := policy_for("<b>", rules=(rule("operator_approval"),), name="judged"), default=True)
+    text = visible(client.get(page))
+    assert "Who may ask its API user and the peers <b>, c" in text
+    assert "The peer c can have anything signed with this key, unless one of its rules refuses it." in text
+    assert "Peers that may ask <b>" in visible(client.get(url(Policy, "change", judged.pk)), "body")
+    policy_for("d", name="unjudged")
+    listed = visible(client.get(url(Policy)), "table")
+    assert [each for each in ("c, for anything", "d, once a rule of this policy") if each not in listed] == []
+
+
+def test_second_operator_confirms_the_waiver(key: KeyShare, settings: Settings) -> None:
+    settings.VERTEX_TWO_PERSON = True
+    policy = policy_for("b", waiver=True, name="waived")
+    proposal = attaching.key_policy_set(
+        key_id=key.id, policy_id=policy.id, callers_sign_anything=True, actor="operator:operator"
+    )
+    assert proposal is not None
+    client = client_of("approver")
+    shown = client.get(page_of(proposal), follow=True)
+    assert "Confirm that the peer b can have anything signed with this key" in visible(shown)
+    seen = bytes(proposal.statement_hash).hex()
+    answer = {"decision": "confirm", "reason": "ours", "password": PASSWORD, "statement_hash": seen}
+    for ticked, state in (({}, "proposed"), ({"acknowledged": "on"}, "taken")):
+        client.post(shown.request["PATH_INFO"], answer | ticked)
+        assert Decision.objects.get().state == state
+
+
+def test_page_of_a_decision_begins_with_the_peer_that_asks(key: KeyShare) -> None:
+    attach(key, policy_for("bank", rules=(rule("operator_approval"),), name="granted"))
+    denial(key, "bank", int(time.time()) + 9000, msg=dynamic(**PAY), hash_algo="keccak256")
+    client, decision = client_of("approver"), Decision.objects.get()
+    page = visible(client.get(page_of(decision), follow=True))
+    assert page.index("The peer bank asks for this signature.") < page.index(f"Send 0.3 ETH to {SHOWN}")
+    assert f"stays open until {decision.statement['open_until']}" in page
+    assert "bank asks for this" in visible(client.get("/console/"))
+    assert "bank" in visible(client.get("/console/audit/decision/"), "table")
+
+
+def test_refusal_without_a_rule_is_logged_with_its_reason(key: KeyShare) -> None:
+    denial(key, "bank")
+    page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+    assert "no policy of this key lets the peer bank ask for signatures" in page
+
+
+def test_pages_of_key_and_sessions_name_the_peer_of_a_signature(key: KeyShare) -> None:
+    items = [{"error": {}}, {"digest": "11" * 32}]
+    place = {"room": "room", "relay": "http://relay", "deadline": "2030-01-01T00:00Z"}
+    session = ProtocolSession.objects.create(kind="sign", share=key, peer="bank", params={"items": items}, **place)
+    with transaction.atomic():
+        data = {"session": str(session.id), "digest": "11" * 32}
+        audit.record(action="sign.done", actor="system", subject=str(key.id), data=data)
+    client = client_of("viewer")
+    assert "asked by the peer bank" in visible(client.get(url(KeyShare, "change", key.pk)))
+    for page in (url(ProtocolSession), url(ProtocolSession, "change", session.pk)):
+        assert " bank " in visible(client.get(page), "body")
+
+
+@pytest.mark.parametrize(
+    ("threshold", "parties", "in_all", "taken_over"),
+    [
+        (2, 3, "1.5", "2 ETH if 1 of them is taken over"),
+        (2, 2, "1", "1 ETH if 1 of them is taken over"),
+        (3, 6, "2", "2.5 ETH if 1 of them is taken over 4 ETH if 2 of them are taken over"),
+        (6, 12, "2", "2.2 ETH if 1 of them is taken over 2.5 ETH if 2 of them are taken over 7 ETH if 5 of them are"),
+    ],
+)
+def test_daily_limit_is_shown_for_vertices_that_are_taken_over(
+    key: KeyShare, threshold: int, parties: int, in_all: str, taken_over: str
+) -> None:
+    assert key.policy is not None
+    key.policy.rules.add(rule("ethereum", chain_ids=[1], max_value_per_day=str(10**18)))
+    KeyShare.objects.update(threshold=threshold, parties=["07" * 32] * parties)
+    page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+    assert f"{in_all} ETH in all, if each of the {parties} vertices allows 1 ETH {taken_over}" in page
