@@ -14,6 +14,10 @@ _NAMERS: list[Namer] = []
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
+class TypedName(str):
+    """A party's name that an operator typed. Pages mark it, so that it can't pass for the verified name of a peer."""
+
+
 def uuids_in(ids: Collection[str]) -> list[str]:
     """Return those ids that are UUIDs. A query of a UUID column fails for any other text."""
     return [each for each in ids if _UUID.fullmatch(each)]

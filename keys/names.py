@@ -1,34 +1,48 @@
 """Names of keys, users, policies, rules, webhooks and parties, and the function that names a party."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
+from typing import Any
 
 from django.conf import settings
 from django.db import transaction
 
+from audit import peer_names
 from audit import services as audit
-from audit.names import uuids_in
-from keys.models import ApiUser, KeyShare, PartyIdentity, PartyName, Policy, Rule, WebhookEndpoint
+from audit.names import TypedName, uuids_in
+from keys.models import ApiUser, KeyShare, PartyName, Policy, Rule, WebhookEndpoint
 from mpc.identity import PUBLIC_BYTES, decode_keygen_id
 
 _NAMED = ((ApiUser, "name"), (Policy, "name"), (Rule, "name"), (WebhookEndpoint, "url"))
 
 
 def names(ids: Collection[str]) -> dict[str, str]:
-    """Return the names that this app knows for these ids. This vertex's own parties have the vertex's name."""
+    """Return the names that this app knows for these ids. A party's verified name replaces a typed one."""
     found: dict[str, str] = {}
     if uuids := uuids_in(ids):
         for model, field in _NAMED:
             found |= {str(pk): name for pk, name in model.objects.filter(pk__in=uuids).values_list("pk", field)}
         shares = KeyShare.objects.filter(pk__in=uuids).only("name", "scheme", "created_at")
         found |= {str(share.pk): share.title for share in shares}
-    parties = {public: each for each in ids if (public := _public_of(each)) is not None}
+    parties = {each: public for each in ids if (public := _public_of(each)) is not None}
     if parties:
-        given = PartyName.objects.filter(party__in=list(parties)).values_list("party", "name")
-        own = PartyIdentity.objects.filter(public__in=list(parties)).values_list("public", flat=True)
-        found |= {parties[bytes(party)]: name for party, name in given}
-        found |= {parties[bytes(party)]: settings.VERTEX_NAME for party in own}
-    return found
+        rows = PartyName.objects.filter(party__in=list(parties.values())).values_list("party", "name")
+        typed = {bytes(party): TypedName(name) for party, name in rows}
+        found |= {each: typed[public] for each, public in parties.items() if public in typed}
+    return found | verified_names(parties)
+
+
+def verified_names(parties: Collection[str]) -> dict[str, str]:
+    """Return the names of those parties that belong to a peer or to this vertex, with at most one query."""
+    return {party: name or settings.VERTEX_NAME for party, name in peer_names.holders_of(parties).items()}
+
+
+def add_party_names(answers: Sequence[dict[str, Any]], parties: Callable[[dict[str, Any]], Iterable[str]]) -> None:
+    """Add the field `party_names` to each answer, with one query for all. `parties` returns an answer's keygen ids."""
+    mentioned = [list(parties(answer)) for answer in answers]
+    known = verified_names({party for each in mentioned for party in each})
+    for answer, ids in zip(answers, mentioned, strict=True):
+        answer[peer_names.FIELD] = {party: known[party] for party in ids if party in known}
 
 
 def _public_of(text: str) -> bytes | None:

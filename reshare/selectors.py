@@ -10,8 +10,10 @@ from uuid import UUID
 from django.db.models import Count, Q, QuerySet
 
 from audit.names import uuids_in
+from audit.peer_names import with_peers
 from keys.accounts.tokens import TokenPrincipal
 from keys.models import ProtocolSession
+from keys.names import verified_names
 from keys.receipts import receipts
 from keys.selectors import fields_of, public_key_hex, seen_by
 from mpc.identity import encode_keygen_id
@@ -137,6 +139,7 @@ def reshare_detail(row: Reshare) -> dict[str, Any]:
     """Return the data of one reshare for its own page: quorums, progress, decisions, and how long nobody could sign."""
     pause = pause_of(row)
     options = options_for(row)
+    error = row.session.error if row.session is not None else None
     return {
         **reshare_line(row),
         **fields_of(row, "k", "deletions_required", "conflicts"),
@@ -145,6 +148,7 @@ def reshare_detail(row: Reshare) -> dict[str, Any]:
         "old_quorum": {"threshold": row.old_threshold, "parties": _ids(row.old_parties)},
         "new_quorum": {"threshold": row.new_threshold, "parties": _ids(row.new_parties)},
         **progress(row),
+        "party_names": verified_names(_ids(sorted({*row.old_parties, *row.new_parties}))),
         "complete": row.state in (State.COMPLETE, State.CLEAN),
         "clean": row.state == State.CLEAN,
         "known_by_all": row.state == State.CLEAN and row.ended_at is not None,
@@ -152,7 +156,7 @@ def reshare_detail(row: Reshare) -> dict[str, Any]:
         "decisions": decisions.describe_decisions(row),
         "pause_seconds": round(pause.total_seconds(), 3) if pause is not None else None,
         "waiting": _waiting(row.session),
-        "error": row.session.error if row.session is not None else None,
+        "error": error | {"err_msg": with_peers(error["err_msg"])} if error else None,
     }
 
 

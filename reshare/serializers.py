@@ -19,7 +19,7 @@ from keys.request_fields import (
     StrictListField,
 )
 from keys.request_names import RequestSerializer, Unsupported
-from keys.serializers.answer_fields import Hex, KeygenId
+from keys.serializers.answer_fields import Hex, KeygenId, PartyNames
 from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, IdListField, IdListMixin, QuorumField, RoomSerializer
 from keys.services.party_lists import MAX_PARTIES
 from reshare.engine.alarms import Alarm
@@ -148,6 +148,7 @@ class ReshareAnswer(ReshareLineAnswer):
     new_quorum = QuorumAnswer()
     deletions_required = serializers.IntegerField(allow_null=True)
     parties = PartyAnswer(many=True)
+    party_names = PartyNames()
     stored = serializers.IntegerField()
     confirmed = serializers.IntegerField()
     deleted = serializers.IntegerField()
@@ -232,6 +233,10 @@ class MoveLineAnswer(serializers.Serializer[Any]):
     vertices = serializers.DictField(
         child=serializers.CharField(), help_text="The digits of each vertex's key, and the API user there."
     )
+    peer_names = serializers.DictField(
+        child=serializers.CharField(),
+        help_text="For each name in `vertices` with the digits of a peer: the peer's name.",
+    )
     created_at = serializers.DateTimeField()
     approved_at = serializers.DateTimeField(allow_null=True)
 
@@ -249,9 +254,11 @@ class MovedKeyAnswer(serializers.Serializer[Any]):
     stage = serializers.ChoiceField(choices=get_args(Stage))
     rid = Hex(32, allow_null=True)
     waits_for = serializers.ListField(child=serializers.CharField(), help_text="Vertices with an old share.")
+    waits_for_parties = serializers.ListField(child=KeygenId(), help_text="The parties of these old shares.")
     reason = serializers.CharField(allow_null=True)
 
 
 class MoveAnswer(MoveLineAnswer):
     stages = serializers.DictField(child=serializers.IntegerField(), help_text="The number of keys in each stage.")
     keys = MovedKeyAnswer(many=True)
+    party_names = PartyNames()

@@ -11,6 +11,7 @@ from audit.chain import Entry
 
 # Events of operators and of the admin token. Users and the vertex itself cause nearly all others.
 BY_PEOPLE = Q(actor__startswith="operator:") | Q(actor="admin")
+BY_PEERS = Q(actor__startswith="peer:")
 
 
 class Event(models.Model):

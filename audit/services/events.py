@@ -12,6 +12,7 @@ from django.utils import timezone
 
 from audit import chain, heads, queries, selectors
 from audit.models import AuditHead
+from audit.peer_names import with_party_names
 from vertex.requests import request_id
 
 _ACTION = re.compile(r"[a-z_]+(\.[a-z_]+)+\Z")
@@ -27,6 +28,7 @@ def record(*, action: str, actor: str, subject: str, data: dict[str, Any]) -> No
 
     Do no work and no I/O after this call, because no other transaction can append events until this one ends.
 
+    The data get `party_names` if they mention a party of a peer, so that the name outlasts the peer.
     If the data are too long for an event, their longest fields are recorded as length and hash.
 
     Raise RuntimeError outside a transaction. Raise ValueError for an actor, action or data that the log can't hold. The
@@ -45,7 +47,7 @@ def record_each(*, action: str, actor: str, subject: str, data: Sequence[dict[st
         raise ValueError(f"invalid action or actor (see _ACTION and _ACTOR): {action}, {actor}")
     if caused := request_id():
         data = [{"request_id": caused} | each for each in data]
-    _append_or_hold((action, actor, subject, list(map(_fitted, data))))
+    _append_or_hold((action, actor, subject, [_fitted(with_party_names(subject, each)) for each in data]))
 
 
 def _fitted(data: dict[str, Any]) -> str:

@@ -16,6 +16,7 @@ from unfold.decorators import display
 
 from audit.models import Decision
 from audit.names import names_of
+from audit.peer_names import keygen_ids_in
 from audit.searching import stored_id
 from audit.services.agreement import Agreement, Step
 from audit.services.decisions import (
@@ -34,6 +35,8 @@ from console.toolkit.labels import badge, facts
 from console.toolkit.missing import missing, next_step
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import summary_of
+from console.toolkit.vertices import move_statement
+from reshare.orders.move_decision import MoveKeys
 from vertex.errors import ApiError
 
 State = Decision.State
@@ -200,10 +203,12 @@ class DecisionAdmin(ReadOnlyAdmin):
         """Show the current facts if there is something to decide, else the facts of the past decision."""
         statement = page.question.statement if page and page.question else decision.statement if decision else {}
         mentioned = (*self.ids_in(decision), *(str(each) for each in statement.values())) if decision else ()
-        names = names_of([*mentioned, page.subject if page else ""])
+        names = names_of([*mentioned, *keygen_ids_in(statement), page.subject if page else ""])
         decision_kind = page.decision_kind if page else DECISION_KINDS[decision.kind] if decision else None
         summary = summary_of(statement)
         others = {name: value for name, value in statement.items() if summary is None or name != summary.replaces}
+        if isinstance(decision_kind, MoveKeys) and (about := page or decision) is not None:
+            others = move_statement(others, about.subject)
         if isinstance(call := others.get("request"), dict):  # show the key's id once
             others["request"] = {
                 name: value for name, value in call.items() if (name, value) != ("key_id", others.get("key_id"))

@@ -22,6 +22,7 @@ from console.toolkit.admins import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmi
 from console.toolkit.labels import short
 from console.toolkit.period import PeriodFilter
 from console.toolkit.sentences import SENTENCES, ids_of, names_for, sentence
+from peers.names import events_of
 
 
 @admin.register(Event)
@@ -31,7 +32,7 @@ class EventAdmin(GrowingAdmin):
     known_values = {"action": sorted(SENTENCES)}
     list_display_links = ["seq"]
     search_fields = ["action", "subject", "actor"]
-    search_help_text = "Id, operator, action or number"
+    search_help_text = "Id, operator, peer, action or number"
     ordering = ["-seq"]
     fields = ["seq", "time_utc", "what", "action", "actor", "subject", "data_text", "previous_hex", "hash_hex"]
     list_before_template = "console/parts/chain.html"
@@ -52,11 +53,15 @@ class EventAdmin(GrowingAdmin):
     def matches(self, text: str) -> Q:
         """Return the condition for the events that a search finds.
 
-        `text` is an action, an event's number (to see the events before it too) or hash, a subject or an operator.
-        The id of a reshare attempt (`rid`) finds the events of the reshare and of its deletions.
+        `text` is an action, an event's number (to see the events before it too) or hash, a subject, an operator or
+        a peer. The id of a reshare attempt (`rid`) finds the events of the reshare and of its deletions.
         """
         if text.lower() in SENTENCES:
             return Q(action=text.lower())
+        return self._about(text) | events_of(text)
+
+    @staticmethod
+    def _about(text: str) -> Q:
         if re.fullmatch(r"[0-9]{1,15}", text):
             return Q(seq__lte=int(text))
         operators = get_user_model().objects.filter(username__regex=whole_pattern(re.sub(f"(?i)^{OPERATOR}", "", text)))

@@ -9,10 +9,12 @@ from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from unfold.decorators import display
 
+from audit.peer_names import holders_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
+from console.toolkit.vertices import Vertices
 from reshare.models import Move
 from reshare.orders import moves
 from reshare.orders.move_decision import MoveKeys
@@ -52,6 +54,12 @@ class MoveAdmin(GrowingAdmin):
             return self._pause(request, move)
         detail = move_detail(move)
         left = [key for key in detail["keys"] if key["stage"] != "moved" or key["waits_for"]]
+        vertices, shown = Vertices(move.vertices), left[:_SHOWN]
+        peers = holders_of({party for key in shown for party in key["waits_for_parties"]})
+        for key in shown:
+            key["waits_for"] = sorted(
+                vertices.of_parties(key["waits_for_parties"], key["facts"]["old"]["parties"], peers)
+            )
         context = {
             **self.admin_site.each_context(request),
             "title": "Move",
@@ -59,7 +67,8 @@ class MoveAdmin(GrowingAdmin):
             "media": self.media,
             "move": move,
             "detail": detail,
-            "left": left[:_SHOWN],
+            "vertices": vertices.listed(),
+            "left": shown,
             "more": max(0, len(left) - _SHOWN),
             "decision_url": decision_url(MoveKeys.name, str(move.id)),
             "may_decide": request.user.has_perm(PROPOSE),

@@ -23,7 +23,7 @@ from console.pages.decisions import links
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Ring, ring
-from console.toolkit.labels import badge
+from console.toolkit.labels import badge, plain_name
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
 from reshare import selectors
 from reshare.models import Reshare
@@ -205,6 +205,6 @@ def _ring(detail: dict[str, Any], names: dict[str, str], which: str) -> Ring:
     for number, party in enumerate(detail["parties"], 1):
         if party[done] is not None:
             tone = "good" if party[done] else "bad" if which == "new" and party["failed"] else "gone"
-            name = names.get(party["keygen_id"], party["keygen_id"])
+            name = plain_name(party["keygen_id"], names)
             parties.append((number, tone, f"{name}: {_TITLES[done, party[done]]}"))
     return ring(detail[f"{which}_quorum"]["threshold"], parties)

@@ -11,6 +11,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
+from audit.peer_names import with_peers
 from console.toolkit.admins import GrowingAdmin, KnownValuesFilter
 from console.toolkit.labels import short
 from keys.models import ProtocolSession
@@ -61,7 +62,7 @@ class ProtocolSessionAdmin(GrowingAdmin):
 
     @display(description="problem")
     def problem(self, session: ProtocolSession) -> str:
-        return session.error["err_msg"] if session.error else "none"
+        return with_peers(session.error["err_msg"]) if session.error else "none"
 
     @display(description="asked by peer")
     def asking_peer(self, session: ProtocolSession) -> str:

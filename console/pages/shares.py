@@ -20,7 +20,8 @@ from django.utils.html import format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
-from audit.names import names_of
+from audit.names import TypedName, names_of
+from audit.peer_names import keygen_ids_in
 from audit.searching import bytes_of, pattern, stored_id, whole_pattern
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
@@ -29,7 +30,7 @@ from console.pages.decisions import links
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import ring
-from console.toolkit.labels import badge, facts, short
+from console.toolkit.labels import badge, facts, plain_name, short
 from console.toolkit.sentences import names_for, sentence
 from keys import selectors
 from keys.models import ApiUser, KeyShare, PartyName
@@ -65,6 +66,11 @@ class PartyRow:
     name: str
     here: bool
     banned: bool
+
+    @property
+    def verified(self) -> bool:
+        """True if the party is known to be a peer's or this vertex's. Operators can't type a name for it."""
+        return bool(self.name) and not isinstance(self.name, TypedName)
 
     @property
     def tone(self) -> str:
@@ -115,6 +121,7 @@ class KeyShareAdmin(GrowingAdmin):
         parties = _parties(share, {each["keygen_id"] for each in banned["parties"] if each["lifted_by"] is None})
         names = names_for(history) | {str(share.user_id): share.user.name}
         names |= {party.keygen_id: party.name for party in parties if party.name}
+        names |= names_of(keygen_ids_in([banned, share.received_policies]))
         return {
             **self.admin_site.each_context(request),
             "title": share.title,
@@ -126,8 +133,9 @@ class KeyShareAdmin(GrowingAdmin):
             "meaning": _MEANING[share.state],
             "public_key": public_key_hex(share.scheme, share.public_key),
             "parties": parties,
+            "unverified": [each for each in parties if not each.verified],
             "names": names,
-            "ring": ring(share.threshold, [(each.number, each.tone, each.name or each.keygen_id) for each in parties]),
+            "ring": ring(share.threshold, [(x.number, x.tone, plain_name(x.keygen_id, names)) for x in parties]),
             "lineage": self.lineage(shares) if len(shares) > 1 else "",
             "exports": share.exports.order_by("created_at"),
             "policies": [(share.policy, "this key"), (share.user.default_policy, "all keys of the user")],
@@ -137,7 +145,7 @@ class KeyShareAdmin(GrowingAdmin):
             "address": spending.ethereum_address(share),
             "signed": spending.with_payments(signed),
             "history": [(event.time, sentence(event, names)) for event in history],
-            "received": [(policy, list(facts(policy))) for policy in share.received_policies],
+            "received": [(policy, list(facts(policy, names=names))) for policy in share.received_policies],
             "may_propose": request.user.has_perm(PROPOSE),
             "bans": banned,
             "restored": reactivation.pending_reactivation(share),
@@ -147,7 +155,11 @@ class KeyShareAdmin(GrowingAdmin):
     @staticmethod
     def _name_parties(request: HttpRequest, share: KeyShare) -> HttpResponse:
         """Store the names that an operator gave to this key's parties."""
-        given = {each.keygen_id: request.POST.get(each.keygen_id) for each in _parties(share, set()) if not each.here}
+        parties = [each for each in _parties(share, set()) if not each.here]
+        if known := [each.name for each in parties if each.verified and each.keygen_id in request.POST]:
+            messages.error(request, f"No name was stored: the party of {known[0]} has a verified name already.")
+            return HttpResponseRedirect(request.path)
+        given = {each.keygen_id: request.POST.get(each.keygen_id) for each in parties}
         names = {party: _printable(name) for party, name in given.items() if name is not None}
         if any(len(name) > MAX_PARTY_NAME for name in names.values()):
             messages.error(request, f"No name was stored: a name can have at most {MAX_PARTY_NAME} characters.")

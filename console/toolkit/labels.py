@@ -7,6 +7,8 @@ from typing import Any
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
+from audit.names import TypedName
+
 # Each state's colour, as a class of the style sheet (`vx-good`). Other states are grey.
 TONES = {
     "active": "good",
@@ -38,6 +40,7 @@ TONES = {
     "open": "good",
 }
 _HEAD, _TAIL = 10, 6
+_TYPED = "unverified"  # the remark after a name that an operator typed
 
 
 def badge(text: str, tone: str = "") -> SafeString:
@@ -69,7 +72,7 @@ def short(value: str) -> SafeString:
 def named(value: str, names: Mapping[str, str]) -> SafeString | str:
     """Return the name for an id, in bold. Hovering shows the id. If there is no name, return the id, shortened."""
     if value in names:
-        return format_html('<b class="vx-name" title="{}">{}</b>', value, names[value])
+        return format_html('<b class="vx-name" title="{}">{}</b>{}', value, names[value], _remark(names[value]))
     return short(value) if len(value) > _HEAD + _TAIL + 3 and not {" ", "/"} & set(value) else value
 
 
@@ -78,7 +81,17 @@ def name_and_id(value: str, names: Mapping[str, str]) -> SafeString:
     # `names` is "" if the template has no such variable. A user without a name is called by its id.
     if not names or names.get(value, value) == value:
         return whole(value)
-    return format_html('<b class="vx-name">{}</b> {}', names[value], whole(value))
+    return format_html('<b class="vx-name">{}</b>{} {}', names[value], _remark(names[value]), whole(value))
+
+
+def plain_name(value: str, names: Mapping[str, str]) -> str:
+    """Return the name for an id as plain text, or the id if it has no name."""
+    name = names.get(value, value)
+    return f"{name} ({_TYPED})" if isinstance(name, TypedName) else name
+
+
+def _remark(name: str) -> SafeString | str:
+    return format_html(' <small class="vx-soft">({})</small>', _TYPED) if isinstance(name, TypedName) else ""
 
 
 def facts(

@@ -8,11 +8,13 @@ from collections.abc import Iterable, Mapping
 from string import Formatter
 from typing import Any
 
+from django.conf import settings
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from audit.models import Event
-from audit.names import names_of
+from audit.names import TypedName, names_of
+from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
 from audit.services.decisions import DECISION_KINDS
 from console.toolkit.labels import named, short
 
@@ -179,7 +181,8 @@ _DENIED_BY_NO_RULE = "This vertex refused {actor} a call ({action}) with {subjec
 
 def ids_of(event: Event) -> set[str]:
     """Return all texts in an event that could be ids, so that their names can be looked up."""
-    return {event.subject, event.actor, *(x for x in event.data.values() if isinstance(x, str))}
+    texts = (each for each in event.data.values() if isinstance(each, str))
+    return {event.subject, event.actor, *texts, *parties_in(event.subject, event.data)}
 
 
 def names_for(events: Iterable[Event]) -> dict[str, str]:
@@ -194,9 +197,25 @@ def sentence(event: Event, names: Mapping[str, str]) -> SafeString:
         text = _DENIED_BY_NO_RULE
     values: dict[str, Any] = {**event.data, "subject": event.subject}
     fields = {field for _, field, _, _ in Formatter().parse(text) if field}
+    peers = _peers_in(event, names)
+    texts = {field: value for field in fields if isinstance(value := values.get(field), str)}
+    in_sentence = parties_in("", texts)
+    names = {**names, **{each: peers[party] for each in texts.values() if (party := as_keygen_id(each)) in peers}}
+    if "message" in texts:
+        values["message"] = with_peers(texts["message"], peers)
     shown = {field: _shown(field, values.get(field), names) for field in fields}
-    text = f'<span class="vx-sentence">{text}</span>'
-    return format_html(text, **shown | {"actor": actor_name(event.actor, names)})
+    others = ", ".join(sorted({name for party, name in peers.items() if party not in in_sentence}))
+    text = f'<span class="vx-sentence">{text}{" (concerns {other_peers})" if others else ""}</span>'
+    return format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
+
+
+def _peers_in(event: Event, names: Mapping[str, str]) -> dict[str, str]:
+    """Return the peers of an event's parties by keygen id: those that the event has recorded, else the present ones."""
+    known = {**names, **event.data.get(FIELD, {})}
+    found = {party: known[party] for party in parties_in(event.subject, event.data) if party in known}
+    return {
+        each: name for each, name in found.items() if not isinstance(name, TypedName) and name != settings.VERTEX_NAME
+    }
 
 
 def actor_name(actor: str | None, names: Mapping[str, str]) -> SafeString | str:
@@ -206,6 +225,8 @@ def actor_name(actor: str | None, names: Mapping[str, str]) -> SafeString | str:
     kind, _, who = actor.partition(":")
     if kind == "user":
         return names.get(who) or short(who)
+    if kind == "peer":
+        return format_html('the peer <b class="vx-name">{}</b>', who)
     return {"admin": "The admin token", "system": "This vertex"}.get(kind) or who
 
 

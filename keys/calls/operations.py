@@ -11,6 +11,7 @@ from django.conf import settings
 from django.db import transaction
 from django.db.models.functions import Now
 
+from audit.peer_names import name_peers_in
 from keys import clock
 from keys.calls import queries, wakes
 from keys.calls.call import Call
@@ -125,7 +126,7 @@ def store_outcome(
         operation_id,
         state=state,
         status=status,
-        result=error.body if error else result or {},
+        result=name_peers_in(error).body if error else result or {},
         free_key=error is not None and error.retry_after is not None,
     )
 

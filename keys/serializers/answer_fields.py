@@ -21,3 +21,11 @@ class Hex(serializers.CharField):
 @extend_schema_field({"type": "string", "pattern": KEYGEN_ID})
 class KeygenId(serializers.CharField):
     """A keygen id: the public half of a party's identity, as text."""
+
+
+class PartyNames(serializers.DictField):
+    """The verified names of the parties in an answer."""
+
+    def __init__(self, **kwargs: Any) -> None:
+        text = "By keygen id: the name of the peer that holds the party, or this vertex's name. Others are left out."
+        super().__init__(child=serializers.CharField(), help_text=text, **kwargs)

@@ -6,7 +6,7 @@ from drf_spectacular.utils import PolymorphicProxySerializer
 from rest_framework import serializers
 
 from keys.models import KeyShare, Operation, Scheme
-from keys.serializers.answer_fields import Hex, KeygenId
+from keys.serializers.answer_fields import Hex, KeygenId, PartyNames
 from vertex.openapi import ErrorSerializer
 
 _STATES = KeyShare.State.choices
@@ -56,6 +56,7 @@ class KeyAnswer(serializers.Serializer[Any]):
     threshold = serializers.IntegerField(allow_null=True)
     num_parties = serializers.IntegerField(allow_null=True)
     parties = serializers.ListField(child=KeygenId())
+    party_names = PartyNames()
     old_key_id = serializers.UUIDField(allow_null=True)
     new_key_ids = serializers.ListField(child=serializers.UUIDField())
     policy_id = serializers.UUIDField(allow_null=True)
@@ -223,6 +224,7 @@ class EventListAnswer(serializers.Serializer[Any]):
     results = EventAnswer(many=True)
     next = serializers.CharField(allow_null=True)
     sealed = SegmentAnswer(allow_null=True, help_text="The newest file to which old events were moved, or null.")
+    party_names = PartyNames()
 
 
 class HeadAnswer(serializers.Serializer[Any]):

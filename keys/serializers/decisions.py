@@ -7,7 +7,7 @@ from rest_framework import serializers
 from audit.models import Decision
 from keys.request_fields import StrictCharField
 from keys.request_names import RequestSerializer
-from keys.serializers.answer_fields import Hex
+from keys.serializers.answer_fields import Hex, PartyNames
 
 
 class ReasonSerializer(RequestSerializer):
@@ -20,6 +20,7 @@ class DecisionDetailAnswer(serializers.Serializer[Any]):
     subject = serializers.CharField()
     statement = serializers.DictField(help_text="The facts that operators see when they decide.")
     statement_hash = Hex(32)
+    party_names = PartyNames()
     state = serializers.ChoiceField(choices=Decision.State.choices)
     asked_by = serializers.CharField()
     proposed_by = serializers.CharField(allow_null=True)

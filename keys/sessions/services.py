@@ -16,6 +16,7 @@ from django.db.models import F, Q
 from django.db.models.functions import Now
 
 from audit import services as audit
+from audit.peer_names import name_peers_in
 from keys import clock
 from keys.calls import abandoned, operations
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
@@ -269,6 +270,7 @@ def session_fail(
         if locked is None:
             return False
         error = handler_of(locked).error(locked, error)  # `session` was read before the lock and may be outdated
+        name_peers_in(error)
         goes_on = handler_of(locked).handle_failure(locked)
         ProtocolSession.objects.filter(id=session_id).update(
             **({"state": State.SETTLING} if goes_on else ended),

@@ -15,6 +15,7 @@ from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision
+from audit.peer_names import with_peers
 from audit.services import DecisionKind, Question
 from keys import clock
 from keys.models import KeyShare, PairState
@@ -107,8 +108,8 @@ def _refuse(pairs: Iterable[PairState]) -> None:
     if names := ", ".join(encode_keygen_id(bytes(pair.peer)) for pair in pairs):
         raise ApiError(
             "reshare_conflict",
-            f"banned for a failed check: {names}. Leave these parties out of the quorum, or let an operator lift the "
-            "ban (the key's page, or POST /keys/{key_id}/lift-bans)",
+            f"banned for a failed check: {with_peers(names)}. Leave these parties out of the quorum, or let an "
+            "operator lift the ban (the key's page, or POST /keys/{key_id}/lift-bans)",
         )
 
 

@@ -11,12 +11,14 @@ from rest_framework.response import Response
 
 from audit import services as audit
 from audit.models import Decision
+from audit.peer_names import keygen_ids_in
 from audit.services import OperatorAnswer
+from keys.names import add_party_names
 from keys.policies.as_approval import STATES, approval_of, approvals
 from keys.policies.request import ACTIONS
 from keys.request_fields import PageSerializer
 from keys.selectors import seen_by
-from keys.serializers.answer_fields import Hex
+from keys.serializers.answer_fields import Hex, PartyNames
 from keys.serializers.people import DecisionSerializer
 from keys.views.authentication import principal_in
 from keys.views.base import AdminView, ApiView, paged, valid
@@ -31,6 +33,7 @@ class ApprovalAnswer(serializers.Serializer[Any]):
     user_id = serializers.UUIDField()
     action = serializers.ChoiceField(choices=ACTIONS)
     request = serializers.DictField()
+    party_names = PartyNames(required=False)
     statement_hash = Hex(32)
     state = serializers.ChoiceField(choices=STATES)
     asked_at = serializers.DateTimeField()
@@ -49,7 +52,9 @@ class Approvals(ApiView):
     @extend_schema(parameters=[PageSerializer], responses=ApprovalListAnswer)
     def get(self, request: Request) -> Response:
         """List the calls that wait or waited for an approval. Users see their own, admins see all."""
-        return paged(request, seen_by(principal_in(request), approvals()), approval_of)
+        page = paged(request, seen_by(principal_in(request), approvals()), approval_of)
+        add_party_names(page.data["results"], keygen_ids_in)
+        return page
 
 
 class _Decide(AdminView):

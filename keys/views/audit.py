@@ -10,9 +10,11 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit import selectors
+from audit.peer_names import parties_in
 from keys import vertex_identity
 from keys.calls import worker_calls
 from keys.models import Operation
+from keys.names import verified_names
 from keys.selectors import fields_of
 from keys.serializers.answers import EventListAnswer, HeadAnswer
 from keys.serializers.people import EventsSerializer
@@ -44,7 +46,8 @@ class Events(ReaderView):
             }
             for event in events
         ]
-        return Response({"results": results, "next": following, "sealed": _sealed()})
+        names = verified_names({party for event in events for party in parties_in(event.subject, event.data)})
+        return Response({"results": results, "next": following, "sealed": _sealed(), "party_names": names})
 
 
 def _sealed() -> dict[str, Any] | None:

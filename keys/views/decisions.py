@@ -9,8 +9,10 @@ from rest_framework.response import Response
 
 from audit import services as audit
 from audit.models import Decision
+from audit.peer_names import keygen_ids_in
 from keys import stopping
 from keys.models import Stop
+from keys.names import add_party_names
 from keys.policies.as_approval import approval_of, approvals
 from keys.request_fields import PageSerializer
 from keys.selectors import fields_of, seen_by
@@ -24,6 +26,12 @@ from vertex.openapi import refuses
 
 
 def _shown(decision: Decision) -> dict[str, Any]:
+    answer = _without_names(decision)
+    add_party_names([answer], keygen_ids_in)
+    return answer
+
+
+def _without_names(decision: Decision) -> dict[str, Any]:
     return {
         "decision_id": str(decision.id),
         "statement_hash": bytes(decision.statement_hash).hex(),
@@ -49,7 +57,9 @@ class Decisions(ApiView):
     @extend_schema(parameters=[PageSerializer], responses=DecisionListAnswer)
     def get(self, request: Request) -> Response:
         """List decisions, in order of creation. Users see those about their keys and calls, admins see all."""
-        return paged(request, seen_by(principal_in(request), Decision.objects.all()), _shown)
+        page = paged(request, seen_by(principal_in(request), Decision.objects.all()), _without_names)
+        add_party_names(page.data["results"], keygen_ids_in)
+        return page
 
 
 class DecisionView(ApiView):

@@ -7,9 +7,11 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from audit.peer_names import keygen_ids_in
 from audit.services import decide
 from keys import selectors
 from keys.models import KeyShare
+from keys.names import add_party_names
 from keys.receipts.receipts import Bundle
 from keys.request_fields import PageSerializer
 from keys.serializers.answers import (
@@ -43,17 +45,21 @@ class Keys(ApiView):
     def get(self, request: Request) -> Response:
         """List keys, in order of creation. Users see their own keys, admins see all."""
         rows = selectors.with_metadata(selectors.keys_seen_by(principal_in(request)))
-        return paged(request, rows, selectors.key_metadata)
+        page = paged(request, rows, selectors.key_metadata)
+        add_party_names(page.data["results"], lambda key: (key["keygen_id"], *key["parties"]))
+        return page
 
 
 def _detail(key: KeyShare) -> dict[str, Any]:
     """Return all public data of one key."""
     row = selectors.with_metadata(KeyShare.objects.filter(id=key.id)).get()
-    return selectors.key_metadata(row) | {
+    answer = selectors.key_metadata(row) | {
         "bans": bans.describe_bans(key),
         "restored": reactivation.pending_reactivation(key),
         "received_policies": key.received_policies,
     }
+    add_party_names([answer], keygen_ids_in)
+    return answer
 
 
 class Key(ApiView):

@@ -12,6 +12,7 @@ from django.db.models import Q
 from django.dispatch import receiver
 
 from audit.models import Decision
+from audit.peer_names import with_party_names
 from audit.signals import decision_proposed
 from keys import clock
 from keys.models import Operation, WebhookDelivery, WebhookEndpoint
@@ -50,7 +51,12 @@ def queue_deliveries(event: str, *, endpoints: list[WebhookEndpoint], data: Mapp
     if not endpoints:
         return []
     now = clock.now()
-    body = {"type": event, "timestamp": now.isoformat(), "vertex": settings.VERTEX_NAME, "data": data}
+    body = {
+        "type": event,
+        "timestamp": now.isoformat(),
+        "vertex": settings.VERTEX_NAME,
+        "data": with_party_names("", data),
+    }
     payload = msgspec.json.encode(body).decode()
     rows = [WebhookDelivery(endpoint=each, event=event, payload=payload, next_at=now) for each in endpoints]
     WebhookDelivery.objects.bulk_create(rows)

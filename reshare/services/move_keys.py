@@ -12,8 +12,10 @@ from django.db.models.lookups import Exact
 
 from audit import services as audit
 from audit.models import Decision
+from audit.peer_names import peers_by_digits, with_peers
 from keys import clock
 from keys.models import ApiUser, KeyShare, PartyIdentity
+from keys.names import verified_names
 from keys.policies.check import refusal_now
 from keys.policies.content import LIMIT, rules_size
 from keys.selectors import keygen_id, public_key_hex
@@ -136,6 +138,11 @@ def _vertices(lists: Iterable[PartyList]) -> dict[str, str]:
     return vertices
 
 
+def digits_in(identified: str) -> str:
+    """Return the digits in a value of `Move.vertices`."""
+    return identified.partition(",")[0]
+
+
 def _moved_key(
     share: KeyShare, key: WantedKey, names: Mapping[str, str], own: dict[str, Any], rules: RepeatedRules
 ) -> MovedKey:
@@ -204,11 +211,13 @@ def move_line(move: Move) -> dict[str, Any]:
     """Return the data of a move without its keys. Its decision is the last one that was taken, or else the newest."""
     decisions = Decision.objects.filter(kind=MoveKeys.name, subject=str(move.id))
     decision = decisions.only("id").order_by(Exact(F("state"), Decision.State.TAKEN).desc(), "-created_at").first()
+    peers, digits = peers_by_digits(), {name: digits_in(each) for name, each in move.vertices.items()}
     return {
         "move_id": str(move.id),
         "state": move.state,
         "decision_id": str(decision.pk) if decision is not None else None,
         "vertices": move.vertices,
+        "peer_names": {name: peers[each] for name, each in digits.items() if each in peers},
         "created_at": move.created_at.isoformat(),
         "approved_at": move.approved_at.isoformat() if move.approved_at is not None else None,
     }
@@ -217,7 +226,12 @@ def move_line(move: Move) -> dict[str, Any]:
 def move_detail(move: Move) -> dict[str, Any]:
     """Return a move with the progress of each key."""
     keys = _progress(move)
-    return move_line(move) | {"stages": dict(Counter(key["stage"] for key in keys)), "keys": keys}
+    names = verified_names(
+        {party for key in keys for each in ("old", "new") for party in key["facts"][each]["parties"]}
+    )
+    for key in keys:
+        key["reason"] = key["reason"] and with_peers(key["reason"], names)
+    return move_line(move) | {"stages": dict(Counter(key["stage"] for key in keys)), "keys": keys, "party_names": names}
 
 
 def _asked_since() -> datetime:
@@ -258,5 +272,6 @@ def _key_progress(
         "stage": stage,
         "rid": rid,
         "waits_for": sorted({old[party] for party in left if party in old}),
+        "waits_for_parties": sorted(party for party in left if party in old),
         "reason": refused or (error["err_msg"] if error and stage == "failed" else None),
     }

@@ -1,0 +1,114 @@
+"""The names of peers for the parties that events, errors and answers mention.
+
+The app `peers` registers the directory. A text or value that mentions no party costs no query.
+"""
+
+import re
+from collections.abc import Collection, Mapping
+from contextlib import nullcontext
+from typing import Any, Protocol
+
+import structlog
+from django.db import DatabaseError, connection, transaction
+
+from mpc.identity import encode_keygen_id
+from vertex.errors import ApiError
+
+log = structlog.get_logger()
+FIELD = "party_names"  # the field of an answer or of an event's data that has names by keygen id
+_KEYGEN_ID = re.compile(r"vtx1[0-9a-f]{72}")
+_UNNAMED = re.compile(rf"(?<!\(){_KEYGEN_ID.pattern}")
+_PARTY = re.compile(r"([0-9a-f]{64})|vtx1([0-9a-f]{64})[0-9a-f]{8}")
+_HEX_FIELDS = ("peer", "culprits", "banned")  # the fields in which events have parties in hex
+
+
+class Directory(Protocol):
+    """The verified knowledge of which vertex holds which party."""
+
+    def holders(self, parties: Collection[bytes]) -> Mapping[bytes, str | None]:
+        """Return the peer's name for each party of a peer, and None for each party of this vertex. Make one query."""
+
+    def names_by_digits(self) -> Mapping[str, str]:
+        """Return the names of all peers, by the digits of their identity keys."""
+
+
+_DIRECTORY: list[Directory] = []  # the one that `register` has got
+
+
+def register(directory: Directory) -> None:
+    """Set the directory that all functions of this module use."""
+    _DIRECTORY[:] = [directory]
+
+
+def holders_of(ids: Collection[str]) -> dict[str, str | None]:
+    """Return the peer's name for each party of a peer, and None for each party of this vertex.
+
+    `ids` are keygen ids or parties in hex. Other texts are ignored.
+    """
+    parties = {each: bytes.fromhex(found[1] or found[2]) for each in ids if (found := _PARTY.fullmatch(each))}
+    holders = _DIRECTORY[0].holders(set(parties.values())) if parties else {}
+    return {each: holders[party] for each, party in parties.items() if party in holders}
+
+
+def peers_by_digits() -> Mapping[str, str]:
+    """Return the names of all peers, by the digits of their identity keys."""
+    return _DIRECTORY[0].names_by_digits()
+
+
+def keygen_ids_in(value: Any) -> set[str]:
+    """Return the keygen ids in a text, or anywhere in nested lists and dicts."""
+    return set(_KEYGEN_ID.findall(str(value)))
+
+
+def parties_in(subject: str, data: Mapping[str, Any]) -> set[str]:
+    """Return the keygen ids of the parties that an event mentions."""
+    values = [data[name] for name in _HEX_FIELDS if name in data]
+    texts = [each for value in values for each in (value if isinstance(value, list) else [value])]
+    return keygen_ids_in([subject, data, *(as_keygen_id(each) for each in texts if isinstance(each, str))])
+
+
+def as_keygen_id(text: str) -> str:
+    """Return the keygen id of a party in hex. Return any other text as it is."""
+    found = _PARTY.fullmatch(text)
+    return encode_keygen_id(bytes.fromhex(text)) if found and found[1] else text
+
+
+def with_party_names(subject: str, data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an event's data, with `party_names` if the event mentions a party of a peer."""
+    names = _peers_if_readable(parties_in(subject, data))
+    return {**data, FIELD: names} if names else dict(data)
+
+
+def with_peers(text: str, names: Mapping[str, str] | None = None) -> str:
+    """Return a text in which each keygen id of a peer's party reads ``beta (vtx1…)``. Idempotent.
+
+    `names` are the peers' names by keygen id, if the caller has them already.
+    """
+    known = _peers_if_readable(_UNNAMED.findall(text)) if names is None else names
+    return _UNNAMED.sub(lambda found: f"{known[found[0]]} ({found[0]})" if found[0] in known else found[0], text)
+
+
+def name_peers_in(error: ApiError) -> ApiError:
+    """Add the peers' names to an error's message, and return the same error."""
+    error.message = with_peers(error.message)
+    error.args = (error.message,)
+    return error
+
+
+def _peers_if_readable(ids: Collection[str]) -> dict[str, str]:
+    """Return the names of the peers that hold these parties. Return no names if the query fails.
+
+    An error or an event must be stored without names too, so a savepoint protects the caller's transaction. The
+    savepoint is outside of `try`, because it raises the errors of the caller's delayed statements.
+    """
+    if not ids:
+        return {}
+    in_transaction = connection.in_atomic_block
+    with transaction.atomic() if in_transaction else nullcontext():
+        try:
+            return {party: name for party, name in holders_of(ids).items() if name is not None}
+        except DatabaseError:
+            log.exception("names_of_peers_not_read")
+            if in_transaction:
+                transaction.set_rollback(True)
+    return {}

@@ -1,0 +1,46 @@
+"""The directory that gives the lower apps the names of peers, and the search for a peer's events."""
+
+from collections.abc import Collection
+from functools import lru_cache
+
+from django.db.models import Q
+
+from audit.models import Event
+from audit.models.events import BY_PEERS
+from audit.searching import whole_pattern
+from keys.services.party_lists import digits_of
+from peers import queries
+from peers.models import Peer
+
+_PREFIX = "peer:"
+# The events that can mention another vertex's party.
+_WITH_PARTIES = (
+    *(f"{kind}.failed" for kind in ("export", "import", "keygen", "reshare", "sign")),
+    *("audit.head_conflict", "pair.banned", "party.named", "receipts.conflict", "receipts.refused", "share.restored"),
+)
+_FOUND = 10_000  # maximum number of such events that a search finds
+_digits_of = lru_cache(maxsize=1024)(digits_of)
+
+
+class PeerDirectory:
+    """The `Directory` of `audit.peer_names`."""
+
+    def holders(self, parties: Collection[bytes]) -> dict[bytes, str | None]:
+        return {bytes(party): name for party, name in queries.holders_of(parties)}
+
+    def names_by_digits(self) -> dict[str, str]:
+        return {_digits_of(key): name for key, name in Peer.objects.values_list("identity_key", "name")}
+
+
+def events_of(text: str) -> Q:
+    """Return the condition for the events by or about the peer with this name, and those that mention its parties.
+
+    The name may be in any case, may have the prefix `peer:`, and may be that of a removed peer.
+    """
+    name = text[len(_PREFIX) :] if text.lower().startswith(_PREFIX) else text
+    present = Peer.objects.filter(name__regex=whole_pattern(name)).values_list("name", flat=True)
+    removals = Event.objects.filter(action="peer.removed", subject__regex=whole_pattern(_PREFIX + name))
+    names = {*present, *(each.removeprefix(_PREFIX) for each in removals.values_list("subject", flat=True))}
+    actors = [_PREFIX + each for each in names]
+    seqs = [seq for each in names for seq in queries.events_with_parties_of(each, actions=_WITH_PARTIES, limit=_FOUND)]
+    return Q(BY_PEERS, actor__in=actors) | Q(subject__in=actors) | Q(seq__in=seqs)
