@@ -3,11 +3,13 @@
 from django.contrib import admin
 from django.contrib.auth.models import Group
 
+from console.pages.cards import card_summary
 from console.pages.decisions import DecisionAdmin
 from console.pages.deletions import DeletionAdmin
 from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
 from console.pages.moves import MoveAdmin
 from console.pages.payments import payment_summary
+from console.pages.peers import PeerAdmin
 from console.pages.people import ApiKeyAdmin, ApiUserAdmin, OperatorAdmin
 from console.pages.policies import PolicyAdmin, RuleAdmin
 from console.pages.reshares import ReshareAdmin
@@ -27,6 +29,7 @@ __all__ = [
     "KeyShareAdmin",
     "MoveAdmin",
     "OperatorAdmin",
+    "PeerAdmin",
     "PolicyAdmin",
     "ProtocolSessionAdmin",
     "ReshareAdmin",
@@ -38,6 +41,7 @@ __all__ = [
 ]
 
 summaries.register(payment_summary)
+summaries.register(card_summary)
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

@@ -18,6 +18,7 @@ from keys.models import Operator
 from keys.sessions.relays import relay, resolve
 from node import queries
 from node.clock_check import read_offsets, wrong_clocks
+from peers.alarms import UNFINISHED, alarming_peers
 from relay.client import Message, RelayRefused, RelayUnavailable
 from reshare.services.reconcile import NotDurable, check_durability
 from vertex import liveness
@@ -154,6 +155,11 @@ def _people() -> Iterator[Fault]:
         )
 
 
+def _peers() -> Iterator[Fault]:
+    for peer in alarming_peers():
+        yield Fault(f"the peer {peer.name} {UNFINISHED}", "ask its operators why, or suspend it on the page Peers")
+
+
 def _keystore() -> Iterator[Fault]:
     try:
         call_command("keystore_check")
@@ -170,4 +176,5 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "processes": _processes,
     "address": _address,
     "people": _people,
+    "peers": _peers,
 }

@@ -6,9 +6,12 @@ class PeersConfig(AppConfig):
     verbose_name = "Peers"
 
     def ready(self) -> None:
+        from prometheus_client import REGISTRY
+
         from audit import names, peer_names, services
         from keys.policies import callers
         from peers import as_callers
+        from peers.alarms import PeerAlarmCollector
         from peers.names import PeerDirectory
         from peers.selectors import subject_names
         from peers.services.accepting import AcceptPeer
@@ -19,3 +22,4 @@ class PeersConfig(AppConfig):
         peer_names.register(PeerDirectory())
         services.register(AcceptPeer())
         services.register(ResumePeer())
+        REGISTRY.register(PeerAlarmCollector())

@@ -6,9 +6,8 @@ from collections.abc import Collection
 from django.db.models import QuerySet
 from django.db.models.functions import Lower
 
-from keys.models import Policy
+from keys.models import KeyShare, Policy
 from peers.models import Peer
-from peers.models.peers import UNFINISHED_ALARM
 from vertex.errors import ApiError
 
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
@@ -38,9 +37,16 @@ def policies_naming(name: str) -> QuerySet[Policy]:
     return Policy.objects.filter(callers__contains=[name]).order_by("name")
 
 
-def peers_leaving_unfinished() -> QuerySet[Peer]:
-    """Return the peers that begin signatures here and don't finish them. A suspended peer can begin none."""
-    return all_peers().filter(activity__unfinished__gte=UNFINISHED_ALARM, suspended_at=None)
+def keys_shared_with(peer: Peer, *, among: int) -> list[KeyShare]:
+    """Return the keys in use of which a peer holds a party, the newest first.
+
+    Search only the newest `among` keys, because no index finds keys by their parties.
+    """
+    in_use = KeyShare.objects.filter(state__in=(KeyShare.State.ACTIVE, KeyShare.State.RETIRING))
+    keys = list(in_use.only("name", "scheme", "created_at", "threshold", "parties").order_by("-created_at")[:among])
+    listed = {bytes.fromhex(party) for key in keys for party in key.parties}
+    held = {bytes(party).hex() for party in peer.parties.filter(party__in=listed).values_list("party", flat=True)}
+    return [key for key in keys if held.intersection(key.parties)]
 
 
 def subject_names(ids: Collection[str]) -> dict[str, str]:

@@ -25,6 +25,7 @@ from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import summary_of
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from node.health import CHECKS, readiness
+from peers.alarms import UNFINISHED, alarming_peers
 from reshare.models import Reshare
 from reshare.selectors import progress
 
@@ -79,6 +80,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "late": _late(),
         "reshares": _running(),
         "stopped": Stop.objects.first(),
+        "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
         "health": [(*PARTS[name], name not in failing) for name in CHECKS],
         "signed": _signed(),
         "keys": KeyShare.objects.filter(state__in=_IN_USE)[: _COUNTED + 1].count(),

@@ -9,6 +9,7 @@ SECTIONS: dict[str, dict[str, str]] = {
     "": {
         "audit.Decision": "Decisions",
         "keys.KeyShare": "Keys",
+        "peers.Peer": "Peers",
         "reshare.Reshare": "Reshares",
         "reshare.Move": "Moves",
         "audit.Deletion": "Old shares",

@@ -92,8 +92,8 @@ class AcceptPeer(DecisionKind):
     name = "peer"
     title = "Accept this card"
     meaning = (
-        "The vertex with this card can then ask for signatures under each policy whose callers name it, "
-        "and this vertex can invite it to sign."
+        "Call the other vertex's operators at a number that you know. Let them read the digits from their page Peers, "
+        "and reject the card if one digit differs. A peer can ask for signatures under each policy that names it."
     )
     done = "The card is accepted. The other vertex must accept this vertex's card too."
 
@@ -104,8 +104,8 @@ class AcceptPeer(DecisionKind):
         peer = _lock_and_check(name, card)
         if peer is not None and peer.card == card.text:
             raise ApiError("already_voted", "this card is accepted already")
-        statement: dict[str, Any] = {
-            "peer": peer.name if peer is not None else name,
+        facts: dict[str, Any] = {
+            "name": peer.name if peer is not None else name,
             "vertex_name": card.name,
             "digits": card.digits,
             "card": card.text,
@@ -113,16 +113,17 @@ class AcceptPeer(DecisionKind):
         if peer is not None:
             old = read_card(peer.card)
             policies = list(policies_naming(peer.name).values_list("name", flat=True))  # the new card inherits them
-            statement |= {"old_vertex_name": old.name, "old_digits": old.digits, "policies": policies}
-        return Question(statement, condition=COMPARED)
+            facts |= {"old_vertex_name": old.name, "old_digits": old.digits, "policies": policies}
+        return Question({"peer": facts}, condition=COMPARED)
 
     def carry_out(self, decision: Decision) -> None:
-        name, card = decision.statement["peer"], read_card(decision.statement["card"])
+        facts = decision.statement["peer"]
+        name, card = facts["name"], read_card(facts["card"])
         with recorded_last():
             peer = find_peer(name, lock=True)
             peer = _create(name, card) if peer is None else _replace_card(peer, card)
             peer_admitted.send(sender=Peer, peer=peer)
-            data = {"card": card.text, "digits": card.digits, "old_digits": decision.statement.get("old_digits")}
+            data = {"card": card.text, "digits": card.digits, "old_digits": facts.get("old_digits")}
             audit.record(action="peer.accepted", actor=decision.decided_by or "", subject=peer.actor, data=data)
 
 

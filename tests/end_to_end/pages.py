@@ -11,9 +11,11 @@ from tests.cluster.outside import Caller, Party, keygen, sign
 from tests.cluster.test_outcomes import reshared
 from tests.keys.console.test_payments import TO, TRANSFER
 from tests.keys.policies.test_ethereum import dynamic
+from tests.peers.made import new_keys
 
 WIDTHS = (390, 1360)
 HOOK = "hooks.example"
+PEER = "a-custodian"
 # Returns the values that a person must compare, but whose end is beyond the window's edge.
 CUT_OFF = """[...document.querySelectorAll(".vx-whole")]
     .filter(each => each.getBoundingClientRect().right > document.documentElement.clientWidth)
@@ -58,9 +60,17 @@ def fill(vertices: list[Vertex]) -> list[Party]:
     hook = first.admin.ok("POST /webhooks", {"url": f"https://{HOOK}/vertex"})
     first.admin.ok(f"POST /webhooks/{hook['webhook_id']}/test", {})
     first.admin.ok("GET /audit/head")
+    add_peer(first.admin)
     ask_move(payments)
     reshared(treasury, 3)
     return treasury
+
+
+def add_peer(admin: Caller) -> None:
+    """Give a vertex a suspended peer, which a policy names."""
+    admin.ok("POST /peers", {"name": PEER, "card": new_keys().card("A Custodian Ltd")})
+    admin.ok("POST /admin/policies/create-policy", {"name": "Custody", "callers": [PEER]})
+    admin.ok(f"POST /peers/{PEER}/suspend", {"reason": "Its host is being replaced"})
 
 
 def ask_move(parties: list[Party]) -> None:
@@ -99,6 +109,7 @@ class Walk:
         for name, url in list(self._pages(page)):
             page.goto(url)
             self._look(page, name)
+        self._paste_cards(page)
         context.close()
 
     @staticmethod
@@ -111,6 +122,22 @@ class Walk:
             page.locator(".vx-names input[type=text]").nth(number).fill(name)
         page.click("text=Store the names")
         expect(page.locator(".vx-parties", has_text="Custodian B")).to_be_visible()
+
+    def _paste_cards(self, page: Page) -> None:
+        """Look at a peer's page with its forms open, and at the decisions about a new and a replaced card."""
+        page.click("nav#menu >> text=Peers")
+        page.click(f"#result_list >> text={PEER}")
+        page.click("text=Remove this peer")
+        self._look(page, "peer")
+        page.click("a:has-text('Resume this peer')")
+        self._look(page, "peer-resume")
+        for name, heading in {"bank": "Accept bank as a new peer", PEER: "Replace the card"}.items():
+            page.click("nav#menu >> text=Peers")
+            page.fill("textarea[name=card]", new_keys().card("A Company Ltd"))
+            page.fill("input[name=name]", name)
+            page.click("button:has-text('Compare the digits')")
+            expect(page.locator("main h1")).to_contain_text(heading)
+            self._look(page, f"card-of-{name}")
 
     def _pages(self, page: Page) -> Iterator[tuple[str, str]]:
         """Yield the name and URL of each page in the menu.
@@ -126,7 +153,7 @@ class Walk:
             for part, selector in {"row": "#result_list tbody th a", "new": ".vx-tools a"}.items():
                 if page.locator(selector).count():
                     yield f"{name}-{part}", str(page.locator(selector).first.evaluate("a => a.href"))
-        page.goto(f"{self.vertex.url}/console/audit/decision/")
+        page.goto(f"{self.vertex.url}/console/audit/decision/?kind=call")
         payments = page.locator("#result_list a:has(.vx-summary)").evaluate_all("links => links.map(a => a.href)")
         assert len(payments) == 2
         yield from ((f"payment-{number}", url) for number, url in enumerate(payments))

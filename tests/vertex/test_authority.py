@@ -28,6 +28,7 @@ ONE_AT_THE_CONSOLE = {
     "keys.Stop changelist_view",
     "keys.WebhookDelivery retry",
     "keys.WebhookEndpoint remove",
+    "peers.Peer change_view",
     "reshare.Move change_view",
 }
 DECIDED_AT_THE_CONSOLE = {
@@ -38,6 +39,7 @@ DECIDED_AT_THE_CONSOLE = {
     "keys.KeyShare change_view",
     "keys.Operator enable",
     "keys.Operator remove_passkeys",
+    "peers.Peer changelist_view",
     "reshare.Reshare change_view",
 }
 AT_THE_CONSOLE = {"operator_groups", "remove_passkeys"}  # kinds of decisions that no route of the API proposes

@@ -1,0 +1,158 @@
+"""The console's pages of peers: their list with this vertex's card, and the page of each peer."""
+
+from contextlib import suppress
+from typing import Any
+
+from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
+from django.db.models import QuerySet
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+from django.urls import reverse
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
+from unfold.decorators import display
+
+from audit.searching import cleaned
+from audit.selectors import last_events
+from audit.services.people import PROPOSE
+from console.pages.cards import CardForm, large_digits
+from console.pages.decisions import decision_url, links
+from console.toolkit.admins import ReadOnlyAdmin
+from console.toolkit.decision_form import actor_of
+from console.toolkit.labels import badge
+from console.toolkit.sentences import names_for, sentence
+from keys.stopping import MAX_REASON
+from peers import selectors
+from peers.alarms import UNFINISHED
+from peers.cards import own_card, read_card
+from peers.models import Peer
+from peers.services.accepting import peer_request
+from peers.services.suspending import ResumePeer, peer_remove, peer_suspend
+from vertex.errors import ApiError
+
+_SHOWN = 20  # maximum number of keys, policies and events on a peer's page
+_SEARCHED = 500  # number of the newest keys in which a peer's page looks for its parties
+
+
+@admin.register(Peer)
+class PeerAdmin(ReadOnlyAdmin):
+    empty_text = "Send your card to the operators of another vertex, and accept theirs."
+    list_display = ["name", "state_badge", "last_contact", "done", "refused", "failed"]
+    list_after_template = "console/parts/cards.html"
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[Peer]:
+        return selectors.all_peers()
+
+    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        """Show the peers and this vertex's card. Lead an operator who has pasted a card to the decision about it."""
+        may_propose, form = request.user.has_perm(PROPOSE), CardForm(request.POST if request.method == "POST" else None)
+        if form.is_bound and not may_propose:
+            raise PermissionDenied
+        if form.is_valid() and (answer := self._request_decision(request, form)) is not None:
+            return answer
+        context: dict[str, Any] = {"card_form": form if may_propose else None}
+        with suppress(ApiError):  # no worker has made the card yet
+            card = own_card()
+            context |= {"card": card, "digits": large_digits(card.digits)}
+        return super().changelist_view(request, context)
+
+    @staticmethod
+    def _request_decision(request: HttpRequest, form: CardForm) -> HttpResponse | None:
+        """Return the redirect to the decision. If the card is refused, add the reason to the form, and return None."""
+        try:
+            decision = peer_request(
+                **{name: cleaned(text) for name, text in form.cleaned_data.items()}, actor=actor_of(request)
+            )
+        except ApiError as error:
+            field, _, text = error.message.partition(": ")
+            form.add_error(*((field, text) if field in form.fields else ("card", error.message)))
+            messages.error(request, "The card was refused. The form below has the reason.")
+            return None
+        if decision is None:
+            messages.success(request, "This card is accepted already.")
+            return HttpResponseRedirect(request.path)
+        return HttpResponseRedirect(decision_url(decision.kind, decision.subject))
+
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        peer = self.get_object(request, object_id)
+        if not self.has_view_permission(request, peer):
+            raise PermissionDenied
+        if peer is None:
+            raise Http404
+        if request.method != "POST":
+            return TemplateResponse(request, "console/peer.html", self._context(request, peer))
+        change = {"suspend": self._suspend, "remove": self._remove}.get(request.POST.get("change", ""))
+        if change is None or not request.user.has_perm(PROPOSE):
+            raise PermissionDenied
+        try:
+            return change(request, peer)
+        except ApiError as error:  # another operator has just removed the peer
+            raise Http404 from error
+
+    @staticmethod
+    def _suspend(request: HttpRequest, peer: Peer) -> HttpResponse:
+        reason = request.POST.get("reason", "").replace("\0", "")[:MAX_REASON]  # no reason may prevent a suspension
+        peer_suspend(name=peer.name, actor=actor_of(request), reason=reason)
+        messages.success(request, "The peer is suspended.")
+        return HttpResponseRedirect(request.path)
+
+    @staticmethod
+    def _remove(request: HttpRequest, peer: Peer) -> HttpResponse:
+        if cleaned(request.POST.get("name", "")).lower() != peer.name.lower():
+            messages.error(request, f"Nothing was removed. To confirm, type the peer's name: {peer.name}.")
+            return HttpResponseRedirect(request.path)
+        peer_remove(name=peer.name, actor=actor_of(request))
+        messages.success(request, f"The peer {peer.name} is removed.")
+        return HttpResponseRedirect(reverse("admin:peers_peer_changelist"))
+
+    def _context(self, request: HttpRequest, peer: Peer) -> dict[str, Any]:
+        card, events = read_card(peer.card), last_events(subjects=[peer.actor], limit=_SHOWN)
+        names = names_for(events)
+        return {
+            **self.admin_site.each_context(request),
+            "title": peer.name,
+            "opts": self.opts,
+            "media": self.media,
+            "original": peer,
+            "peer": peer,
+            "activity": peer.activity,
+            "state": self.state_badge(peer),
+            "alarm": UNFINISHED if peer.activity.leaves_unfinished else "",
+            "card": card,
+            "digits": large_digits(card.digits),
+            "letters": sorted((why.replace("_", " "), n) for why, n in peer.activity.letters_refused.items()),
+            "policies": selectors.policies_naming(peer.name)[: _SHOWN + 1],
+            "keys": selectors.keys_shared_with(peer, among=_SEARCHED)[: _SHOWN + 1],
+            "shown": _SHOWN,
+            "searched": _SEARCHED,
+            "history": [(event.time, sentence(event, names)) for event in events],
+            "names": names,
+            "may_propose": request.user.has_perm(PROPOSE),
+            "choices": links({ResumePeer.name: peer.actor}),
+        }
+
+    @display(description="state")
+    def state_badge(self, peer: Peer) -> SafeString:
+        marks = [badge("active" if peer.suspended_at is None else "suspended")]
+        marks += [badge("doesn't finish", "bad")] if peer.activity.leaves_unfinished else []
+        return format_html_join(" ", "{}", zip(marks))
+
+    @display(description="last contact (UTC)", ordering="activity__last_contact")
+    def last_contact(self, peer: Peer) -> SafeString | str:
+        time = peer.activity.last_contact
+        return format_html('<span class="vx-one-line">{}</span>', f"{time:%Y-%m-%d %H:%M:%S}") if time else "never"
+
+    @display(description="signatures done")
+    def done(self, peer: Peer) -> int:
+        return peer.activity.invited_done + peer.activity.asked_done
+
+    @display(description="refused")
+    def refused(self, peer: Peer) -> int:
+        return peer.activity.invited_refused + peer.activity.asked_refused
+
+    @display(description="failed")
+    def failed(self, peer: Peer) -> int:
+        return peer.activity.invited_failed + peer.activity.asked_failed
