@@ -11,7 +11,7 @@ import coincurve
 _PUBLIC_KEY = re.compile("(0[xX])?([0-9a-fA-F]{64}|[0-9a-fA-F]{66}|04[0-9a-fA-F]{128})")
 KEY_ID_SCHEMA = {
     "type": "string",
-    "anyOf": [{"format": "uuid"}, {"pattern": f"^{_PUBLIC_KEY.pattern}$"}],
+    "anyOf": [{"type": "string", "format": "uuid"}, {"type": "string", "pattern": f"^{_PUBLIC_KEY.pattern}$"}],
     "description": "A share's id, or the public key in hex.",
 }
 
