@@ -25,6 +25,17 @@ def refusal(status: int, err_type: str, **headers: str) -> httpx.Response:
     return httpx.Response(status, json={"err_type": err_type, "err_msg": f"it is {err_type}"}, headers=sent)
 
 
+def accepted() -> httpx.Response:
+    return httpx.Response(202, json={"operation_id": "O"})
+
+
+def operation(**fields: Any) -> httpx.Response:
+    """Return a vertex's answer about the operation of `accepted`, by default a pending one."""
+    time = "2026-11-25T12:00:00Z"
+    pending = {"operation_id": "O", "action": "sign", "state": "pending", "status": None, "result": None, "error": None}
+    return ok(pending | {"created_at": time, "finished_at": time if "state" in fields else None} | fields)
+
+
 @dataclass
 class Memory:
     """A vertex in memory that records its requests.

@@ -1,7 +1,7 @@
 """A client of Vertex. `Vertex` and `AsyncVertex` call one vertex, `Quorum` and `AsyncQuorum` several."""
 
 from vertex_client.compat.names import add_earlier_names as _add_earlier_names
-from vertex_client.errors import BadAnswer, MoveRejected, QuorumError, Unreachable, VertexError
+from vertex_client.errors import BadAnswer, MoveRejected, QuorumError, StillPending, Unreachable, VertexError
 from vertex_client.quorum import AsyncQuorum, Key, Progress, Quorum, Reshared, Share
 from vertex_client.routes.signing import ToSign
 from vertex_client.vertex import AsyncVertex, Vertex
@@ -18,6 +18,7 @@ __all__ = [
     "QuorumError",
     "Reshared",
     "Share",
+    "StillPending",
     "ToSign",
     "Unreachable",
     "Vertex",

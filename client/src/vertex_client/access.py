@@ -2,7 +2,6 @@
 
 import ipaddress
 import math
-import secrets
 import ssl
 from dataclasses import dataclass, field
 from os import PathLike
@@ -12,7 +11,7 @@ from typing import Any
 import httpx
 
 from vertex_client import arguments
-from vertex_client.calls import Call
+from vertex_client.calls import Call, new_idempotency_key
 from vertex_client.errors import BadAnswer
 from vertex_input.errors import InputError
 from vertex_input.files import read_text
@@ -89,7 +88,7 @@ class Access:
         if token := (self.admin_token or self.api_key) if call.as_admin else (self.api_key or self.admin_token):
             headers["Authorization"] = token
         if call.creates:
-            headers["Idempotency-Key"] = call.idempotency_key or secrets.token_urlsafe(18)
+            headers["Idempotency-Key"] = call.idempotency_key or new_idempotency_key()
         if call.prefer is not None:
             headers["Prefer"] = call.prefer
         return httpx.Request(

@@ -10,6 +10,7 @@ from numbers import Real
 from os import PathLike
 from pathlib import Path
 from typing import TypeVar
+from uuid import UUID
 
 from vertex_input import values
 from vertex_input.errors import InputError
@@ -17,6 +18,7 @@ from vertex_input.errors import InputError
 T = TypeVar("T")
 
 MAX_DIGITS = 18
+MAX_IDEMPOTENCY_KEY = 200  # characters
 MAX_SHOWN = 24  # characters of a wrong value that an error repeats; private keys and tokens are longer
 
 
@@ -51,6 +53,16 @@ def file(name: str, given: object) -> Path:
         raise InputError(f"{name} must be the name of a file")
     path = Path(given.strip() if isinstance(given, str) else given)
     return path.expanduser() if path.parts[:1] == ("~",) else path
+
+
+def idempotency_key(name: str, given: object) -> str | None:
+    """Return a trimmed Idempotency-Key, or None for None. Refuse an empty one, which would recognise no repetition."""
+    if given is None:
+        return None
+    key = str(given).strip() if isinstance(given, str | int | UUID) and not isinstance(given, bool) else ""
+    if not (0 < len(key) <= MAX_IDEMPOTENCY_KEY and key.isascii() and key.isprintable()):
+        raise InputError(f"{name} must be text of 1 to {MAX_IDEMPOTENCY_KEY} printable ASCII characters")
+    return key
 
 
 def listed(name: str, given: Iterable[T]) -> list[T]:

@@ -7,6 +7,7 @@ Each route of the API is a function that returns a `Call`. The decorator `Route`
 * On the class, `Vertex.key("K")` sends nothing and returns the `Call`.
 """
 
+import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
@@ -87,6 +88,11 @@ class Route(Generic[P, T]):
             return client.send(describe(*args, **kwargs))
 
         return update_wrapper(sent, self.describe)
+
+
+def new_idempotency_key() -> str:
+    """Return a random Idempotency-Key. It is hex, so that no command line takes it for an option."""
+    return secrets.token_hex(12)
 
 
 def path(*parts: str) -> str:

@@ -1,11 +1,11 @@
-"""The client's configuration: a TOML file, or the `cluster.json` that `vertex cluster` writes.
+"""The client's configuration: a TOML file, variables for one vertex, or the `cluster.json` of `vertex cluster`.
 
 The TOML file has a table for each vertex. It says where the tokens are, but doesn't contain them:
 
 [vertices.a]
 url = "https://a.example.org"
 token_env = "VERTEX_A_TOKEN"          # or token_file = "a.token", relative to this file
-admin_token_env = "VERTEX_A_ADMIN"    # or admin_token_file; for the commands users, confirm and abort
+admin_token_env = "VERTEX_A_ADMIN"    # or admin_token_file; for the commands users, peers, confirm and abort
 ca_file = "a.pem"                     # the vertex's certificate, if no public authority has signed it
 """
 
@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from vertex_client import arguments
+from vertex_client.answers import SCHEMES, Scheme
 from vertex_client.vertex import Vertex
 from vertex_input.errors import InputError
 from vertex_input.files import read_text, read_value
@@ -30,6 +31,7 @@ from vertex_input.values import unquoted
 FOLDER = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config")
 DEFAULT = FOLDER / "vertex-client.toml"
 CLUSTER_USER = "vertex-client"
+ONLY_VERTEX = "vertex"  # the name of the vertex in $VERTEX_CLIENT_URL
 FIELDS = frozenset(
     {"url", "token_env", "token_file", "admin_token_env", "admin_token_file", "allow_http", "timeout", "ca_file"}
 )
@@ -45,12 +47,14 @@ def load(file: Path | None = None, cluster: Path | None = None, new_tokens: bool
     """Return clients of the configured vertices, by name. Raises ConfigError.
 
     `cluster` is the folder of `vertex cluster`, or the file `cluster.json` in it. If `cluster` is None, a TOML file is
-    read: `file`, $VERTEX_CLIENT_CONFIG or ~/.config/vertex-client.toml. With `new_tokens`, the clients are for
-    creating users, so the API keys that the file names need not exist yet.
+    read: `file`, $VERTEX_CLIENT_CONFIG or ~/.config/vertex-client.toml. Instead of the last two, $VERTEX_CLIENT_URL
+    can name one vertex, with $VERTEX_CLIENT_TOKEN or $VERTEX_CLIENT_ADMIN_TOKEN. With `new_tokens`, the clients are
+    for creating users, so the API keys that the file names need not exist yet.
     """
     if cluster is not None:
-        cluster = _path("cluster", cluster)
-        return _of_cluster(cluster / "cluster.json" if cluster.is_dir() else cluster)
+        return _of_cluster(_cluster_file(cluster))
+    if url := _url_variable(file):
+        return {ONLY_VERTEX: _of_variables(url)}
     path = _config_path(file)
     vertices = {}
     for name, table in _tables(path).items():
@@ -61,6 +65,8 @@ def load(file: Path | None = None, cluster: Path | None = None, new_tokens: bool
 
 def token_files(file: Path | None = None) -> dict[str, Path]:
     """Return the `token_file` of each vertex that has one in the TOML file. Raises ConfigError."""
+    if _url_variable(file):
+        return {}
     path = _config_path(file)
     named = {name: table["token_file"] for name, table in _tables(path).items() if "token_file" in table}
     return {name: path.parent / _path("token_file", each) for name, each in named.items()}
@@ -84,14 +90,31 @@ def _config_path(file: Path | None) -> Path:
     return _path("the configuration", file or unquoted(os.environ.get("VERTEX_CLIENT_CONFIG", "")) or DEFAULT)
 
 
+def _url_variable(file: Path | None) -> str:
+    """Return $VERTEX_CLIENT_URL, or empty text if it is not set or the caller has named a file."""
+    url = "" if file else unquoted(os.environ.get("VERTEX_CLIENT_URL", ""))
+    if url and unquoted(os.environ.get("VERTEX_CLIENT_CONFIG", "")):
+        raise ConfigError("both VERTEX_CLIENT_URL and VERTEX_CLIENT_CONFIG are set: unset one of them")
+    return url
+
+
+def _of_variables(url: str) -> Vertex:
+    api_key, admin_token = os.environ.get("VERTEX_CLIENT_TOKEN"), os.environ.get("VERTEX_CLIENT_ADMIN_TOKEN")
+    if not unquoted(api_key or "") and (api_key is not None or not unquoted(admin_token or "")):
+        raise ConfigError("VERTEX_CLIENT_URL is set, but VERTEX_CLIENT_TOKEN is missing or empty: set it to an API key")
+    with _located("VERTEX_CLIENT_URL and its tokens: "):
+        return Vertex(url, api_key, admin_token)
+
+
 def _tables(path: Path) -> dict[str, dict[str, Any]]:
     """Read the TOML file, check the names of its fields, and return the table of each vertex."""
     try:
         data = tomllib.loads(read_text(path))
     except InputError as error:
-        advice = (
-            "" if os.path.isfile(path) else ". Name a file with --config, or a test cluster with --cluster .cluster"
+        ways = (
+            "a file with --config, or a test cluster with --cluster .cluster. VERTEX_CLIENT_URL names a single vertex"
         )
+        advice = "" if os.path.isfile(path) else f". Name {ways}"
         raise ConfigError(f"{error}{advice}") from None
     except tomllib.TOMLDecodeError as error:
         raise ConfigError(f"{path}: this is not TOML: {error}. Put text between straight single quotes") from None
@@ -195,15 +218,41 @@ def write_private(path: Path, text: str) -> None:
         raise ConfigError(f"{path}: {error.strerror}") from error
 
 
-def _of_cluster(path: Path) -> dict[str, Vertex]:
-    """Return clients of the vertices in a `cluster.json`, each with the admin token and a user's API key."""
+def example_of(cluster: Path) -> tuple[Vertex, dict[Scheme, str]] | None:
+    """Return a client for the owner of a cluster's example keys, and their public keys by scheme. Raises ConfigError.
+
+    The client calls the first vertex. Return None if the cluster has no example keys."""
+    path = _cluster_file(cluster)
+    with _describing(path):
+        described = json.loads(read_text(path))
+        first = described["vertices"][0]
+        if not (example := described.get("example")):
+            return None
+        public_keys = {scheme: str(example[scheme]) for scheme in SCHEMES}
+        return Vertex(first["url"], example["api_key"]), public_keys
+
+
+def _cluster_file(cluster: Path) -> Path:
+    cluster = _path("cluster", cluster)
+    return cluster / "cluster.json" if cluster.is_dir() else cluster
+
+
+@contextmanager
+def _describing(path: Path) -> Iterator[None]:
+    """Turn an error in reading a `cluster.json` into a ConfigError."""
     try:
-        described = json.loads(read_text(path))["vertices"]
-        found = {each["name"]: (each["url"], each["admin_token"]) for each in described}
+        yield
     except InputError as error:
         raise ConfigError(f"{error}. Start a cluster with `vertex cluster`") from error
-    except (ValueError, KeyError, TypeError) as error:
+    except (ValueError, LookupError, TypeError) as error:
         raise ConfigError(f"{path} does not describe a cluster: name the folder of `vertex cluster`") from error
+
+
+def _of_cluster(path: Path) -> dict[str, Vertex]:
+    """Return clients of the vertices in a `cluster.json`, each with the admin token and a user's API key."""
+    with _describing(path):
+        described = json.loads(read_text(path))["vertices"]
+        found = {each["name"]: (each["url"], each["admin_token"]) for each in described}
     return {name: Vertex(url, _cluster_user(path.parent, url, admin), admin) for name, (url, admin) in found.items()}
 
 

@@ -3,6 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from vertex_client.answers.common import PeerOutcome
+
 UNREACHABLE = "unreachable"
 BAD_ANSWER = "bad_answer"
 NOT_WAITED_FOR = "not_waited_for"
@@ -17,6 +19,8 @@ class VertexError(Exception):
     * `decision_id`: the id of the decision that operators must take first.
     * `digests`: hashes (hex) of messages for which another party may already have a signature. Repeat the call with
       exactly these messages, and sign no others in their place.
+    * `peers`: what each peer did, if a call without a room gave no signature.
+    * `idempotency_key`: the call's Idempotency-Key. If the answer was lost, repeat the call with it to get the outcome.
     """
 
     def __init__(
@@ -28,6 +32,7 @@ class VertexError(Exception):
         request_id: str | None = None,
         decision_id: str | None = None,
         digests: Sequence[str] = (),
+        peers: Sequence[PeerOutcome] = (),
     ) -> None:
         super().__init__(f"{err_type}: {err_msg}")
         self.err_type = err_type
@@ -36,6 +41,8 @@ class VertexError(Exception):
         self.request_id = request_id
         self.decision_id = decision_id
         self.digests = tuple(digests)
+        self.peers = tuple(peers)
+        self.idempotency_key: str | None = None
 
 
 class Unreachable(VertexError):
@@ -50,6 +57,17 @@ class BadAnswer(VertexError):
 
     def __init__(self, err_msg: str, status: int = 0) -> None:
         super().__init__(BAD_ANSWER, err_msg, status)
+
+
+class StillPending(TimeoutError):
+    """A call that goes on at the vertex after the client's wait for it has ended.
+
+    To wait again, repeat the same call with `idempotency_key`. Sign nothing in its place."""
+
+    def __init__(self, message: str, operation_id: str = "", idempotency_key: str | None = None) -> None:
+        super().__init__(message)
+        self.operation_id = operation_id
+        self.idempotency_key = idempotency_key
 
 
 class QuorumError(Exception):

@@ -14,7 +14,9 @@ from typing import Any, TypeVar
 import httpx
 
 from vertex_client import access as _access
+from vertex_client.answers import PeerOutcome
 from vertex_client.calls import Call
+from vertex_client.decoding import decode
 from vertex_client.errors import UNTRUSTED, BadAnswer, Unreachable, VertexError
 
 T = TypeVar("T")
@@ -41,6 +43,15 @@ def exchange(access: Access, call: Call[T]) -> Exchange[T]:
 
     After each request, pass the response or the httpx.TransportError to the generator's `send`."""
     request = access.request(call)
+    try:
+        return (yield from _attempts(access, call, request))
+    except VertexError as error:
+        error.idempotency_key = request.headers.get("Idempotency-Key")
+        raise
+
+
+def _attempts(access: Access, call: Call[T], request: httpx.Request) -> Exchange[T]:
+    """Send a request until its outcome is final. Each repetition has the same bytes and the same Idempotency-Key."""
     pause = FIRST_PAUSE
     for left in range(access.retries, -1, -1):
         outcome: httpx.Response | httpx.TransportError = yield request
@@ -122,4 +133,14 @@ def _refusal(access: Access, call: Call[Any], response: httpx.Response, data: An
         request_id=response.headers.get("X-Request-Id"),
         decision_id=body.get("decision_id"),
         digests=body.get("digests", ()),
+        peers=_peers(body),
     )
+
+
+def _peers(body: dict[str, Any]) -> tuple[PeerOutcome, ...]:
+    """Return the `peers` of an error. Ignore an unreadable list, because BadAnswer would hide `may_be_signed`."""
+    try:
+        peers: tuple[PeerOutcome, ...] = decode(tuple[PeerOutcome, ...], body.get("peers", ()), "peers")
+    except BadAnswer:
+        return ()
+    return peers

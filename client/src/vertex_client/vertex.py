@@ -14,9 +14,9 @@ from vertex_client.access import TIMEOUT, Access
 from vertex_client.answers import Begun, Operation, Page
 from vertex_client.calls import Asynchronous, Blocking, Call
 from vertex_client.decoding import read
-from vertex_client.errors import VertexError
-from vertex_client.exchange import Pause, exchange
+from vertex_client.exchange import Exchange, Pause, exchange
 from vertex_client.routes import Routes
+from vertex_client.waiting import has_ended, start_and_wait
 
 T = TypeVar("T")
 
@@ -59,13 +59,6 @@ def _following(call: Call[Page[T]], page: Page[T]) -> Call[Page[T]] | None:
     return None if page.next is None else replace(call, path=page.next, query={})  # `page.next` contains the query
 
 
-def _ended(operation: Operation) -> bool:
-    if operation.error is not None:
-        error = operation.error
-        raise VertexError(error.err_type, error.err_msg, operation.status or 0, digests=error.digests)
-    return operation.finished_at is not None
-
-
 class Vertex(_Client, Blocking):
     """A blocking client of a vertex. Any thread may call it. Close it, or use it in a `with`."""
 
@@ -84,7 +77,9 @@ class Vertex(_Client, Blocking):
 
     def send(self, call: Call[T]) -> T:
         """Send a call, such as `Vertex.create("ecdsa")`, and return its answer."""
-        steps = exchange(self.access, call)
+        return self._run(exchange(self.access, call))
+
+    def _run(self, steps: Exchange[T]) -> T:
         outcome: Any = None
         while True:
             try:
@@ -115,6 +110,14 @@ class Vertex(_Client, Blocking):
         """Start a call that runs a protocol, but don't wait for its end. `seconds` is the protocol's time limit."""
         return self.send(_begins(call, seconds))
 
+    def wait_for(self, call: Call[T], *, seconds: float, timeout: float | None = None) -> T:
+        """Start a call like `begin`, and return its answer once it has ended, for example after approvals.
+
+        The vertex ends the call after `seconds`. Raises VertexError if the call fails, and StillPending if it goes on
+        after `timeout`, by default a little more than `seconds`. The same call with the same Idempotency-Key resumes.
+        """
+        return self._run(start_and_wait(self.access, call, seconds, timeout))
+
     def wait_for_operation(self, operation_id: str, *, timeout: float = TIMEOUT) -> Operation:
         """Wait until an operation is done, and return it.
 
@@ -122,7 +125,7 @@ class Vertex(_Client, Blocking):
         """
         timeout = arguments.wait("timeout", timeout)
         deadline = time.monotonic() + timeout
-        while not _ended(operation := self.operation(operation_id)):
+        while not has_ended(operation := self.operation(operation_id)):
             if time.monotonic() > deadline:
                 raise TimeoutError(f"operation {operation_id} is not done after {timeout:.0f} s; wait for it again")
             time.sleep(POLL)
@@ -161,7 +164,9 @@ class AsyncVertex(_Client, Asynchronous):
 
     async def send(self, call: Call[T]) -> T:
         """Send a call, such as `AsyncVertex.create("ecdsa")`, and return its answer."""
-        steps = exchange(self.access, call)
+        return await self._run(exchange(self.access, call))
+
+    async def _run(self, steps: Exchange[T]) -> T:
         outcome: Any = None
         while True:
             try:
@@ -193,6 +198,14 @@ class AsyncVertex(_Client, Asynchronous):
         """Start a call that runs a protocol, but don't wait for its end. `seconds` is the protocol's time limit."""
         return await self.send(_begins(call, seconds))
 
+    async def wait_for(self, call: Call[T], *, seconds: float, timeout: float | None = None) -> T:
+        """Start a call like `begin`, and return its answer once it has ended, for example after approvals.
+
+        The vertex ends the call after `seconds`. Raises VertexError if the call fails, and StillPending if it goes on
+        after `timeout`, by default a little more than `seconds`. The same call with the same Idempotency-Key resumes.
+        """
+        return await self._run(start_and_wait(self.access, call, seconds, timeout))
+
     async def wait_for_operation(self, operation_id: str, *, timeout: float = TIMEOUT) -> Operation:
         """Wait until an operation is done, and return it.
 
@@ -200,7 +213,7 @@ class AsyncVertex(_Client, Asynchronous):
         """
         timeout = arguments.wait("timeout", timeout)
         deadline = time.monotonic() + timeout
-        while not _ended(operation := await self.operation(operation_id)):
+        while not has_ended(operation := await self.operation(operation_id)):
             if time.monotonic() > deadline:
                 raise TimeoutError(f"operation {operation_id} is not done after {timeout:.0f} s; wait for it again")
             await asyncio.sleep(POLL)

@@ -19,7 +19,7 @@ from vertex_client.answers.admin import (
     UserKeys,
     Version,
 )
-from vertex_client.answers.common import SCHEMES, Page, Problem, Scheme
+from vertex_client.answers.common import SCHEMES, Page, PeerOutcome, Problem, Scheme
 from vertex_client.answers.keys import (
     Agreed,
     Backup,
@@ -40,6 +40,7 @@ from vertex_client.answers.keys import (
     SchnorrSignature,
     Signature,
 )
+from vertex_client.answers.peers import Card, Counts, Peer, PeerChange, Peers
 from vertex_client.answers.policies import (
     Decision,
     Evaluation,
@@ -72,6 +73,8 @@ __all__ = [
     "ApiKey",
     "Backup",
     "Begun",
+    "Card",
+    "Counts",
     "Decision",
     "DecisionOption",
     "Delivery",
@@ -98,6 +101,10 @@ __all__ = [
     "Page",
     "PartyList",
     "PartyView",
+    "Peer",
+    "PeerChange",
+    "PeerOutcome",
+    "Peers",
     "Policies",
     "Policy",
     "PolicyChange",

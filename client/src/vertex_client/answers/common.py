@@ -8,6 +8,18 @@ T = TypeVar("T")
 Scheme = Literal["ecdsa", "ed25519", "bip340"]
 SCHEMES: tuple[Scheme, ...] = ("ecdsa", "ed25519", "bip340")
 
+_OUTCOMES = {
+    "ready": "was ready to sign",
+    "approval": "waits for the approval of its operators",
+    "refused": "refused",
+    "silent": "did not answer",
+    "failed": "failed",
+    "unreachable": "can't be reached through the relay",
+    "clock": "refused, because the two clocks differ",
+    "suspended": "is suspended",
+    "not_asked": "was not asked",
+}
+
 
 @dataclass(frozen=True)
 class Page(Generic[T]):
@@ -18,9 +30,29 @@ class Page(Generic[T]):
 
 
 @dataclass(frozen=True)
+class PeerOutcome:
+    """One peer's part in a call that gave no signature. `decision_id` names a decision at that peer.
+
+    `outcome` is `ready`, `approval`, `refused`, `silent`, `failed`, `unreachable`, `clock`, `suspended` or `not_asked`.
+    """
+
+    name: str
+    outcome: str
+    err_type: str | None = None
+    decision_id: str | None = None
+
+    def __str__(self) -> str:
+        detail = f"decision {self.decision_id}" if self.decision_id else self.err_type
+        text = f"{self.name} {_OUTCOMES.get(self.outcome, f'has the outcome {self.outcome}')}"
+        return f"{text} ({detail})" if detail else text
+
+
+@dataclass(frozen=True)
 class Problem:
-    """The error of a failed operation, or of one message in a batch."""
+    """The error of a failed operation, or of one message in a batch. `VertexError` explains the fields."""
 
     err_type: str
     err_msg: str
     digests: tuple[str, ...] = ()
+    decision_id: str | None = None
+    peers: tuple[PeerOutcome, ...] = ()

@@ -107,7 +107,9 @@ class Backup:
 
 @dataclass(frozen=True)
 class KeyShare:
-    """A share without its secret. `public_key`, `threshold` and `num_parties` are None before key generation."""
+    """A share without its secret. `public_key`, `threshold` and `num_parties` are None before key generation.
+
+    `party_names` has the names of the vertex and its peers, by keygen id. Other parties are absent from it."""
 
     key_id: str
     keygen_id: str
@@ -127,6 +129,7 @@ class KeyShare:
     activated_at: datetime | None
     erased_at: datetime | None
     name: str = ""
+    party_names: dict[str, str] = field(default_factory=dict, hash=False)
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,6 @@
 """Answers about policies, their rules, and the decisions of operators."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
@@ -39,12 +39,16 @@ class PolicyId(JsonDict):
 
 @dataclass(frozen=True)
 class Policy(PolicyId):
-    """A policy. `rules` are the ids of its rules."""
+    """A policy. `rules` are the ids of its rules. `create_policy` explains the other fields.
+
+    `callers` and `callers_sign_anything` are None if the vertex is too old to have peers."""
 
     name: str
     rules: tuple[str, ...]
     confirms_deletion: bool
     allows: tuple[str, ...] = ()
+    callers: tuple[str, ...] | None = None
+    callers_sign_anything: bool | None = None
 
 
 @dataclass(frozen=True)
@@ -95,6 +99,7 @@ class Decision(metaclass=AlsoDecisionOption):
     decided_by: str | None
     decided_at: datetime | None
     created_at: datetime
+    party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
 
 
 @dataclass(frozen=True)

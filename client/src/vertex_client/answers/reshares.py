@@ -1,6 +1,6 @@
 """Answers about reshares."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
 
@@ -84,6 +84,7 @@ class Reshare(ReshareLine):
     conflicts: tuple[tuple[str, ...], ...]
     waiting: str | None
     error: Any
+    party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
 
 
 @dataclass(frozen=True)
@@ -99,6 +100,7 @@ class MoveLine:
 
     * `vertices`: the digits that identify each vertex's key, and the API user there, by the vertex's name.
     * `decision_id`: None if the vertex refused all keys, so that operators have nothing to decide.
+    * `peer_names`: the names of the peers among `vertices`, by their names there.
     """
 
     move_id: str
@@ -107,6 +109,7 @@ class MoveLine:
     vertices: dict[str, str]
     created_at: datetime
     approved_at: datetime | None
+    peer_names: dict[str, str] = field(default_factory=dict, kw_only=True)
 
 
 @dataclass(frozen=True)
@@ -133,3 +136,4 @@ class Move(MoveLine):
 
     stages: dict[str, int]
     keys: tuple[MovedKey, ...]
+    party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare

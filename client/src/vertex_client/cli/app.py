@@ -10,7 +10,7 @@ from typing import Annotated
 
 import typer
 
-from vertex_client.cli import keys, reshares
+from vertex_client.cli import keys, peers, reshares, signing
 from vertex_client.cli.importing import import_key
 from vertex_client.cli.session import NameLists, session_of
 from vertex_client.cli.users import users_create
@@ -24,11 +24,12 @@ app = typer.Typer(
 )
 users = typer.Typer(help="Manage API users at the vertices (admin).", no_args_is_help=True)
 app.add_typer(users, name="users")
+app.add_typer(peers.app, name="peers")
 COMMANDS: tuple[Callable[..., None], ...] = (
     keys.keys,
     keys.keygen,
     keys.rename,
-    keys.sign,
+    signing.sign,
     reshares.refresh,
     reshares.reshare,
     reshares.move,
@@ -37,6 +38,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     reshares.confirm,
     reshares.abort,
     reshares.carry,
+    peers.card,
 )
 for command in COMMANDS:
     app.command(cls=NameLists)(command)

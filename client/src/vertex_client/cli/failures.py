@@ -1,12 +1,14 @@
 """Error messages with advice, and the exit codes."""
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 import typer
 from rich.console import Console
 
+from vertex_client.arguments import printable
+from vertex_client.calls import without_none
 from vertex_client.config import ConfigError
 from vertex_client.errors import (
     BAD_ANSWER,
@@ -47,7 +49,17 @@ NEXT_STEPS = {
     "share_erased": "the key has newer shares: vertex-client keys",
     "share_superseded": "the key has newer shares: vertex-client keys",
     "too_many_requests": "wait a little, then repeat the command",
-    "you_have_to_be_admin": "name the vertex's admin token in the configuration: admin_token_env or admin_token_file",
+    "you_have_to_be_admin": "name the admin token: admin_token_env, admin_token_file or VERTEX_CLIENT_ADMIN_TOKEN",
+}
+# What to do about a peer with this outcome.
+PEER_STEPS = {
+    "approval": "ask them to decide in their console",
+    "refused": "ask its operators for the reason, and whether the key's policy lists this vertex in callers",
+    "silent": "ask its operators whether it runs, and whether they have accepted this vertex's card",
+    "failed": "repeat the command, or choose other peers with --signer",
+    "unreachable": "check that the relay runs, and that the peer has accepted this vertex's card",
+    "clock": "correct the clocks of both vertices",
+    "suspended": "two operators can resume it: vertex-client peers resume NAME",
 }
 
 
@@ -58,13 +70,35 @@ def failure_data(error: VertexError) -> dict[str, object]:
         data["decision_id"] = error.decision_id
     if error.digests:
         data["digests"] = list(error.digests)
+    if error.peers:
+        data["peers"] = [without_none(**vars(peer)) for peer in error.peers]
     return data
+
+
+def error_console() -> Console:
+    """Return a console for standard error, which prints text as it is."""
+    return Console(stderr=True, soft_wrap=True, highlight=False, markup=False, emoji=False)
+
+
+def print_failure(error: VertexError, steps: Sequence[str], as_json: bool) -> None:
+    """Print the failure of a call to one vertex: the error, each peer with advice, and the next steps."""
+    console = error_console()
+    if as_json:
+        data = failure_data(error) | without_none(idempotency_key=error.idempotency_key)
+        console.print(json.dumps({"failures": {"": data}}))
+        return
+    console.print(printable(str(error)))
+    for peer in error.peers:
+        step = PEER_STEPS.get(peer.outcome)
+        console.print(printable(f"  {peer}: {step}" if step else f"  {peer}"))
+    for step in steps:
+        console.print(printable(f"→ {step}"))
 
 
 @contextmanager
 def report_failures(as_json: bool) -> Iterator[None]:
     """Print errors of the `with` block to standard error, and exit with the code for the error."""
-    console = Console(stderr=True, soft_wrap=True, highlight=False, markup=False)
+    console = error_console()
     try:
         yield
     except MoveRejected as error:

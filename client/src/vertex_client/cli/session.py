@@ -82,7 +82,8 @@ class Session:
                 typer.echo(f"{name} is left out, and any share there stays as it is: {error}", err=True)
 
 
-def _seconds(text: str) -> float:
+def parse_seconds(text: str) -> float:
+    """Return the seconds in an option such as `90` or `2min`."""
     try:
         return arguments.wait("it", float(text) if re.fullmatch(r"inf|[+-]?\.?\d+\.?\d*(e[+-]?\d+)?", text) else text)
     except ValueError as error:
@@ -107,7 +108,7 @@ By = Annotated[str | None, typer.Option(help="The vertices that sign: a b, or a,
 Reason = Annotated[str | None, typer.Option(help="The reason, for the event log")]
 Watch = Annotated[bool, typer.Option(help="Show the progress until the reshare is complete")]
 Seconds = Annotated[
-    float | None, typer.Option(help="Stop watching after this time: 90, or 2min", parser=_seconds, metavar="TIME")
+    float | None, typer.Option(help="Stop watching after this time: 90, or 2min", parser=parse_seconds, metavar="TIME")
 ]
 
 
@@ -122,6 +123,19 @@ def split_names(quorum: Quorum, words: Sequence[str] | str) -> list[str]:
     if not found:
         raise ValueError(f"a list of vertices is empty: name some of {', '.join(quorum.vertices)}")
     return found
+
+
+def one_vertex(quorum: Quorum, option: str, typed: str | None) -> str:
+    """Return the name in an option that takes one vertex, by default that of the only vertex. Raises ValueError."""
+    known = ", ".join(quorum.vertices)
+    if typed is None and len(quorum.vertices) > 1:
+        raise ValueError(f"there are several vertices: name one of {known} with {option}")
+    name, *others = list(quorum.vertices) if typed is None else split_names(quorum, typed)
+    if others:
+        raise ValueError(f"{option} takes one vertex: name one of {known}")
+    if name not in quorum.vertices:
+        raise ValueError(f"there is no vertex {arguments.shown(name)}; there are {known}")
+    return name
 
 
 def one_of(what: str, typed: str, names: Collection[str]) -> str:

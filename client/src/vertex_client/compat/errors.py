@@ -11,3 +11,11 @@ class TooFewSigners(QuorumError, ValueError):
     def __init__(self, message: str, failures: Mapping[str, VertexError] | None = None) -> None:
         super().__init__("sign", failures or {})
         self.args = ("; ".join([message, *(f"{name}: {error}" for name, error in self.failures.items())]),)
+
+
+class EmptyRoom(VertexError, ValueError):
+    """A `room_uuid` that is None or empty. The client raises the error with which earlier vertices refused it."""
+
+    def __init__(self) -> None:
+        advice = "name the room, or leave out the argument to sign through one vertex"
+        super().__init__("bad_request_params", f"room_uuid is None or empty: {advice}", 400)

@@ -4,10 +4,11 @@ One vertex's report of a party's step is enough, because the vertex has verified
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from vertex_client.answers import PartyView, Reshare
+from vertex_client.arguments import printable
 from vertex_client.errors import VertexError
 
 # States of a reshare in their order. If vertices report different states, the latest in this order counts.
@@ -19,7 +20,7 @@ ENDED = frozenset({"failed", "aborted", "superseded"})
 class PartyProgress:
     """One party's progress in a reshare.
 
-    * `vertex` is None if the party's vertex did not answer.
+    * `vertex` is None if the party's vertex did not answer. `peer` is then its name at another vertex, if it has one.
     * `knows` is True once the party knows that the reshare is complete.
     * A step is None if the party doesn't have to take it. For example, joining parties don't vote.
     """
@@ -31,11 +32,12 @@ class PartyProgress:
     vote: Literal["confirmed", "aborted"] | None
     deleted: bool | None
     knows: bool | None
+    peer: str | None = None
 
     @property
     def name(self) -> str:
-        """The name of the party's vertex, or the end of its keygen id if the vertex did not answer."""
-        return self.vertex or f"…{self.keygen_id[-8:]}"
+        """The name of the party's vertex, or the end of its keygen id if no name is known."""
+        return self.vertex or self.peer or f"…{self.keygen_id[-8:]}"
 
 
 @dataclass(frozen=True)
@@ -55,7 +57,12 @@ class Progress:
             for party in view.parties:
                 reports.setdefault(party.keygen_id, []).append(party)
         here = {party.keygen_id: name for name, view in views.items() for party in view.parties if party.here}
-        parties = tuple(_party(keygen_id, here.get(keygen_id), each) for keygen_id, each in sorted(reports.items()))
+        named = (each for view in views.values() for each in view.party_names.items())
+        peers = {keygen_id: printable(name) for keygen_id, name in named if keygen_id not in here}
+        parties = tuple(
+            replace(_party(keygen_id, here.get(keygen_id), each), peer=peers.get(keygen_id))
+            for keygen_id, each in sorted(reports.items())
+        )
         return cls(rid, views, failures, tuple(sorted(parties, key=lambda party: party.name)))
 
     @property

@@ -77,12 +77,16 @@ class PolicyRoutes:
         *,
         confirms_deletion: bool | None = None,
         allows: Sequence[str] | None = None,
+        callers: Sequence[str] | None = None,
+        callers_sign_anything: bool | None = None,
     ) -> Call[PolicyId]:
         """Create a policy from the ids of its `rules`. Calls must pass all of them.
 
         * `allows`: any of `export`, `backup` and `reshare`. If the policy has rules about signatures, the vertex
           refuses exports and backups that are not listed here. Unlisted reshares need the approval of operators.
         * `confirms_deletion`: after a reshare, the old share is deleted without an operator's confirmation.
+        * `callers`: the peers that may ask for signatures. The policy then needs a rule that judges what is signed.
+        * `callers_sign_anything`: waive that rule. Use it only if one company runs all vertices.
         """
         return _post(
             "create-policy",
@@ -91,6 +95,8 @@ class PolicyRoutes:
             rules=_listed("rules", rules),
             confirms_deletion=confirms_deletion,
             allows=_listed("allows", allows),
+            callers=_listed("callers", callers),
+            callers_sign_anything=callers_sign_anything,
         )
 
     @Route
@@ -115,13 +121,18 @@ class PolicyRoutes:
 
     @Route
     def remove_grants_from_policy(self, policy_id: str) -> Call[None]:
-        """Remove the permissions `allows` and `confirms_deletion` from a policy."""
+        """Remove the permissions `allows`, `callers` and `confirms_deletion` from a policy."""
         return _post("remove-grants-from-policy", read_nothing, policy_id=policy_id)
 
     @Route
-    def attach_policy_to_key(self, policy_id: str, key_id: str) -> Call[PolicyChange]:
-        """Attach a policy to a key. Calls with the key must pass this policy and the default policy of its user."""
-        return _post("attach-policy-to-key", read(PolicyChange), policy_id=policy_id, key_id=key_id)
+    def attach_policy_to_key(
+        self, policy_id: str, key_id: str, *, callers_sign_anything: bool | None = None
+    ) -> Call[PolicyChange]:
+        """Attach a policy to a key. Calls with the key must pass this policy and the default policy of its user.
+
+        `callers_sign_anything` confirms the policy's waiver, which a vertex with two operators requires."""
+        fields = {"policy_id": policy_id, "key_id": key_id, "callers_sign_anything": callers_sign_anything}
+        return _post("attach-policy-to-key", read(PolicyChange), **fields)
 
     @Route
     def attach_received_policy(self, key_id: str) -> Call[PolicyId]:
@@ -134,9 +145,13 @@ class PolicyRoutes:
         return _post("detach-policy-from-key", read(PolicyChange), key_id=key_id)
 
     @Route
-    def set_default_user_policy(self, user_id: str, policy_id: str | None) -> Call[PolicyChange]:
-        """Set a user's default policy. Calls with any of the user's keys must pass it. None removes the policy."""
-        body = {"user_id": user_id, "policy_id": policy_id}
+    def set_default_user_policy(
+        self, user_id: str, policy_id: str | None, *, callers_sign_anything: bool | None = None
+    ) -> Call[PolicyChange]:
+        """Set a user's default policy. Calls with any of the user's keys must pass it. None removes the policy.
+
+        `callers_sign_anything` confirms the policy's waiver, as in `attach_policy_to_key`."""
+        body = {"user_id": user_id, "policy_id": policy_id} | without_none(callers_sign_anything=callers_sign_anything)
         return Call("POST", "/admin/policies/set-default-user-policy", read(PolicyChange), body, as_admin=True)
 
     @Route

@@ -1,7 +1,7 @@
 """Routes for signatures, batches of them, and derived public keys. Messages are bytes; the client sends them as hex."""
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from typing import Any, Literal, TypeVar
 
 from vertex_client import arguments
@@ -14,45 +14,73 @@ from vertex_client.answers import (
     SchnorrSignature,
 )
 from vertex_client.calls import Call, Route, path, without_none
+from vertex_client.compat.errors import EmptyRoom
 from vertex_client.decoding import decode, read
 from vertex_client.errors import BadAnswer
+from vertex_input.errors import InputError
 
 S = TypeVar("S")
 HashAlgo = Literal["sha256", "keccak256", "sha256d", "none"]
 HASH_ALGOS: tuple[HashAlgo, ...] = ("sha256", "keccak256", "sha256d", "none")
 Path = Sequence[int] | str  # a non-hardened derivation path: [0, 1] or "m/0/1"
+# The `room_uuid` of a request that leaves it out. It is not None, because a program can pass None by mistake.
+NO_ROOM = "(no room)"
 
 
 @dataclass(frozen=True)
 class ToSign:
-    """A message to sign, and the share that signs it.
+    """A message to sign, and the key that signs it. `key_id` is the id of a share, or the public key.
+
+    Leave out `room_uuid` to sign through one vertex, which asks its peers: those in `signers`, or any. With a room,
+    every signer must be called.
 
     `room_size` is the number of signers. `hash_algo` is for ECDSA only. `tweak` is for BIP340 only: the root of a
     taproot script tree, or b"" without one."""
 
     key_id: str
     msg: bytes
-    room_uuid: str
+    room_uuid: str = NO_ROOM
     hash_algo: HashAlgo | None = None
     derivation_path: Path | None = None
     tweak: bytes | None = None
     extra_data: bytes | None = None
     relay_address: str | None = None
     room_size: int | None = None
+    signers: Sequence[str] | None = field(default=None, kw_only=True)
 
     def body(self) -> dict[str, Any]:
-        """Return the request's body."""
+        """Return the request's body. Raises ValueError if it is unclear whether the request has a room."""
         return without_none(
             key_id=self.key_id,
             msg=arguments.to_hex("msg", self.msg),
-            room_uuid=self.room_uuid,
+            room_uuid=self._room(),
             room_size=self.room_size,
             hash_algo=self.hash_algo,
             derivation_path=None if self.derivation_path is None else _steps(self.derivation_path),
             tweak=None if self.tweak is None else arguments.to_hex("tweak", self.tweak),
             extra_data=None if self.extra_data is None else arguments.to_hex("extra_data", self.extra_data),
             relay_address=self.relay_address,
+            signers=_signers(self.signers),
         )
+
+    def _room(self) -> str | None:
+        if self.room_uuid == NO_ROOM:
+            if self.room_size is not None:
+                raise InputError("room_size needs a room_uuid: add one, or leave out both to sign through one vertex")
+            return None
+        if self.room_uuid is None or not str(self.room_uuid).strip():
+            raise EmptyRoom
+        if self.signers is not None:
+            raise InputError("signers is only for a request without a room: leave out signers or room_uuid")
+        return self.room_uuid
+
+
+def _signers(names: Sequence[str] | None) -> list[str] | None:
+    if names is None:
+        return None
+    if not (listed := arguments.listed("signers", names)):
+        raise InputError("signers names no peer: name those that sign, or pass None for any")
+    return listed
 
 
 def _steps(derivation_path: Path) -> str | list[int]:
@@ -86,40 +114,56 @@ def _batch(kind: type[S]) -> Callable[[Any], tuple[S | Problem, ...]]:
     return items
 
 
-def _requests(requests: Sequence[ToSign]) -> Mapping[str, Any]:
-    return {"sign_requests": [request.body() for request in requests]}
+def _call(route: str, read_answer: Callable[[Any], S], body: dict[str, Any], idempotency_key: str | None) -> Call[S]:
+    key = arguments.idempotency_key("idempotency_key", idempotency_key)
+    return Call("POST", route, read_answer, body, creates=True, idempotency_key=key)
 
 
 class SigningRoutes:
-    """Signatures and derived public keys. To sign, all signers must call at the same time and name the same room."""
+    """Signatures and derived public keys. A repeated call with the same `idempotency_key` gets the first one's outcome.
+
+    By default each call has a random one, with which the client repeats it after a broken connection."""
 
     @Route
-    def sign(self, scheme: Scheme, request: ToSign) -> Call[EcdsaSignature | SchnorrSignature]:
-        """Sign together with the other signers. Each of them must make this call."""
-        return Call("POST", path(scheme, "sign"), read(signature_of(scheme)), request.body(), creates=True)
+    def sign(
+        self, scheme: Scheme, request: ToSign, *, idempotency_key: str | None = None
+    ) -> Call[EcdsaSignature | SchnorrSignature]:
+        """Sign through this vertex, which asks its peers. If the request has a room, each signer must be called."""
+        return _call(path(scheme, "sign"), read(signature_of(scheme)), request.body(), idempotency_key)
 
     @Route
-    def sign_ecdsa(self, request: ToSign) -> Call[EcdsaSignature]:
+    def sign_ecdsa(self, request: ToSign, *, idempotency_key: str | None = None) -> Call[EcdsaSignature]:
         """Sign with an ECDSA key, like `sign`, but with a more precise return type."""
-        return Call("POST", "/ecdsa/sign", read(EcdsaSignature), request.body(), creates=True)
+        return _call("/ecdsa/sign", read(EcdsaSignature), request.body(), idempotency_key)
 
     @Route
-    def sign_ed25519(self, request: ToSign) -> Call[SchnorrSignature]:
+    def sign_ed25519(self, request: ToSign, *, idempotency_key: str | None = None) -> Call[SchnorrSignature]:
         """Sign with an Ed25519 key, like `sign`, but with a more precise return type."""
-        return Call("POST", "/ed25519/sign", read(SchnorrSignature), request.body(), creates=True)
+        return _call("/ed25519/sign", read(SchnorrSignature), request.body(), idempotency_key)
 
     @Route
-    def sign_bip340(self, request: ToSign) -> Call[SchnorrSignature]:
+    def sign_bip340(self, request: ToSign, *, idempotency_key: str | None = None) -> Call[SchnorrSignature]:
         """Sign with a BIP340 key, like `sign`, but with a more precise return type."""
-        return Call("POST", "/bip340/sign", read(SchnorrSignature), request.body(), creates=True)
+        return _call("/bip340/sign", read(SchnorrSignature), request.body(), idempotency_key)
 
     @Route
     def batch_sign(
-        self, scheme: Scheme, requests: Sequence[ToSign]
+        self,
+        scheme: Scheme,
+        requests: Sequence[ToSign],
+        *,
+        signers: Sequence[str] | None = None,
+        idempotency_key: str | None = None,
     ) -> Call[tuple[EcdsaSignature | SchnorrSignature | Problem, ...]]:
-        """Sign several messages, in one room or several. Returns a signature or an error for each, in order."""
+        """Sign several messages, with rooms or without. Returns a signature or an error for each, in order.
+
+        `signers` names the peers that sign all requests, which then must have no room."""
         kind: Any = signature_of(scheme)
-        return Call("POST", path(scheme, "batch-sign"), _batch(kind), _requests(requests), creates=True)
+        bodies = [request.body() for request in requests]
+        if signers is not None and any("room_uuid" in each for each in bodies):
+            raise InputError("signers is only for requests without a room: leave out signers or room_uuid")
+        body = without_none(sign_requests=bodies, signers=_signers(signers))
+        return _call(path(scheme, "batch-sign"), _batch(kind), body, idempotency_key)
 
     @Route
     def derive_ecdsa(self, key_id: str, derivation_path: Path) -> Call[EcdsaPublicKey]:

@@ -1,0 +1,60 @@
+"""Answers about the vertex's card and its peers."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Literal
+
+
+@dataclass(frozen=True)
+class Card:
+    """The line of text by which a vertex introduces itself. Operators compare its `digits` over another channel."""
+
+    card: str
+    name: str
+    digits: str
+
+
+@dataclass(frozen=True)
+class Counts:
+    """Numbers of requests for a signature, by outcome."""
+
+    done: int
+    refused: int
+    failed: int
+
+
+@dataclass(frozen=True)
+class Peer:
+    """A vertex whose card the operators have accepted. `name` is their choice, `vertex_name` is on the card.
+
+    * `invited` counts this vertex's requests to the peer, and `asked` the peer's requests to this vertex.
+    * `letters_refused`: the numbers of refused letters, by reason.
+    * `leaves_unfinished`: the peer has lately begun many more signatures than it has finished.
+    """
+
+    name: str
+    vertex_name: str
+    digits: str
+    card: str
+    state: Literal["active", "suspended"] | str
+    created_at: datetime
+    last_contact: datetime | None
+    invited: Counts
+    asked: Counts
+    letters_refused: dict[str, int]
+    leaves_unfinished: bool
+
+
+@dataclass(frozen=True)
+class Peers:
+    """All peers of a vertex."""
+
+    results: tuple[Peer, ...]
+
+
+@dataclass(frozen=True)
+class PeerChange:
+    """The answer to a change that takes two operators: the changed `peer`, or the decision that waits for approval."""
+
+    peer: Peer | None = None
+    decision_id: str | None = None

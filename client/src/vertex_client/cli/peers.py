@@ -1,0 +1,141 @@
+"""The commands that show a vertex's card, and that list and change its peers."""
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from datetime import UTC
+from typing import Annotated
+
+import typer
+from rich.table import Table
+from rich.text import Text
+
+from vertex_client.answers import Counts, Peer, PeerChange
+from vertex_client.arguments import printable
+from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
+from vertex_client.cli.session import NameLists, Reason, Session, one_vertex
+from vertex_client.cli.show import as_json
+from vertex_client.errors import VertexError
+from vertex_client.vertex import Vertex
+
+app = typer.Typer(help="List and change the peers of a vertex.", no_args_is_help=True)
+
+AtOne = Annotated[str | None, typer.Option(help="The vertex to call, if there are several")]
+Name = Annotated[str, typer.Argument(help="The peer's name at this vertex")]
+STEPS = NEXT_STEPS | {
+    "not_found": "check the name with `vertex-client peers list`. If that fails too, the vertex is too old for peers",
+    "unreachable": "start the vertex or correct its url, then see `vertex-client peers list`",
+}
+
+
+@contextmanager
+def _vertex(session: Session, at: str | None) -> Iterator[Vertex]:
+    """Yield the client of the chosen vertex. If the `with` block fails, print the error and exit."""
+    with session.quorum() as quorum:
+        try:
+            yield quorum.vertices[one_vertex(quorum, "--at", at)]
+        except VertexError as error:
+            print_failure(error, [STEPS[error.err_type]] if error.err_type in STEPS else [], session.json)
+            raise typer.Exit(FAILED) from error
+
+
+def card(context: typer.Context, at: AtOne = None) -> None:
+    """Show a vertex's card, and the digits that the other operators compare over another channel."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        own = vertex.card()
+        session.line(as_json(own) if session.json else f"{printable(own.card)}\ndigits {printable(own.digits)}")
+
+
+@app.command("list", cls=NameLists)
+def list_peers(context: typer.Context, at: AtOne = None) -> None:
+    """List the peers, with their last contact and their signatures."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        peers = vertex.peers().results
+        if session.json:
+            session.line(as_json(peers))
+        elif peers:
+            session.console.print(_table(peers))
+        else:
+            session.line("no peers yet: accept a card with `vertex-client peers accept NAME CARD --digits DIGITS`")
+
+
+@app.command(cls=NameLists)
+def accept(
+    context: typer.Context,
+    name: Annotated[str, typer.Argument(help="A name of your choice for the peer")],
+    card: Annotated[str, typer.Argument(help="The peer's card, which begins vertex-card:")],
+    digits: Annotated[
+        str | None, typer.Option(help="The 30 digits that the peer's operators gave you over another channel")
+    ] = None,
+    at: AtOne = None,
+) -> None:
+    """Accept a card, or replace the card of a peer (admin, two operators)."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        if digits is not None and not digits.strip():
+            raise ValueError("--digits is empty: give the 30 digits that the peer's operators see")
+        _print_change(session, vertex.accept_peer(name, card, digits=digits))
+
+
+@app.command(cls=NameLists)
+def suspend(context: typer.Context, name: Name, at: AtOne = None, reason: Reason = None) -> None:
+    """Suspend a peer, and end its open requests (admin)."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        _print_change(session, PeerChange(vertex.suspend_peer(name, reason=reason)))
+
+
+@app.command(cls=NameLists)
+def resume(context: typer.Context, name: Name, at: AtOne = None, reason: Reason = None) -> None:
+    """End the suspension of a peer (admin, two operators)."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        _print_change(session, vertex.resume_peer(name, reason=reason))
+
+
+@app.command(cls=NameLists)
+def remove(
+    context: typer.Context,
+    name: Name,
+    at: AtOne = None,
+    yes: Annotated[bool, typer.Option("--yes", help="Don't ask")] = False,
+) -> None:
+    """Remove a peer, and end its open requests (admin). Keys stay."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        if not yes:
+            found = printable(vertex.peer(name).name)
+            typer.confirm(f"Remove {found}? To accept it again takes its card and two operators.", abort=True, err=True)
+        vertex.remove_peer(name)
+        session.line("{}" if session.json else f"{printable(name)} is removed")
+
+
+def _print_change(session: Session, change: PeerChange) -> None:
+    if session.json:
+        session.line(as_json(change))
+    elif change.peer is None:
+        session.line(printable(f"another operator must approve decision {change.decision_id} in the console"))
+    else:
+        session.line(printable(f"{change.peer.name} is {change.peer.state}; its digits are {change.peer.digits}"))
+
+
+def _table(peers: Iterable[Peer]) -> Table:
+    columns = ("name", "state", "digits", "last contact (UTC)", "invited", "asked", "letters refused")
+    table = Table(*columns, box=None, header_style="dim")
+    for peer in peers:
+        cells = (
+            peer.name,
+            peer.state + (", leaves signatures unfinished" if peer.leaves_unfinished else ""),
+            peer.digits,
+            "never" if peer.last_contact is None else f"{peer.last_contact.astimezone(UTC):%Y-%m-%d %H:%M}",
+            _counts(peer.invited),
+            _counts(peer.asked),
+            ", ".join(f"{count} {reason}" for reason, count in peer.letters_refused.items()),
+        )
+        table.add_row(*(Text(printable(cell), overflow="fold") for cell in cells))
+    return table
+
+
+def _counts(counts: Counts) -> str:
+    return f"{counts.done} done, {counts.refused} refused, {counts.failed} failed"

@@ -1,0 +1,120 @@
+"""The command `sign`: its options, and the choice between one vertex and a room."""
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Annotated, Any, cast
+
+import typer
+
+from vertex_client import arguments
+from vertex_client.answers import Signature
+from vertex_client.cli import through as one
+from vertex_client.cli.session import NAMES, By, Session, one_of, parse_seconds, split_names
+from vertex_client.cli.show import as_json
+from vertex_client.quorum import Quorum
+from vertex_client.routes.signing import HASH_ALGOS, HashAlgo
+from vertex_input.errors import InputError
+from vertex_input.files import read_bytes
+
+MAX_MESSAGE = 65_536  # bytes that a vertex signs with Ed25519 and BIP340
+MAX_ECDSA_FILE = 16 << 20  # bytes; a vertex's VERTEX_MAX_BODY may allow less
+TWEAK_BYTES = 32
+
+
+def sign(
+    context: typer.Context,
+    public_key: Annotated[
+        str, typer.Argument(help="The public key, or its first digits. Through one vertex also the key's id")
+    ],
+    *,
+    message: Annotated[str | None, typer.Option(help="The message as text")] = None,
+    hex: Annotated[str | None, typer.Option(help="The message in hex")] = None,
+    file: Annotated[Path | None, typer.Option(help="The message in a file, byte for byte")] = None,
+    by: By = None,
+    hash: Annotated[str | None, typer.Option(help=f"For ECDSA: {' | '.join(HASH_ALGOS)}. By default sha256")] = None,
+    path: Annotated[str | None, typer.Option(help="The path of a derived key, such as m/0/1")] = None,
+    tweak: Annotated[str | None, typer.Option(help="For BIP340: the taproot tweak, 32 bytes in hex or empty")] = None,
+    through: Annotated[str | None, typer.Option(help="Call only this vertex, which asks its peers")] = None,
+    signer: Annotated[
+        list[str] | None, typer.Option(help="The peers that sign, by default any: b c, or b,c", metavar=NAMES)
+    ] = None,
+    wait: Annotated[
+        float | None, typer.Option(help="Wait this long for approvals: 90, or 2h", parser=parse_seconds, metavar="TIME")
+    ] = None,
+    idempotency_key: Annotated[
+        str | None, typer.Option(help="A name for this call. A repetition with it gets the same outcome")
+    ] = None,
+) -> None:
+    """Sign a message. A single vertex asks its peers. Of several, as many are called as the key needs."""
+    session: Session = context.obj
+
+    def fields(scheme: str) -> dict[str, Any]:
+        return {
+            "msg": _message(scheme, message, hex, file),
+            "hash_algo": _hash_algo(scheme, hash),
+            "derivation_path": None if path is None else _path(path),
+            "tweak": None if tweak is None else _tweak(scheme, tweak),
+        }
+
+    with session.quorum() as quorum, one.chosen_key(session, quorum, public_key, through, by) as key:
+        if key is not None:
+            signature = one.sign(session, key, fields(key.scheme), signer, wait, idempotency_key)
+        else:
+            for option, value in {"--signer": signer, "--wait": wait, "--idempotency-key": idempotency_key}.items():
+                if value is not None:
+                    raise ValueError(f"{option} is only for a signature through one vertex: add --through VERTEX")
+            signature = _sign_in_a_room(quorum, public_key, by, fields)
+        session.line(as_json(signature) if session.json else _signature_text(signature))
+
+
+def _sign_in_a_room(
+    quorum: Quorum, public_key: str, by: str | None, fields: Callable[[str], dict[str, Any]]
+) -> Signature:
+    key = quorum.find(public_key)
+    signers = None if by is None else split_names(quorum, by)
+    if signers is not None and len(set(signers)) < key.threshold:
+        raise ValueError(f"{key.threshold} vertices must sign. Name more of them: --by {' '.join(key.usable)}")
+    options = fields(key.scheme)
+    return quorum.sign(key, options.pop("msg"), by=signers, **options)
+
+
+def _message(scheme: str, text: str | None, digits: str | None, file: Path | None) -> bytes:
+    given = [each for each in (text, digits, file) if each is not None]
+    if len(given) != 1:
+        raise ValueError("name one message, with --message, --hex or --file")
+    if file is None:
+        return text.encode() if text is not None else arguments.from_hex("--hex", digits or "")
+    try:
+        return read_bytes(file, MAX_ECDSA_FILE if scheme == "ecdsa" else MAX_MESSAGE)
+    except InputError as error:
+        if isinstance(error.__cause__, OSError):
+            raise
+        options = "--hash none --hex DIGEST" if scheme == "ecdsa" else "--hex DIGEST, if its verifiers expect that"
+        raise InputError(f"{error}: hash it yourself, and sign with {options}") from None
+
+
+def _hash_algo(scheme: str, typed: str | None) -> HashAlgo:
+    name = "sha256" if typed is None else one_of("hash", typed, HASH_ALGOS)
+    if typed is not None and name != "none" and scheme != "ecdsa":
+        raise ValueError(f"--hash is only for ecdsa, and {scheme} signs the message itself: leave it out")
+    return cast("HashAlgo", name)
+
+
+def _path(typed: str) -> str:
+    """Return the path for the vertex, which reads it. Its `m/` may be left out."""
+    if not (path := typed.strip()):
+        raise ValueError("--path is empty: write m for the key itself, or a path such as m/0/1")
+    return path if path[0] in "mM" else f"m/{path}"
+
+
+def _tweak(scheme: str, typed: str) -> bytes:
+    if scheme != "bip340":
+        raise ValueError(f"--tweak is only for bip340, and this key is {scheme}: leave it out")
+    tweak = arguments.from_hex("--tweak", typed)
+    if len(tweak) not in (0, TWEAK_BYTES):
+        raise ValueError(f"--tweak must have {TWEAK_BYTES} bytes or be empty, but has {len(tweak)}")
+    return tweak
+
+
+def _signature_text(signature: Signature) -> str:
+    return "\n".join(f"{name} {value}" for name, value in vars(signature).items())

@@ -1,0 +1,158 @@
+"""Signatures through one vertex on the command line: finding the key, waiting for approvals, and advice."""
+
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, cast
+
+import typer
+
+from vertex_client import arguments
+from vertex_client.answers import SCHEMES, Scheme, Signature
+from vertex_client.calls import Call, new_idempotency_key
+from vertex_client.cli.failures import FAILED, NEXT_STEPS, TIMEOUT, error_console, print_failure
+from vertex_client.cli.session import SHORTEST_KEY, Session, one_of, one_vertex
+from vertex_client.config import example_of
+from vertex_client.errors import BadAnswer, StillPending, Unreachable, VertexError
+from vertex_client.quorum import Quorum
+from vertex_client.quorum.finding import current_generations, only_import
+from vertex_client.quorum.keys import group_by_generation
+from vertex_client.routes.signing import ToSign
+from vertex_client.vertex import Vertex
+from vertex_input.values import items, unquoted
+
+KEY_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+WHOLE_KEY = re.compile(r"(0[23])?[0-9a-f]{64}")
+QUIET_WAIT = 3.0  # seconds after which the command prints that it waits
+INTERRUPTED = 130  # the exit code of shells for Ctrl-C
+
+
+@dataclass(frozen=True)
+class ChosenKey:
+    """A key, and the vertex that is asked for its signature. `key_id` is the value of that field in the request."""
+
+    vertex: Vertex
+    scheme: Scheme
+    key_id: str
+
+
+@contextmanager
+def chosen_key(
+    session: Session, quorum: Quorum, typed: str, through: str | None, by: str | None
+) -> Iterator[ChosenKey | None]:
+    """Yield the key if the signature goes through one vertex, and None if it needs a room."""
+    with _example(session, typed) as example:
+        if example is None and through is None and len(quorum.vertices) != 1:
+            yield None
+            return
+        if by is not None:
+            raise ValueError("--by calls several vertices, but this signature goes through one: use --signer PEER")
+        if example is None:
+            yield _find(quorum.vertices[one_vertex(quorum, "--through", through)], typed)
+            return
+        if through is not None and one_vertex(quorum, "--through", through) != (first := next(iter(quorum.vertices))):
+            raise ValueError(f"the owner of the example keys has an API key only at {first}: use --through {first}")
+        yield example
+
+
+@contextmanager
+def _example(session: Session, typed: str) -> Iterator[ChosenKey | None]:
+    """Yield the test cluster's example key that is named by its public key or as `example:SCHEME`, or else None."""
+    word, _, scheme = unquoted(typed).lower().partition(":")
+    found = None if session.cluster is None else example_of(session.cluster)
+    if found is None:
+        if word == "example":
+            raise ValueError("only a test cluster of three or more vertices has example keys: use --cluster .cluster")
+        yield None
+        return
+    with found[0] as vertex:
+        public_keys = found[1]
+        if word == "example" and not scheme:
+            raise ValueError(f"name one of the example keys: {', '.join(f'example:{each}' for each in SCHEMES)}")
+        if word == "example":
+            typed = public_keys[cast("Scheme", one_of("scheme", scheme, SCHEMES))]
+        # Fewer digits could be meant for a key of the client's own user.
+        digits = arguments.digits(typed)
+        named = [each for each in SCHEMES if len(digits) >= SHORTEST_KEY and public_keys[each].startswith(digits)]
+        yield ChosenKey(vertex, named[0], public_keys[named[0]]) if named else None
+
+
+def _find(vertex: Vertex, typed: str) -> ChosenKey:
+    """Find a key by its id, its public key, or the first digits of that.
+
+    The request names the public key wherever it can, so that a repetition after a reshare is the same request.
+    """
+    name = arguments.digits(typed)
+    if KEY_ID.fullmatch(name):
+        return ChosenKey(vertex, cast("Scheme", vertex.key(name).scheme), name)
+    if WHOLE_KEY.fullmatch(name):
+        try:
+            return ChosenKey(vertex, cast("Scheme", vertex.key(name).scheme), name)
+        except VertexError as error:
+            if error.err_type != "key_id_not_exists":  # 64 digits can also be the beginning of an ECDSA key
+                raise
+    listed = group_by_generation({"this vertex": vertex.each(Vertex.keys(limit=1000))})
+    key = only_import(current_generations(listed, typed))
+    return ChosenKey(vertex, key.scheme, key.shares[0].key_id if ":" in name else key.public_key)
+
+
+def sign(
+    session: Session,
+    key: ChosenKey,
+    fields: Mapping[str, Any],
+    signers: Sequence[str] | None,
+    wait: float | None,
+    idempotency_key: str | None,
+) -> Signature:
+    """Sign through the key's vertex. `fields` are those of ToSign. If that fails, print the next steps and exit."""
+    names = None if signers is None else [name for each in signers for name in items(each)]
+    if names == []:
+        raise ValueError("--signer names no peer: see `vertex-client peers list`")
+    if wait == 0:
+        raise ValueError("--wait must be more than 0: give a time such as 2h, or leave it out")
+    name = arguments.idempotency_key("--idempotency-key", idempotency_key) or new_idempotency_key()
+    only_ecdsa = {} if key.scheme == "ecdsa" else {"hash_algo": None}
+    request = ToSign(key.key_id, signers=names, **{**fields, **only_ecdsa})
+    call = Vertex.sign(key.scheme, request, idempotency_key=name)
+    resume = f"repeat the command with --idempotency-key {shlex.quote(name)}"
+    unknown = f"the vertex may have signed, or may still sign: {resume}, and sign nothing in its place"
+    try:
+        return key.vertex.send(call) if wait is None else _wait(session, key.vertex, call, wait, resume)
+    except VertexError as error:
+        is_lost = isinstance(error, Unreachable | BadAnswer) or error.status >= 500
+        steps = [unknown] if is_lost and not error.digests and not error.peers else _steps(error, idempotency_key)
+        print_failure(error, steps, session.json)
+        raise typer.Exit(FAILED) from error
+    except (StillPending, KeyboardInterrupt) as stopped:
+        is_pending = isinstance(stopped, StillPending)
+        pending = VertexError("pending", str(stopped) or "the command was interrupted")
+        pending.idempotency_key = name
+        print_failure(pending, [unknown], session.json)
+        raise typer.Exit(TIMEOUT if is_pending else INTERRUPTED) from stopped
+
+
+def _wait(session: Session, vertex: Vertex, call: Call[Signature], seconds: float, resume: str) -> Signature:
+    if not session.json:
+        try:
+            return vertex.wait_for(call, seconds=seconds, timeout=QUIET_WAIT)
+        except StillPending as pending:
+            waits = f"operation {pending.operation_id} waits for approvals or peers, also if you end this command"
+            error_console().print(f"{waits}. To wait again, {resume}")
+    return vertex.wait_for(call, seconds=seconds)
+
+
+def _steps(error: VertexError, idempotency_key: str | None) -> list[str]:
+    """Return what to do after the vertex has refused a signature, or has found no quorum for it."""
+    again = "repeat the command" + ("" if idempotency_key is None else " with a new --idempotency-key")
+    if error.err_type == "may_be_signed":
+        return [f"a peer may have the signature: {again}, for exactly this message, and sign nothing in its place"]
+    if error.decision_id or any(peer.outcome == "approval" for peer in error.peers):
+        own = [f"this vertex's operators must approve decision {error.decision_id}"] if error.decision_id else []
+        return [*own, f"{again} after the approvals, or with --wait 2h to wait for them"]
+    if error.err_type in ("executor_result", "policy_validation_failed"):
+        return [f"nothing was signed: once the cause is removed, {again}"]
+    if re.search(r"room_uuid\W.*required", error.err_msg):
+        return ["this vertex is too old to ask peers: upgrade it, or add the other signers to the configuration"]
+    return [NEXT_STEPS[error.err_type]] if error.err_type in NEXT_STEPS else []

@@ -1,0 +1,64 @@
+"""Routes about the vertex's card and its peers."""
+
+from typing import Any
+
+from vertex_client.answers import Card, Peer, PeerChange, Peers
+from vertex_client.calls import Call, Route, path, without_none
+from vertex_client.decoding import read, read_nothing
+from vertex_input.errors import InputError
+
+
+def _change(data: Any) -> PeerChange:
+    if isinstance(data, dict) and data.get("decision_id") is not None:
+        return read(PeerChange)(data)
+    return PeerChange(read(Peer)(data))
+
+
+def _path(name: str, *action: str) -> str:
+    """Return the path of a peer. Refuse the names with which the path would be that of another route."""
+    if not isinstance(name, str) or name.strip() in ("", ".", ".."):
+        raise InputError("the peer's name is missing: give one from the list of peers")
+    return path("peers", name, *action)
+
+
+class PeerRoutes:
+    """Routes about peers. Users may read them, and only admins may change them."""
+
+    @Route
+    def card(self) -> Call[Card]:
+        """Return this vertex's card, which the operators of other vertices accept."""
+        return Call("GET", "/card", read(Card), idempotent=True)
+
+    @Route
+    def peers(self) -> Call[Peers]:
+        """List all peers."""
+        return Call("GET", "/peers", read(Peers), idempotent=True)
+
+    @Route
+    def peer(self, name: str) -> Call[Peer]:
+        """Return a peer, with its last contact and the counts of its signatures."""
+        return Call("GET", _path(name), read(Peer), idempotent=True)
+
+    @Route
+    def accept_peer(self, name: str, card: str, *, digits: str | None = None) -> Call[PeerChange]:
+        """Accept a card under this name, or replace the card of the peer with this name (admin, two operators).
+
+        The vertex refuses a card with other `digits`. Get them from the peer's operators over another channel."""
+        return Call("POST", "/peers", _change, without_none(name=name, card=card, digits=digits), as_admin=True)
+
+    @Route
+    def suspend_peer(self, name: str, *, reason: str | None = None) -> Call[Peer]:
+        """Suspend a peer (admin). Its open requests end, and the vertex neither asks it nor answers it."""
+        return Call(
+            "POST", _path(name, "suspend"), read(Peer), without_none(reason=reason), as_admin=True, idempotent=True
+        )
+
+    @Route
+    def resume_peer(self, name: str, *, reason: str | None = None) -> Call[PeerChange]:
+        """End the suspension of a peer (admin, two operators)."""
+        return Call("POST", _path(name, "resume"), _change, without_none(reason=reason), as_admin=True)
+
+    @Route
+    def remove_peer(self, name: str) -> Call[None]:
+        """Remove a peer, also from the `callers` of all policies (admin). Its open requests end, and keys stay."""
+        return Call("DELETE", _path(name), read_nothing, as_admin=True)
