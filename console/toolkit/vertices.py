@@ -7,6 +7,7 @@ imitate the remarks that are added here.
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any
+from uuid import UUID
 
 from audit.peer_names import holders_of, peers_by_digits
 from keys import vertex_identity
@@ -67,7 +68,7 @@ def move_statement(statement: Mapping[str, Any], move_id: str) -> dict[str, Any]
         "quorums": list(map(vertices.in_quorums, statement["quorums"])),
     }
     if any(UNSIGNED in line for line in statement["quorums"]):
-        quorums = MovedKey.objects.filter(move=move_id, refused="").values_list("facts__old__parties", flat=True)
+        quorums = MovedKey.objects.filter(move=UUID(move_id), refused="").values_list("facts__old__parties", flat=True)
         holders = holders_of({party for each in quorums for party, name in each.items() if name == UNSIGNED})
         if absent := sorted({name for name in holders.values() if name is not None}):
             shown["peers_without_a_party_list"] = ", ".join(absent)
