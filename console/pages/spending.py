@@ -13,6 +13,7 @@ from keys.models import KeyShare, ProtocolSession, Scheme
 from keys.policies.payments import payment_of
 from keys.sessions.signing_requests import items_of
 
+_DIGITS = 5
 _APPROVALS = 50  # number of a key's latest approved calls in which the page looks for a signature's transaction
 
 
@@ -49,12 +50,22 @@ def daily_limits(share: KeyShare) -> list[str]:
     here, parties, chains = int(lowest["max_value_per_day"]), len(share.parties), lowest.get("chain_ids", [ETHEREUM])
     threshold = share.threshold
     total = {
-        f: amount(here * (parties - f) // (threshold - f), chains) for f in (0, 1, 2, threshold - 1) if f < threshold
+        f: amount(_divided(here * (parties - f), threshold - f), chains)
+        for f in (0, 1, 2, threshold - 1)
+        if f < threshold
     }
     return [
         f"{total.pop(0)} in all, if each of the {parties} vertices allows {amount(here, chains)}",
         *(f"{most} if {f} of them {'is' if f == 1 else 'are'} taken over" for f, most in total.items()),
     ]
+
+
+def _divided(wei: int, by: int) -> int:
+    """Return a quotient. If it isn't exact, round it up to `_DIGITS` digits, so that it fits on a line."""
+    if wei % by == 0:
+        return wei // by
+    step: int = 10 ** max(len(str(wei // by)) - _DIGITS, 0)
+    return (wei // (by * step) + 1) * step
 
 
 def with_payments(events: Sequence[Event]) -> list[Signed]:

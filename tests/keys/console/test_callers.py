@@ -88,6 +88,7 @@ def test_pages_of_key_and_sessions_name_the_peer_of_a_signature(key: KeyShare) -
     ("threshold", "parties", "in_all", "taken_over"),
     [
         (2, 3, "1.5", "2 ETH if 1 of them is taken over"),
+        (3, 4, "1.3334", "1.5 ETH if 1 of them is taken over"),
         (2, 2, "1", "1 ETH if 1 of them is taken over"),
         (3, 6, "2", "2.5 ETH if 1 of them is taken over 4 ETH if 2 of them are taken over"),
         (6, 12, "2", "2.2 ETH if 1 of them is taken over 2.5 ETH if 2 of them are taken over 7 ETH if 5 of them are"),
