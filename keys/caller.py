@@ -17,7 +17,16 @@ def guard_api_key_later(operation: Operation | None) -> None:
 
     The API key's row stays locked until the commit, so that nobody can revoke the key meanwhile.
     """
-    if operation is None or not operation.token:
-        return
-    revoked = ApiError("access_denied", "the API key that made this call was revoked, or has expired")
-    queries.lock_valid_token_later(operation.token, if_invalid=revoked)
+    if operation is not None:
+        guard_token_later(operation.token)
+
+
+def guard_token_later(token: str) -> None:
+    """Do what `guard_api_key_later` does, for the API key with this public part. Do nothing if `token` is empty."""
+    if token:
+        queries.lock_valid_token_later(token, if_invalid=revoked_error())
+
+
+def revoked_error() -> ApiError:
+    """Return the error for a call whose API key is no longer valid."""
+    return ApiError("access_denied", "the API key that made this call was revoked, or has expired")

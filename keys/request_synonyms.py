@@ -40,6 +40,7 @@ SYNONYMS: dict[str, str] = {
     "rules": "rule_ids rule_id rules_ids rule_uuids rule_list rule_names",
     "scope": "scopes read_only permissions",
     "sign_requests": "requests",
+    "signers": "signer peers peer signer_names cosigners",
     "statement_hash": "statement statement_digest hash",
     "subject": "subject_id key_id",
     "tweak": "taproot_tweak tap_tweak bip341_tweak tweak_hex merkle_root taproot_merkle_root taproot",
@@ -72,5 +73,6 @@ PROTECTING: dict[str, str] = {
     "recipients": "",
     "rules": "ruleset",
     "scope": "",
+    "signers": "",
     "tweak": "",
 }

@@ -36,13 +36,6 @@ def _routes(scheme: str) -> list[object]:
 
 
 urlpatterns = [
-    # Django tries the routes in order, so the most frequent calls come first.
-    path("ecdsa/sign", protocols.EcdsaSign.as_view()),
-    path("ed25519/sign", protocols.Ed25519Sign.as_view()),
-    path("bip340/sign", protocols.Bip340Sign.as_view()),
-    path("ecdsa/batch-sign", protocols.EcdsaBatchSign.as_view()),
-    path("ed25519/batch-sign", protocols.Ed25519BatchSign.as_view()),
-    path("bip340/batch-sign", protocols.Bip340BatchSign.as_view()),
     *(route for scheme in SCHEMES for route in _routes(scheme.value)),
     path("ecdsa/derive-pubkey", keys.EcdsaDerive.as_view()),
     path("ed25519/derive-pubkey", keys.Ed25519Derive.as_view()),

@@ -15,7 +15,7 @@ from django.conf import settings
 from django.db import connections
 
 from keys.sessions.relays import inbox
-from node.news import follow_relay, relay_urls
+from node.news import follow_relay, keep_letterboxes, relay_urls
 from node.safely import call_safely
 from node.sweep import clean_once, sweep_once
 from vertex import probe
@@ -66,6 +66,7 @@ def listen(urls: list[str], address: str, lock: ProcessLock) -> None:
     stop, backlog = Event(), False
     for url in urls:
         Thread(target=follow_relay, args=[url, address, stop], name="listen", daemon=True).start()
+        Thread(target=keep_letterboxes, args=[url, stop], name="letterboxes", daemon=True).start()
     try:
         for number in count():
             call_safely(sweep_once)

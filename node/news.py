@@ -1,9 +1,10 @@
-"""The notifications that `listen` receives from the relays. They wake the sessions of this vertex."""
+"""The notifications that `listen` receives from the relays. They wake sessions, or bring peers' letters."""
 
 import time
 from collections.abc import Sequence
 from functools import partial
 from threading import Event
+from typing import cast
 
 import structlog
 from django.conf import settings
@@ -12,6 +13,9 @@ from keys.models import ProtocolSession
 from keys.sessions import services as sessions
 from keys.sessions.relays import relay, resolve
 from node.safely import call_safely
+from peers.letters.arrivals import Arrivals
+from peers.letters.letterboxes import register
+from peers.letters.queries import open_letterboxes
 from relay.client import News, RelayRefused, RelayUnavailable
 
 log = structlog.get_logger()
@@ -27,12 +31,27 @@ def relay_urls() -> list[str]:
     return sorted({resolve(None), *map(resolve, settings.VERTEX_RELAY_ALLOWED), *used})
 
 
+def keep_letterboxes(url: str, stop: Event) -> None:
+    """Register this vertex's letterboxes at a relay until `stop` is set, because the relay may lose them."""
+    registered, logged = True, ""
+    while not stop.is_set():
+        letterboxes = cast("list[str] | None", call_safely(open_letterboxes))
+        if letterboxes or (registered and letterboxes is not None):
+            error = call_safely(partial(register, url, letterboxes))
+            registered = bool(letterboxes)
+            if letterboxes and isinstance(error, RelayRefused) and str(error) != logged:
+                logged = str(error)
+                log.warning("letterboxes_refused", relay=url, error=logged)
+        stop.wait(settings.VERTEX_SWEEP)
+
+
 def follow_relay(url: str, address: str, stop: Event) -> None:
     """Poll this vertex's inbox at one relay until `stop` is set.
 
     A lost notification does no harm, because `sweep_once` finds the same work later.
     """
     client, cursor, refused = relay(url), "", ""
+    arrivals = Arrivals(url)
     while not stop.is_set():
         try:
             answer = client.inbox(address, after=cursor, wait=INBOX_WAIT)
@@ -49,9 +68,19 @@ def follow_relay(url: str, address: str, stop: Event) -> None:
             log.exception("relay_not_heard", relay=url)
             time.sleep(RETRY_IN)
             continue
+        if letters := [(each.letterbox, each.letter) for each in answer.news if each.event == "letter"]:
+            call_safely(partial(arrivals.pass_on, letters))
         handle_news(answer.news)
         cursor = answer.cursor
-        time.sleep(BUSY_PAUSE if len({each.room for each in answer.news if each.event == "message"}) > 1 else PAUSE)
+        time.sleep(_pause(answer.news, expects_letters=arrivals.is_active))
+
+
+def _pause(news: Sequence[News], *, expects_letters: bool) -> float:
+    """Return the seconds to wait after an answer. While letters come, a signature would wait for each pause."""
+    busy_rooms = len({each.room for each in news if each.event == "message"})
+    if expects_letters:
+        return PAUSE if busy_rooms > 1 else 0.0
+    return BUSY_PAUSE if busy_rooms > 1 else PAUSE
 
 
 def handle_news(news: Sequence[News]) -> None:

@@ -6,7 +6,7 @@ from vertex.postgres.rows import execute
 
 _UNATTENDED = """
     SELECT FROM keys_operation AS call WHERE state = 'pending' AND created_at < now() - interval '1 second'
-       AND (SELECT id FROM keys_protocolsession WHERE operation_id = call.id) IS NULL
+       AND NOT with_peers AND (SELECT id FROM keys_protocolsession WHERE operation_id = call.id) IS NULL
      UNION ALL
     SELECT FROM keys_protocolsession WHERE finished_at IS NULL AND created_at < now() - interval '1 second'
        AND (lease_until IS NULL OR lease_until < now())

@@ -10,13 +10,20 @@ class PeersConfig(AppConfig):
 
         from audit import names, peer_names, services
         from keys.policies import callers
-        from peers import as_callers
+        from keys.sessions import handler
+        from peers import as_callers, signals, sweep
         from peers.alarms import PeerAlarmCollector
         from peers.names import PeerDirectory
         from peers.selectors import subject_names
         from peers.services.accepting import AcceptPeer
         from peers.services.suspending import ResumePeer
+        from peers.signing.initiator import InitiatorHandler
+        from peers.signing.invited import InvitedHandler
 
+        handler.register(InitiatorHandler())
+        handler.register(InvitedHandler())
+        signals.peer_admitted.connect(sweep.peer_admitted)
+        signals.peer_barred.connect(sweep.peer_barred)
         callers.register(as_callers.lock_named)
         names.register(subject_names)
         peer_names.register(PeerDirectory())

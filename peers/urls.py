@@ -2,9 +2,16 @@
 
 from django.urls import URLPattern, path
 
-from peers.views import peers
+from peers.views import peers, signing
 
 urlpatterns: list[URLPattern] = [
+    # Django tries the routes in order, so the most frequent calls come first.
+    path("ecdsa/sign", signing.EcdsaSign.as_view()),
+    path("ed25519/sign", signing.Ed25519Sign.as_view()),
+    path("bip340/sign", signing.Bip340Sign.as_view()),
+    path("ecdsa/batch-sign", signing.EcdsaBatchSign.as_view()),
+    path("ed25519/batch-sign", signing.Ed25519BatchSign.as_view()),
+    path("bip340/batch-sign", signing.Bip340BatchSign.as_view()),
     path("card", peers.OwnCardView.as_view()),
     path("peers", peers.Peers.as_view()),
     path("peers/<str:name>", peers.PeerView.as_view()),

@@ -86,7 +86,8 @@ class ApiError(Exception):
     """An error that the API returns to the client. ``err_type`` must be a key of `ERROR_STATUS`.
 
     ``http_status`` replaces the status in that table. ``decision_id`` is the operators' decision that the call needs.
-    ``digests`` are message hashes (hex) for which another party may already hold a signature.
+    ``digests`` are message hashes (hex) for which another party may already hold a signature. ``peers`` states what
+    each peer has answered to a call through this vertex.
     """
 
     def __init__(
@@ -98,12 +99,14 @@ class ApiError(Exception):
         http_status: int | None = None,
         decision_id: UUID | None = None,
         digests: Sequence[str] = (),
+        peers: Sequence[Mapping[str, str]] = (),
     ) -> None:
         super().__init__(message)
         self.err_type = err_type
         self.message = message
         self.decision_id = decision_id
         self.digests = list(digests)
+        self.peers = list(peers)
         self.status = http_status or ERROR_STATUS[err_type]
         busy = ERROR_STATUS[err_type] in (status.HTTP_429_TOO_MANY_REQUESTS, status.HTTP_503_SERVICE_UNAVAILABLE)
         self.retry_after = retry_after if retry_after is not None else RETRY_AFTER if busy else None
@@ -116,6 +119,8 @@ class ApiError(Exception):
             body["decision_id"] = str(self.decision_id)
         if self.digests:
             body["digests"] = self.digests
+        if self.peers:
+            body["peers"] = self.peers
         return body
 
     @property

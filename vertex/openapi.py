@@ -64,6 +64,17 @@ _TAGS = {
 }
 
 
+class PeerOutcomeSerializer(serializers.Serializer[Any]):
+    """The answer or conduct of one peer, in a call through this vertex."""
+
+    name = serializers.CharField()
+    outcome = serializers.CharField(
+        help_text="One of: ready, approval, refused, silent, failed, unreachable, clock, suspended, not_asked."
+    )
+    err_type = serializers.CharField(required=False, help_text="The peer's error type, or the cause of the failure.")
+    decision_id = serializers.UUIDField(required=False, help_text="The decision that waits at that peer.")
+
+
 class ErrorSerializer(serializers.Serializer[Any]):
     """The answer to every request that fails."""
 
@@ -75,6 +86,7 @@ class ErrorSerializer(serializers.Serializer[Any]):
         required=False,
         help_text="Perhaps signed already: repeat only the same call.",
     )
+    peers = PeerOutcomeSerializer(many=True, required=False)
 
 
 @cache

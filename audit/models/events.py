@@ -36,6 +36,7 @@ class Event(models.Model):
             models.Index(fields=["subject", "seq"], name="event_by_subject"),
             models.Index(fields=["action", "seq"], name="event_by_action"),
             models.Index(fields=["actor", "seq"], name="event_by_people", condition=BY_PEOPLE),
+            models.Index(fields=["actor", "seq"], name="event_by_peers", condition=BY_PEERS),
         ]
 
     def __str__(self) -> str:

@@ -21,18 +21,20 @@ _BATCH = 500  # maximum number of callers that one sweep handles
 
 
 @transaction.atomic
-def record_refusal(*, action: str, actor: str, subject: str, data: dict[str, Any], caller: str = "") -> None:
+def record_refusal(
+    *, action: str, actor: str, subject: str, data: dict[str, Any], caller: str = "", count: int = 1
+) -> None:
     """Log and count a refused call. Append an event if this caller had none of this kind within the last minute.
 
     The event has the data of the latest call, and in `refused` the number of calls since the previous event. `caller`
-    names the person or program whose calls are counted together, by default the actor.
+    names the person or program whose calls are counted together, by default the actor. `count` is the number of calls.
 
     Call this after the refused call's transaction was rolled back. Otherwise the rollback would delete this record too.
     """
     log.warning("refused", kind=action, actor=actor, subject=subject, data=data)
     named = {"request_id": request} if (request := request_id()) else {}
     row, _ = Refusal.objects.select_for_update().get_or_create(action=action, caller=(caller or actor)[:_MAX_CALLER])
-    row.actor, row.subject, row.data, row.count = actor, subject, named | data, row.count + 1
+    row.actor, row.subject, row.data, row.count = actor, subject, named | data, row.count + count
     if row.recorded_at is None or row.recorded_at <= timezone.now() - PAUSE:
         _record(row)
     else:

@@ -26,7 +26,7 @@ def end_abandoned_calls() -> int:
     patience = timedelta(seconds=10 * settings.VERTEX_SWEEP + 2 * settings.VERTEX_RULE_TIMEOUT)
     old = (Q(created_at__lt=Now() - patience) & ~_BATCH) | Q(created_at__lt=Now() - BATCH_PATIENCE)
     calls = Operation.objects.filter(old, state=Operation.State.PENDING)
-    calls = calls.filter(session=None, parts=None, task="", arguments={})
+    calls = calls.filter(session=None, parts=None, with_peers=False, task="", arguments={})
     return sum(map(fail_if_not_begun, calls.values_list("id", flat=True)[:500]))
 
 
@@ -46,7 +46,7 @@ def require_pending(operation: Operation) -> None:
 def not_begun(operation_id: UUID) -> QuerySet[Operation]:
     """Return the call, or those requests of a batch, that are pending without a session."""
     calls = Operation.objects.filter(Q(id=operation_id) | Q(parent=operation_id))
-    return calls.filter(state=Operation.State.PENDING, session=None, parts=None)
+    return calls.filter(state=Operation.State.PENDING, session=None, parts=None, with_peers=False)
 
 
 def _lock_if_not_begun(operation_id: UUID, **also: Any) -> bool:

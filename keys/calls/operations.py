@@ -3,6 +3,7 @@
 This module stores and ends them. `performing` takes a call from its start to its answer.
 """
 
+from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -85,6 +86,7 @@ def create_parts(operation: Operation, *, parts: int) -> list[Operation]:
             token=operation.token,
             action=operation.action,
             deadline=operation.deadline,
+            with_peers=operation.with_peers,
         )
         for index in range(parts)
     )
@@ -114,6 +116,20 @@ def finish(
     return True
 
 
+def finish_each(outcomes: Mapping[UUID, dict[str, Any] | ApiError]) -> None:
+    """End pending operations as `finish` does, each with its result or its error, but in one round trip."""
+    ids = sorted(outcomes)  # a fixed order of locks
+    ends = queries.end_operations([_outcome(each, outcomes[each]) for each in ids])
+    ended = {each: end.batch_id for each, end in zip(ids, ends, strict=True) if end is not None}
+    if whole := [each for each, batch in ended.items() if batch is None]:
+        for operation_id in whole:
+            operation_finished(operation_id)
+        transaction.on_commit(lambda: wakes.wake(*whole), robust=True)
+    last_parts = {batch: each for each, batch in ended.items() if batch is not None}
+    for batch in sorted(last_parts):
+        _finish_batch(last_parts[batch])
+
+
 def store_outcome(
     operation_id: UUID,
     *,
@@ -121,14 +137,14 @@ def store_outcome(
     error: ApiError | None = None,
 ) -> queries.Ended | None:
     """End a pending operation without an event or a signal, unlike `finish`. Return None if it had already ended."""
-    state, status = (State.FAILED, error.status) if error else (State.DONE, 200)
-    return queries.end_operation(
-        operation_id,
-        state=state,
-        status=status,
-        result=name_peers_in(error).body if error else result or {},
-        free_key=error is not None and error.retry_after is not None,
-    )
+    return queries.end_operations([_outcome(operation_id, error or result or {})])[0]
+
+
+def _outcome(operation_id: UUID, outcome: Any) -> queries.Outcome:
+    if isinstance(outcome, ApiError):
+        body = name_peers_in(outcome).body
+        return queries.Outcome(operation_id, State.FAILED, outcome.status, body, outcome.retry_after is not None)
+    return queries.Outcome(operation_id, State.DONE, 200, outcome, free_key=False)
 
 
 def _finish_batch(part_id: UUID) -> None:
@@ -150,7 +166,7 @@ def end_overdue() -> int:
     `abandoned.end_abandoned_calls` ends those whose work has not begun.
     """
     overdue = Operation.objects.filter(state=State.PENDING, session=None, parts=None, deadline__lt=Now())
-    overdue = overdue.exclude(task="", arguments={}, parent=None)
+    overdue = overdue.filter(with_peers=False).exclude(task="", arguments={}, parent=None)
     error = ApiError("executor_result", "the call was not finished in time")
     return sum(finish(operation_id=operation_id, error=error) for operation_id in overdue.values_list("id", flat=True))
 

@@ -1,11 +1,22 @@
 """The SQL about the rows of calls."""
 
 import json
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from keys.models import Operation
-from vertex.postgres.rows import execute, fetch, insert, insert_if_new
+from vertex.postgres.rows import execute, fetch, fetch_each, insert, insert_if_new
+
+
+class Outcome(NamedTuple):
+    """The end of an operation. With `free_key`, its Idempotency-Key is deleted."""
+
+    id: UUID
+    state: Operation.State
+    status: int
+    result: Any
+    free_key: bool
 
 
 class Ended(NamedTuple):
@@ -41,18 +52,13 @@ def read_outcome(operation_id: UUID) -> tuple[str, int | None, Any] | None:
     return found[0] if found else None
 
 
-def end_operation(
-    operation_id: UUID, *, state: Operation.State, status: int, result: Any, free_key: bool
-) -> Ended | None:
-    """Store a pending operation's outcome and delete its arguments. Return None if it is not pending.
-
-    With ``free_key``, also delete its Idempotency-Key.
-    """
+def end_operations(outcomes: Sequence[Outcome]) -> list[Ended | None]:
+    """Store the outcomes of pending operations and delete their arguments. Return None for each that is not pending."""
     # Without `IS TRUE`, PostgreSQL would look for the row among all pending ones, and not by its id.
     statement = """
         UPDATE keys_operation SET state = %s, status = %s, result = %s, finished_at = statement_timestamp(),
                arguments = '{}', idempotency_key = CASE WHEN %s THEN NULL ELSE idempotency_key END
          WHERE id = %s AND (state = 'pending') IS TRUE RETURNING parent_id
     """
-    found = fetch(statement, [state.value, status, json.dumps(result), free_key, operation_id])
-    return Ended(*found[0]) if found else None
+    values = [[each.state.value, each.status, json.dumps(each.result), each.free_key, each.id] for each in outcomes]
+    return [Ended(*found[0]) if found else None for found in fetch_each(statement, values)] if values else []

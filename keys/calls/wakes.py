@@ -15,10 +15,10 @@ _WAKE_TTL = 600  # seconds for which the signal of `wake` is kept, for views tha
 _LATE = 5.0  # seconds by which the read timeout of Redis exceeds the longest wait of a view
 
 
-def wake(operation_id: UUID) -> None:
-    """Wake all views that wait for this id, which names an operation or a question to a rule server."""
-    name = _wake_list(operation_id)
-    redis_commands.send(("RPUSH", name, 1), ("EXPIRE", name, _WAKE_TTL))
+def wake(*ids: UUID) -> None:
+    """Wake all views that wait for these ids, which name operations or questions to a rule server."""
+    names = map(_wake_list, ids)
+    redis_commands.send(*(each for name in names for each in (("RPUSH", name, 1), ("EXPIRE", name, _WAKE_TTL))))
 
 
 def wait_for(operation_id: UUID, *, seconds: float) -> None:

@@ -1,3 +1,4 @@
+import django.db.models.functions.comparison
 from django.db import migrations, models
 
 
@@ -34,10 +35,6 @@ class Migration(migrations.Migration):
         ),
         migrations.AddIndex(
             model_name='keyshare',
-            index=models.Index(fields=['gid'], name='share_by_generation'),
-        ),
-        migrations.AddIndex(
-            model_name='keyshare',
-            index=models.Index(fields=['activated_at', 'id'], name='share_by_activation'),
+            index=models.Index(django.db.models.functions.comparison.Coalesce('activated_at', 'quarantined_at'), models.F('id'), name='share_by_change'),
         ),
     ]

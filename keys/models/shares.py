@@ -10,6 +10,7 @@ from django.contrib.postgres.indexes import GinIndex
 from django.contrib.postgres.search import SearchVector
 from django.db import models
 from django.db.models import Q
+from django.db.models.functions import Coalesce
 
 from keys.models.people import ApiUser, Policy
 
@@ -99,8 +100,7 @@ class KeyShare(models.Model):
             models.Index(fields=["state", "created_at"], name="share_by_state"),
             models.Index(fields=["scheme", "created_at"], name="share_by_scheme"),
             models.Index(fields=["public_key"], name="share_by_public_key"),
-            models.Index(fields=["gid"], name="share_by_generation"),
-            models.Index(fields=["activated_at", "id"], name="share_by_activation"),
+            models.Index(Coalesce("activated_at", "quarantined_at"), "id", name="share_by_change"),
             GinIndex(NAME_WORDS, name="share_by_name"),
             models.Index(
                 fields=["created_at"], name="share_undecided", condition=~Q(suspended="") | ~Q(received_policies=[])

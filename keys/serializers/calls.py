@@ -51,13 +51,38 @@ class KeygenSerializer(IdListMixin, RoomSerializer):
     threshold = QuorumField()
 
 
+class SignersField(StrictListField):
+    """The names of the peers that may sign, if the call names no room."""
+
+    def __init__(self, **kwargs: Any) -> None:
+        child, text = NameField(max_length=MAX_NAME), "Without a room: the names of the peers that may be asked."
+        most = settings.VERTEX_MAX_PARTIES
+        super().__init__(child=child, min_length=1, max_length=most, required=False, allow_null=True, help_text=text)
+
+
+def _check_way(fields: dict[str, Any]) -> None:
+    """Raise ValidationError if a request mixes the fields of a call with a room and of one through the peers."""
+    if "room_uuid" in fields:
+        if fields.get("signers") is not None:
+            raise serializers.ValidationError({"signers": "Leave this out, or `room_uuid`: a room takes any signers."})
+    elif named := [name for name in ("room_size", "relay_address") if fields.get(name) is not None]:
+        raise serializers.ValidationError({"room_uuid": f"It is required beside `{named[0]}`."})
+
+
 class SignSerializer(RoomSerializer):
     unsupported = {"tweak": NO_TWEAK, "hash_algo": NO_HASH}
 
+    room_uuid = StrictUUIDField(required=False, help_text="Without it, this vertex asks its peers to sign.")
+    signers = SignersField()
     msg = HexField()
     derivation_path = PathField(required=False, allow_null=True)
     # Data for rule servers, deleted when the call ends.
     extra_data = HexField(required=False, allow_null=True)
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        if self.parent is None:  # a batch checks its requests together with the fields beside them
+            _check_way(attrs)
+        return attrs
 
 
 class EcdsaSignSerializer(SignSerializer):
@@ -76,6 +101,13 @@ class Bip340SignSerializer(Ed25519SignSerializer):
     tweak = TweakField(required=False, allow_null=True)
 
 
+SIGNED: dict[str, type[SignSerializer]] = {  # by scheme
+    "ecdsa": EcdsaSignSerializer,
+    "ed25519": Ed25519SignSerializer,
+    "bip340": Bip340SignSerializer,
+}
+
+
 class BatchSerializer(RequestSerializer):
     """A batch of requests. Fields that all requests share may stand once, beside the list."""
 
@@ -83,6 +115,7 @@ class BatchSerializer(RequestSerializer):
     room_uuid = StrictUUIDField(required=False)
     room_size = RoomSizeField(required=False, allow_null=True)
     relay_address = StrictCharField(required=False, allow_null=True, max_length=MAX_NAME)
+    signers = SignersField()
 
     def to_internal_value(self, data: Any) -> dict[str, Any]:
         listed = data.get("sign_requests") if isinstance(data, dict) else None
@@ -93,21 +126,26 @@ class BatchSerializer(RequestSerializer):
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         common = {name: value for name, value in attrs.items() if name != "sign_requests"}
         requests = [common | each for each in attrs["sign_requests"]]
-        for name in ("key_id", "room_uuid"):
+        for each in requests:
+            if common.get("signers") and each["signers"] != common["signers"]:
+                raise serializers.ValidationError({"signers": "A request names other signers than its batch."})
+        names_room = any("room_uuid" in each for each in requests)
+        for name in ("key_id", "room_uuid") if names_room else ("key_id",):
             if not all(name in each for each in requests):
                 raise serializers.ValidationError(
                     {name: "It is required in each request, or once for the whole batch."}
                 )
         if "room_uuid" in common and any(each["room_uuid"] != common["room_uuid"] for each in requests):
             raise serializers.ValidationError({"room_uuid": "A request names another room than its batch."})
+        for each in requests:
+            _check_way(each)
         return {"requests": requests}
 
 
 class InBatch(RequestSerializer):
-    """A request in a batch. It may lack `key_id` and `room_uuid` if the batch gives them once for all requests."""
+    """A request in a batch. It may lack `key_id` if the batch gives it once for all requests."""
 
     key_id = KeyIdField(required=False)
-    room_uuid = StrictUUIDField(required=False)
 
 
 class EcdsaBatchItem(InBatch, EcdsaSignSerializer):

@@ -103,7 +103,7 @@ def _check_requests(
     planned = Planned()
     for fields in requests:
         try:
-            checked = check_request(key=key, fields=fields, planned=planned)
+            checked = check_request(key=key, fields=fields | {"key_id": key.id}, planned=planned)
         except ApiError as error:
             items.append({"error": error.body})
         else:

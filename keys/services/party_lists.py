@@ -23,7 +23,7 @@ from django.db import transaction
 
 from keys import vertex_identity
 from keys.calls import operations
-from keys.models import KeyShare, Operation
+from keys.models import KeyShare, Operation, PartyIdentity
 from keys.request_fields import MAX_NAME
 from keys.shares.identities import identity_open
 from mpc.identity import PUBLIC_BYTES, SIGNATURE_BYTES, encode_keygen_id, verify
@@ -78,9 +78,19 @@ def sign_list(user: str, shares: Iterable[KeyShare]) -> str:
     """Return the party list of a user's shares. Called by workers."""
     pem = vertex_identity.ensure_node().public_pem
     identities = {bytes(share.identity.public): share.identity for share in shares}
-    parties = b"".join(party + identity_open(row).sign(_TAG, _der(pem)) for party, row in sorted(identities.items()))
+    parties = b"".join(party + sign_membership(row, pem) for party, row in sorted(identities.items()))
     claims = {"vertex": settings.VERTEX_NAME, "user": user, "key": pem, "parties": base64.b64encode(parties).decode()}
     return vertex_identity.sign_jwt(claims, kind=TYPE)
+
+
+def sign_membership(party: PartyIdentity, pem: str) -> bytes:
+    """Return a party's signature (64 bytes) that it belongs to the vertex with this identity key. Called by workers."""
+    return identity_open(party).sign(_TAG, _der(pem))
+
+
+def is_member(party: bytes, signature: bytes, pem: str) -> bool:
+    """Return whether this is the party's signature that it belongs to the vertex with this identity key."""
+    return verify(party, _TAG, (_der(pem),), signature)
 
 
 def read_list(signed: str) -> PartyList:

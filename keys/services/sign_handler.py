@@ -4,7 +4,7 @@ If a session fails after its protocol has begun, no worker runs it again. The cl
 """
 
 from datetime import timedelta
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 
 from django.db import IntegrityError, transaction
 from django.utils import timezone
@@ -16,7 +16,7 @@ from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, use_permits
 from keys.policies.waiting import end_if_refused
 from keys.services import queries
-from keys.sessions.handler import SessionHandler
+from keys.sessions.handler import SessionHandler, handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.services import running_fields
 from keys.sessions.signing_requests import (
@@ -105,21 +105,18 @@ class SignHandler(SessionHandler):
         return may_be_signed_error([session], why) if session.round == RELEASED else error
 
     def finish(self, session: ProtocolSession, lease: Lease, result: Any) -> None:
-        batch = is_batch(session)
-        results = list(result) if batch else [result]
+        results = list(result) if is_batch(session) else [result]
         missed = [index for index, each in enumerate(results) if isinstance(each, Abort)]
         signed = [index for index in range(len(results)) if index not in missed]
         with transaction.atomic():
             lease.update(
-                later=session.operation_id is not None,
+                later=session.operation_id is not None or bool(self.variant),
                 state=ProtocolSession.State.DONE,
                 finished_at=timezone.now(),
                 lease_until=None,
                 params=params_without_messages(session),
             )
-            if session.operation_id:
-                answer = batch_answer(session, results) if batch else signature_answer(result)
-                operations.finish(operation_id=session.operation_id, result=answer)
+            self.answer_calls(session, results)
             audit.record_each(
                 action="sign.done", actor="system", subject=str(session.share_id), data=digests_for_log(session, signed)
             )
@@ -129,6 +126,16 @@ class SignHandler(SessionHandler):
                 subject=str(session.share_id),
                 data=digests_for_log(session, missed),
             )
+
+    def answer_calls(self, session: ProtocolSession, results: list[Any]) -> None:
+        """Answer the session's call with its results, in the transaction that ends the session."""
+        if session.operation_id:
+            answer = batch_answer(session, results) if is_batch(session) else signature_answer(results[0])
+            operations.finish(operation_id=session.operation_id, result=answer)
+
+    def guard_callers(self, session: ProtocolSession, checkpoint: Release) -> None:
+        """Raise ApiError if a caller may no longer ask. Called in the release, whose next statement may raise it."""
+        guard_api_key_later(session.operation)
 
     def handle_failure(self, session: ProtocolSession) -> bool:
         ProtocolSession.objects.filter(id=session.id).update(params=params_without_messages(session))
@@ -183,7 +190,7 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
     with denials_recorded(), transaction.atomic():
         key = queries.lock_share(session.share_id)
         require(key, "sign")
-        guard_api_key_later(session.operation)
+        cast("SignHandler", handler_of(session)).guard_callers(session, checkpoint)
         asked = items_of(session)
         use_permits([Permit.from_data(key, asked[index]["permit"]) for index in checkpoint.items])
         if checkpoint.peers and any(map(is_banned, queries.find_pairs(key.id, list(checkpoint.peers)))):

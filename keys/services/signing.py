@@ -29,23 +29,38 @@ class Checked:
     """A request that may be signed. ``params`` are for the worker, ``event_data`` is for the event log."""
 
     params: dict[str, Any]
-    event_data: dict[str, Any]
+
+    @property
+    def event_data(self) -> dict[str, Any]:
+        return {"digest": self.params["digest"], "path": self.params["path"]}
 
 
-def check_request(*, key: KeyShare, fields: dict[str, Any], planned: Planned | None = None) -> Checked:
+def check_request(
+    *,
+    key: KeyShare,
+    fields: dict[str, Any],
+    planned: Planned | None = None,
+    peer: str = "",
+    not_after: int | None = None,
+) -> Checked:
     """Check that this share can sign a request now, alone or in a batch. Raise ApiError if it can't.
 
-    ``planned`` counts what earlier requests of the same batch will use up of the policies' limits.
+    `policy_check` describes the last three arguments.
     """
-    path, message = list(fields.get("derivation_path") or ()), fields["msg"]
-    hashed = scheme_of(key.scheme).pairwise
-    digest = digest_of(message, fields["hash_algo"]) if hashed else hashlib.sha256(message).digest()
+    signed = signed_data(key.scheme, fields)
     require(key, "sign")
-    permit = policy_check(key=key, action="sign", fields=fields, planned=planned)
-    event_data = {"digest": digest.hex(), "path": path}
+    permit = policy_check(key=key, action="sign", fields=fields, planned=planned, peer=peer, not_after=not_after)
+    return Checked(signed | {"permit": permit.to_data()})
+
+
+def signed_data(scheme: str, fields: dict[str, Any]) -> dict[str, Any]:
+    """Return the parameters of a session that state what a request signs. Raise ApiError if `msg` is no valid hash."""
+    message, path = fields["msg"], list(fields.get("derivation_path") or ())
+    if scheme_of(scheme).pairwise:
+        digest = digest_of(message, fields["hash_algo"])
+        return {"digest": digest.hex(), "path": path} | payment_params(message, fields["hash_algo"])
     asked = {"message": message.hex(), "tweak": plain(fields.get("tweak"))}
-    params = event_data | (payment_params(message, fields["hash_algo"]) if hashed else asked)
-    return Checked(params | {"permit": permit.to_data()}, event_data)
+    return {"digest": hashlib.sha256(message).hexdigest(), "path": path} | asked
 
 
 def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room, **fields: Any) -> None:
@@ -54,6 +69,7 @@ def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room
     ``fields`` are validated. Raise ApiError if the share or a policy doesn't allow the signature.
     """
     key = key_of(user=user, key_id=fields["key_id"], scheme=scheme)
+    fields["key_id"] = key.id
     room.group = group_of(key, room.uuid)
     checked = check_request(key=key, fields=fields | room.fields)
     session_open(

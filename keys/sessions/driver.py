@@ -5,6 +5,7 @@ After a crash, it first replays the messages that were stored before.
 
 import time
 from collections import Counter
+from collections.abc import Collection
 from typing import Any
 
 from django.db import connection
@@ -47,20 +48,25 @@ class NotAllJoined(Exception):
 
 
 class TimedOut(Exception):
-    """The error for a round in which messages of other parties did not arrive in time."""
+    """The error for a round in which messages of other parties did not arrive in time.
 
-    def __init__(self, round: int, missing: int) -> None:
+    `late` are the parties of the key whose messages are missing. In the first round, the room's parties are not known.
+    """
+
+    def __init__(self, round: int, missing: int, late: Collection[bytes] = ()) -> None:
         super().__init__(f"round {round}: {missing} messages from other parties did not arrive in time")
+        self.late = late
 
 
 class Refused(Exception):
-    """The error for a call in which another party refused to take part. `err_type` is that party's reason.
+    """The error for a call in which another party refused to take part, in a full room.
 
     The reason is unsigned, so it proves nothing about the party.
     """
 
     def __init__(self, err_type: str, party: str | None = None) -> None:
-        super().__init__(refused_error(err_type, party).message)
+        self.error = refused_error(err_type, party)
+        super().__init__(self.error.message)
 
 
 class Driver:
@@ -112,10 +118,10 @@ class Driver:
             inbound = [frame for frame in self._log.inbound(step.round) if step.accept(frame)]
         stored = len(inbound)
         outgoing = [Message(PROTOCOL_SLOT, f.round, f.sender.hex(), f.receiver.hex(), f.body) for f in step.frames]
-        quiet_until = time.monotonic() + (PARK_AFTER if self._log else ROUND_WAIT)
+        quiet_until = time.monotonic() + self._patience(step.round)
         while missing := self._missing(step, inbound):
             if time.monotonic() > self._until:
-                raise TimedOut(step.round, missing)
+                raise self._timed_out(step, inbound)
             if not outgoing and time.monotonic() >= quiet_until:
                 self._park_or_time_out(step, inbound)
                 break
@@ -129,6 +135,14 @@ class Driver:
         if step.round and inbound:
             self._sid = session_of(inbound[0])
         return inbound
+
+    def _patience(self, round: int) -> float:
+        return PARK_AFTER if self._log else self._handler.round_wait(self._session, round) or ROUND_WAIT
+
+    def _timed_out(self, step: Step, inbound: list[Frame]) -> TimedOut:
+        others = set(map(bytes.fromhex, self._session.share.parties)) - {self._party}
+        late = [party for party in others if step.awaits(party, self._party, inbound)]
+        return TimedOut(step.round, step.missing(inbound), late)
 
     def _missing(self, step: Step, inbound: list[Frame]) -> int:
         """Collect the round's received messages in ``inbound``. Return the number of those that are still to come.
@@ -177,7 +191,7 @@ class Driver:
         Return without an error if the round's last messages have just arrived.
         """
         if self._log is None:
-            raise TimedOut(step.round, step.missing(inbound))
+            raise self._timed_out(step, inbound)
         # Clear the flag `woken`, because the messages that set it have been read. If it stayed set, the worker would
         # replay the session at once instead of parking it.
         self._lease.update(woken=False)
@@ -247,7 +261,7 @@ class Driver:
 
     def _enter_room(self, messages: list[Message]) -> Exchanged:
         """Join the room, and post this party's first messages as soon as all parties have joined."""
-        joined = join(self._session, wait=JOIN_WAIT, messages=messages)
+        joined = join(self._session, wait=self._handler.join_wait(self._session) or JOIN_WAIT, messages=messages)
         if joined.refused:
             raise refused_error(joined.refused, joined.refused_by)
         if not joined.full:

@@ -4,6 +4,7 @@ from abc import ABC, abstractmethod
 from datetime import timedelta
 from typing import Any, ClassVar
 
+from keys.calls import operations
 from keys.models import ProtocolSession
 from keys.receipts.receipts import Receipt, find
 from keys.sessions.lease import Lease
@@ -16,11 +17,13 @@ from vertex.errors import ApiError
 class SessionHandler(ABC):
     """The code for one kind of session, such as signing.
 
-    Its methods run in the worker that holds the session's lease. Only `error` and `handle_failure` may also run in
-    other processes, if the session fails before a worker has begun it.
+    Its methods run in the worker that holds the session's lease. Only `error`, `handle_failure` and `fail_calls` may
+    also run in other processes, if the session fails before a worker has begun it.
     """
 
     name: ClassVar[str]
+    #: The value of `params["variant"]` in this handler's sessions, if their kind has several handlers.
+    variant: ClassVar[str] = ""
     queue: ClassVar[str]
     #: True if the session survives a crash, because a worker can replay it from its stored messages.
     durable: ClassVar[bool]
@@ -41,6 +44,17 @@ class SessionHandler(ABC):
     def can_begin(self, session: ProtocolSession) -> bool:
         """Return whether this party may send its first message before it knows that all parties take part."""
         return False
+
+    def before_join(self, session: ProtocolSession, lease: Lease) -> None:
+        """Do what must precede a worker's joining of the room. An ApiError ends the session."""
+
+    def join_wait(self, session: ProtocolSession) -> float | None:
+        """Return the seconds for which a worker waits until the room is full, or None for the usual time."""
+        return None
+
+    def round_wait(self, session: ProtocolSession, round: int) -> float | None:
+        """Return the seconds after which a round of a signature or export times out, or None for the usual time."""
+        return None
 
     def begin_to_wait(self, session: ProtocolSession) -> None:
         """End the session if it is no longer allowed. Called when not all parties have joined its room in time."""
@@ -78,6 +92,11 @@ class SessionHandler(ABC):
         Return True if the parties must still exchange receipts. The session then continues in the state `settling`.
         """
         return False
+
+    def fail_calls(self, session: ProtocolSession, error: ApiError) -> None:
+        """Answer the session's call with its error. Called in the transaction that records the failure."""
+        if session.operation_id:
+            operations.finish(operation_id=session.operation_id, error=error)
 
     def expected_receipts(self, session: ProtocolSession) -> dict[bytes, set[str]]:
         """Return the identities (hex) of the parties whose receipts this session expects.
@@ -117,24 +136,24 @@ class SessionHandler(ABC):
         return True
 
 
-_handlers: dict[str, SessionHandler] = {}
+_handlers: dict[tuple[str, str], SessionHandler] = {}  # by kind and variant
 
 
 def register(handler: SessionHandler) -> None:
     """Register the handler of one kind of session. Called when the Django app that defines the handler is ready."""
-    _handlers[handler.name] = handler
+    _handlers[handler.name, handler.variant] = handler
 
 
 def handler_of(session: ProtocolSession) -> SessionHandler:
     """Return the handler of a session."""
-    return _handlers[session.kind]
+    return _handlers[session.kind, session.params.get("variant", "")]
 
 
 def queue_of(kind: str) -> str:
     """Return the name of the task queue for sessions of this kind."""
-    return _handlers[kind].queue
+    return _handlers[kind, ""].queue
 
 
 def kinds_of(queue: str) -> list[str]:
     """Return the kinds of sessions whose tasks are in this queue."""
-    return [handler.name for handler in _handlers.values() if handler.queue == queue]
+    return [handler.name for handler in _handlers.values() if handler.queue == queue and not handler.variant]

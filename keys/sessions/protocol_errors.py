@@ -6,6 +6,7 @@ from django.db import InterfaceError, OperationalError
 
 from keys.sessions.driver import Refused, TimedOut
 from keys.sessions.failure_notices import PartyFailed
+from keys.sessions.faults import PartyFault
 from keys.sessions.message_log import RolledBack
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError, KeystoreUnavailable
@@ -47,12 +48,16 @@ def api_error(error: Exception) -> ApiError:
         return error
     if isinstance(error, Blame):
         names = ", ".join(sorted(encode_keygen_id(culprit) for culprit in error.culprits))
-        return ApiError("executor_result", f"{error.reason}; to blame: {names}")
+        return PartyFault(f"{error.reason}; to blame: {names}", "invalid_message", error.culprits)
     if isinstance(error, ParameterMismatch):
         field = PARAMETER_NAMES.get(error.field, error.field)
-        return ApiError("executor_result", f"parameters differ: {field}. Repeat the call with equal ones in a new room")
+        return PartyFault(f"parameters differ: {field}. Repeat the call with equal ones in a new room", cause_of(error))
     if isinstance(error, Abort):
-        return ApiError("executor_result", f"aborted, nobody is to blame: {error}")
+        return PartyFault(f"aborted, nobody is to blame: {error}", "protocol_aborted")
+    if isinstance(error, TimedOut):
+        return PartyFault(str(error), "timed_out", error.late)
+    if isinstance(error, Refused):
+        return PartyFault(str(error), error.error.cause, error.error.suspects)
     if isinstance(error, RelayUnavailable | RelayRefused):
         return ApiError("executor_result", f"the relay did not deliver the messages of this session: {error}")
     if isinstance(error, EXPECTED):

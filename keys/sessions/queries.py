@@ -33,8 +33,8 @@ _CLAIMABLE = """
 """
 _WITHIN_LIMIT = """
     AND %s > (SELECT count(*) FROM keys_protocolsession AS other
-               WHERE kind = ANY(%s) AND finished_at IS NULL AND lease_until > now()
-                 AND (other.share_id = session.share_id
+               WHERE kind = ANY(%s) AND finished_at IS NULL AND lease_until > now() AND other.peer = session.peer
+                 AND (session.peer <> '' OR other.share_id = session.share_id
                       OR (SELECT user_id FROM keys_keyshare WHERE id = other.share_id)
                        = (SELECT user_id FROM keys_keyshare WHERE id = session.share_id)))
 """
@@ -63,7 +63,7 @@ def insert_session(session: ProtocolSession, *, poll_in: float) -> None:
 def claim(kinds: list[str], session_id: UUID | None, *, seconds: float, limit: int | None) -> ProtocolSession | None:
     """Lease the session with this id, or else the next one of these kinds, for `seconds`. Return it as `load` does.
 
-    Skip sessions without work, and those of a user who has `limit` leased sessions.
+    Skip sessions without work, and those of a user or a peer that has `limit` leased sessions.
     """
     condition, given = _CLAIMABLE, [seconds, kinds]
     if limit is not None:

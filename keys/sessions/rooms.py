@@ -6,13 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Self
-from uuid import UUID
 
 from django.conf import settings
 
 from keys import clock
+from keys.key_ids import KeyId
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.crews import step_aside
+from keys.sessions.faults import PartyFault
 from keys.sessions.relays import inbox, relay
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
@@ -47,7 +48,7 @@ class Room:
     deadline: datetime
     group: str = ""
     size: int | None = None
-    key_id: UUID | None = None
+    key_id: KeyId | None = None
 
     @classmethod
     def take(cls, fields: dict[str, Any], deadline: datetime) -> Self:
@@ -65,6 +66,10 @@ class RoomRefused(ApiError):
     """The error for a room that this party can't use. It is not reported to the other parties in the room."""
 
 
+class PartyRefused(PartyFault, RoomRefused):
+    """The error for a call in which another party has refused to take part. `cause` is that party's unsigned reason."""
+
+
 def releases_differ(other: int | None = None) -> str:
     """Return the message for parties with different protocol versions. ``other`` is another party's, if known."""
     return (
@@ -74,14 +79,13 @@ def releases_differ(other: int | None = None) -> str:
     )
 
 
-def refused_error(err_type: str, party: str | None = None) -> RoomRefused:
+def refused_error(err_type: str, party: str | None = None) -> PartyRefused:
     """Return the error for a call that the relay or another party (``party`` in hex, if known) has refused."""
     if err_type == RELEASES_DIFFER:
-        return RoomRefused("executor_result", releases_differ())
+        return PartyRefused(releases_differ(), "releases_differ")
     named = f": {encode_keygen_id(bytes.fromhex(party))}, by an unsigned report" if party else ""
-    return RoomRefused(
-        "executor_result", f"another party refused the call that names this room ({err_type[:40]}){named}"
-    )
+    text = f"another party refused the call that names this room ({err_type[:40]}){named}"
+    return PartyRefused(text, err_type, [bytes.fromhex(party)] if party else ())
 
 
 def group_of(share: KeyShare, room: str) -> str:

@@ -18,7 +18,7 @@ from django.db.models.functions import Now
 from audit import services as audit
 from audit.peer_names import name_peers_in
 from keys import clock
-from keys.calls import abandoned, operations
+from keys.calls import abandoned
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.sessions import queries
 from keys.sessions.crews import step_aside
@@ -89,32 +89,9 @@ def session_open(
         with transaction.atomic():
             if operation is not None:
                 abandoned.require_pending(operation)
-            session = new(
-                ProtocolSession,
-                kind=kind,
-                share_id=share.id,
-                operation_id=operation.id if operation else None,
-                params=params | {"sizes": [min_size, max_size]},
-                relay=resolve(room.relay_address),
-                room=room.uuid,
-                room_size=room.size,
-                deadline=room.deadline,
-            )
-            attach(session, share=share, operation=operation)
-            joins = handler_of(session).durable
-            session.woken = not joins
-            # If this process dies before it stores the relay's answer, the periodic sweep joins again at this time.
-            queries.insert_session(session, poll_in=10 * settings.VERTEX_SWEEP)
-            begin(session)
-            about = {"session": str(session.id), "room": room.uuid}
-            audit.record_each(
-                action=f"{kind}.requested",
-                actor=actor,
-                subject=str(share.id),
-                data=[about | each for each in (data if isinstance(data, list) else [data])],
-            )
-            if not joins:
-                enqueue(session)
+            session = new_session(kind, share, params | {"sizes": [min_size, max_size]}, room, operation=operation)
+            session_store(session, actor=actor, data=data if isinstance(data, list) else [data], begin=begin)
+            if session.woken:
                 return session
             now = clock.now()
     except IntegrityError as error:
@@ -128,6 +105,57 @@ def session_open(
         return session  # a worker has begun the session meanwhile, so the call goes on
     process_join_answer(session, joined)
     return session
+
+
+def new_session(
+    kind: str,
+    share: KeyShare,
+    params: dict[str, Any],
+    room: Room,
+    *,
+    operation: Operation | None = None,
+    peer: str = "",
+) -> ProtocolSession:
+    """Return a session that is not stored yet. `peer` is the name of the peer that has asked for it."""
+    session = new(
+        ProtocolSession,
+        kind=kind,
+        share_id=share.id,
+        operation_id=operation.id if operation else None,
+        peer=peer,
+        params=params,
+        relay=resolve(room.relay_address),
+        room=room.uuid,
+        room_size=room.size,
+        deadline=room.deadline,
+    )
+    attach(session, share=share, operation=operation)
+    return session
+
+
+def session_store(
+    session: ProtocolSession,
+    *,
+    actor: str,
+    data: list[dict[str, Any]],
+    begin: Callable[[ProtocolSession], None] = lambda session: None,
+) -> None:
+    """Store a new session and one event for each item of `data`, in the caller's transaction.
+
+    If the session can't be replayed, a worker joins its room after the commit. The transaction raises IntegrityError if
+    the share has used this room before.
+    """
+    session.woken = not handler_of(session).durable
+    # If this process dies before it stores the relay's answer, the periodic sweep joins again at this time.
+    queries.insert_session(session, poll_in=10 * settings.VERTEX_SWEEP)
+    begin(session)
+    about = {"session": str(session.id), "room": session.room}
+    subject = str(session.share_id)
+    audit.record_each(
+        action=f"{session.kind}.requested", actor=actor, subject=subject, data=[about | each for each in data]
+    )
+    if session.woken:
+        enqueue(session)
 
 
 def process_join_answer(session: ProtocolSession, joined: Joined) -> None:
@@ -279,8 +307,7 @@ def session_fail(
             error={"err_type": error.err_type, "err_msg": error.message},
         )
         session.messages.all().delete()
-        if session.operation_id:
-            operations.finish(operation_id=session.operation_id, error=error)
+        handler_of(locked).fail_calls(locked, error)
         audit.record(
             action=f"{session.kind}.failed",
             actor=actor,

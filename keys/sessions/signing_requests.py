@@ -67,11 +67,13 @@ def may_be_signed_error(sessions: Iterable[ProtocolSession], why: str, only: Col
         for session in sessions
         for each in digests_for_log(session, range(len(items_of(session))) if only is None else only)
     ]
-    return ApiError(
-        "may_be_signed",
-        f"this vertex got no signature, but another party may have it. Repeat only exactly the same request ({why})",
-        digests=[each["digest"] for each in digests],
-    )
+    return may_be_signed([each["digest"] for each in digests], why)
+
+
+def may_be_signed(digests: Sequence[str], why: str) -> ApiError:
+    """Return the error `may_be_signed` for these digests (hex)."""
+    text = f"this vertex got no signature, but another party may have it. Repeat only exactly the same request ({why})"
+    return ApiError("may_be_signed", text, digests=digests)
 
 
 def batch_answer(session: ProtocolSession, results: Sequence[Result]) -> list[dict[str, Any]]:
@@ -98,6 +100,6 @@ def digests_for_log(session: ProtocolSession, indices: Iterable[int]) -> list[di
 
 def params_without_messages(session: ProtocolSession) -> dict[str, Any]:
     """Return an ended session's parameters without the signed messages. The messages' digests are kept."""
-    calls = {"message", "permit", "sizes"}
+    calls = {"message", "permit", "sizes", "token"}
     kept = [{name: value for name, value in item.items() if name not in calls} for item in items_of(session)]
     return {"items": kept} if is_batch(session) else kept[0]

@@ -27,7 +27,7 @@ from keys.sessions.rooms import JOIN_WAIT, join, refused_error
 from keys.sessions.services import leave, running_fields, session_fail, worker_lost_error
 from keys.shares.session_keys import session_material_destroy
 from keys.stopping import check_running
-from keystore import KeystoreUnavailable
+from keystore import KeystoreError, KeystoreUnavailable
 from mpc.errors import Blame, ProtocolError
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
@@ -80,12 +80,14 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
     handler = handler_of(session)
     try:
         if session.state == State.JOINING:
+            if not _may_join(session, handler, lease):
+                return True
             joins_with_message = session.room_size is not None and handler.can_begin(session)
             if joins_with_message:
                 _run_protocol(session, handler, lease)
                 if session.state != State.JOINING:
                     return True
-            _join(session, lease, wait=0 if joins_with_message else JOIN_WAIT)
+            _join(session, lease, wait=0 if joins_with_message else handler.join_wait(session) or JOIN_WAIT)
             if session.state == State.WAITING:
                 waits = lease.wait_for_room(size=session.room_size)
                 if waits:
@@ -107,6 +109,16 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
         log.exception("session_interrupted", session=str(session.id), kind=session.kind)
         connection.close()
         lease.give_back(poll_in=_pause(session))
+    return True
+
+
+def _may_join(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> bool:
+    """Let the handler prepare the joining. If that fails, end the session and return False."""
+    try:
+        handler.before_join(session, lease)
+    except (*EXPECTED, KeystoreError) as error:
+        session_fail(session_id=session.id, error=api_error(error), actor="system", lease=lease)
+        return False
     return True
 
 

@@ -1,6 +1,7 @@
 """Calls that a worker or a protocol answers: create, keygen, sign, batch-sign."""
 
 from datetime import datetime
+from typing import Any
 
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -17,7 +18,6 @@ from keys.serializers.answers import (
     batch_answers,
 )
 from keys.serializers.calls import (
-    BatchSerializer,
     Bip340BatchSerializer,
     Bip340SignSerializer,
     EcdsaBatchSerializer,
@@ -26,7 +26,6 @@ from keys.serializers.calls import (
     Ed25519SignSerializer,
     KeygenSerializer,
     NewKeySerializer,
-    SignSerializer,
 )
 from keys.services.batch_signing import batch_request
 from keys.services.keygen import keygen_request
@@ -82,9 +81,8 @@ class Sign(ProtocolCall):
 
     signs = True
 
-    def sign(self, request: Request, serializer: type[SignSerializer]) -> Response:
-        """Sign with the other signers in the room."""
-        fields = valid(serializer, request.data)
+    def sign(self, request: Request, fields: dict[str, Any]) -> Response:
+        """Sign with the other signers in the room. `peers.views.signing` adds the calls without a room."""
         return self.perform(
             request, "sign", sign_request, fields, cancel=signing_cancel, unfinished=signing_unfinished_error
         )
@@ -97,8 +95,8 @@ class EcdsaSign(Sign):
 
     @protocol_call(EcdsaSignSerializer, SignatureAnswer, *SIGN_REFUSALS)
     def post(self, request: Request) -> Response:
-        """Sign with an ECDSA key. The other signers call at the same time and name the same room."""
-        return self.sign(request, EcdsaSignSerializer)
+        """Sign with an ECDSA key. Without a room, this vertex asks its peers. With one, all signers call at once."""
+        return self.sign(request, valid(EcdsaSignSerializer, request.data))
 
 
 class Ed25519Sign(Sign):
@@ -108,9 +106,9 @@ class Ed25519Sign(Sign):
 
     @protocol_call(Ed25519SignSerializer, SchnorrAnswer, *SIGN_REFUSALS)
     def post(self, request: Request) -> Response:
-        """Sign with an Ed25519 key. The message itself is signed, not a hash of it. The other signers call at the same
-        time and name the same room."""
-        return self.sign(request, Ed25519SignSerializer)
+        """Sign with an Ed25519 key. The message itself is signed, not a hash of it. Without a room, this vertex asks
+        its peers. With one, all signers call at once."""
+        return self.sign(request, valid(Ed25519SignSerializer, request.data))
 
 
 class Bip340Sign(Sign):
@@ -121,8 +119,8 @@ class Bip340Sign(Sign):
     @protocol_call(Bip340SignSerializer, SchnorrAnswer, *SIGN_REFUSALS)
     def post(self, request: Request) -> Response:
         """Sign with a BIP340 key. The message itself is signed, not a hash of it. With a `tweak` the taproot output key
-        signs. The other signers call at the same time and name the same room."""
-        return self.sign(request, Bip340SignSerializer)
+        signs. Without a room, this vertex asks its peers. With one, all signers call at once."""
+        return self.sign(request, valid(Bip340SignSerializer, request.data))
 
 
 class BatchSign(RoomCall):
@@ -130,9 +128,8 @@ class BatchSign(RoomCall):
 
     signs = True
 
-    def sign(self, request: Request, serializer: type[BatchSerializer]) -> Response:
+    def sign(self, request: Request, requests: list[dict[str, Any]]) -> Response:
         """Sign all requests with the other signers, who meet in one room for all requests or in one for each."""
-        requests = valid(serializer, request.data)["requests"]
 
         def start(operation: Operation, deadline: datetime) -> None:
             user = user_in(request)
@@ -154,8 +151,9 @@ class EcdsaBatchSign(BatchSign):
 
     @protocol_call(EcdsaBatchSerializer, batch_answers(EcdsaSigned), "batch_too_large", *SIGN_REFUSALS)
     def post(self, request: Request) -> Response:
-        """Sign several requests with ECDSA. They share one room, or each has its own. Answers are in the same order."""
-        return self.sign(request, EcdsaBatchSerializer)
+        """Sign several requests with ECDSA. They name no room, one room, or one each. Answers are in the same
+        order."""
+        return self.sign(request, valid(EcdsaBatchSerializer, request.data)["requests"])
 
 
 class Ed25519BatchSign(BatchSign):
@@ -165,9 +163,9 @@ class Ed25519BatchSign(BatchSign):
 
     @protocol_call(Ed25519BatchSerializer, batch_answers(SchnorrSigned), "batch_too_large", *SIGN_REFUSALS)
     def post(self, request: Request) -> Response:
-        """Sign several messages with Ed25519. They share one room, or each has its own. Answers are in the same
+        """Sign several messages with Ed25519. They name no room, one room, or one each. Answers are in the same
         order."""
-        return self.sign(request, Ed25519BatchSerializer)
+        return self.sign(request, valid(Ed25519BatchSerializer, request.data)["requests"])
 
 
 class Bip340BatchSign(BatchSign):
@@ -177,6 +175,6 @@ class Bip340BatchSign(BatchSign):
 
     @protocol_call(Bip340BatchSerializer, batch_answers(SchnorrSigned), "batch_too_large", *SIGN_REFUSALS)
     def post(self, request: Request) -> Response:
-        """Sign several messages with BIP340. They share one room, or each has its own. Answers are in the same
+        """Sign several messages with BIP340. They name no room, one room, or one each. Answers are in the same
         order."""
-        return self.sign(request, Bip340BatchSerializer)
+        return self.sign(request, valid(Bip340BatchSerializer, request.data)["requests"])

@@ -74,7 +74,8 @@ class Migration(migrations.Migration):
                 ('decision', models.UUIDField(null=True)),
                 ('history', models.JSONField(default=dict)),
                 ('attempt', models.UUIDField(db_index=True, null=True)),
-                ('due_at', models.DateTimeField(db_index=True, null=True)),
+                ('due_at', models.DateTimeField(null=True)),
+                ('began_at', models.DateTimeField(null=True)),
                 ('created_at', models.DateTimeField(auto_now_add=True)),
             ],
             options={
@@ -124,6 +125,10 @@ class Migration(migrations.Migration):
         migrations.AddField(
             model_name='signingrequest',
             name='share',
-            field=models.ForeignKey(on_delete=django.db.models.deletion.PROTECT, related_name='+', to='keys.keyshare'),
+            field=models.ForeignKey(db_index=False, on_delete=django.db.models.deletion.PROTECT, related_name='+', to='keys.keyshare'),
+        ),
+        migrations.AddIndex(
+            model_name='signingrequest',
+            index=models.Index(fields=['share', 'due_at'], name='request_of_share'),
         ),
     ]

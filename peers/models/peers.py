@@ -66,7 +66,7 @@ class Activity(models.Model):
     # Rises with each session that the peer began here and did not finish, and falls with each that it finished.
     unfinished = models.PositiveSmallIntegerField(default=0)
     letters_refused = models.JSONField(default=dict)  # by reason, such as `forged`
-    # The peer has answered which parties it holds of the shares up to this one, in the order of their activation.
+    # The peer has answered which parties it holds of the shares and reshares up to this one, in order of time.
     named_until = models.DateTimeField(null=True)
     named_share = models.UUIDField(null=True)
     ask_at = models.DateTimeField(null=True)  # the earliest time to ask the peer about further shares

@@ -13,7 +13,7 @@ class SigningRequest(models.Model):
     """
 
     operation = models.OneToOneField(Operation, primary_key=True, on_delete=models.CASCADE, related_name="+")
-    share = models.ForeignKey(KeyShare, on_delete=models.PROTECT, related_name="+")
+    share = models.ForeignKey(KeyShare, on_delete=models.PROTECT, related_name="+", db_index=False)
     item = models.JSONField()  # the parameters for a signing session
     signers = models.JSONField(null=True)  # the names of the peers that the caller allows, or null for all
     may_wait = models.BooleanField()  # whether the request stays open while operators must approve it
@@ -21,11 +21,13 @@ class SigningRequest(models.Model):
     decision = models.UUIDField(null=True)  # the decision of this vertex's operators for which the request waits
     history = models.JSONField(default=dict)  # a `peers.signing.history.History`
     attempt = models.UUIDField(null=True, db_index=True)  # also the name of the attempt's room, if it has one
-    due_at = models.DateTimeField(null=True, db_index=True)  # null while a session has the request
+    due_at = models.DateTimeField(null=True)  # null while a session has the request
+    began_at = models.DateTimeField(null=True)  # when the attempt began
     created_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
         default_permissions = ()
+        indexes = [models.Index(fields=["share", "due_at"], name="request_of_share")]
 
 
 class AwaitedDecision(models.Model):

@@ -1,0 +1,60 @@
+"""The handling of each kind of letter, and the start of a worker's threads for letters."""
+
+from typing import Any
+
+from celery.signals import worker_ready, worker_shutting_down
+
+from keys.sessions import signature_queue
+from peers.letters.arrivals import Readers
+from peers.letters.kinds import Answer, Decided, Invitation, Parties, Reply, Settled, WhichParties
+from peers.letters.opening import Received, open_letter
+from peers.parties import exchange as parties
+from peers.signing import awaited, replies
+from peers.signing.history import Conduct
+from peers.signing.invitations import handle_invitation
+
+
+def deliver(relay: str, letterbox: str, letter: bytes) -> None:
+    """Check a letter that has come through this relay, and do what it asks for."""
+    received = open_letter(relay, letterbox, letter)
+    if received is not None:
+        (_handle if received.is_timely else _report_clock)(received)
+
+
+def _handle(received: Received) -> None:
+    peer, content = received.peer, received.content
+    match content:
+        case Invitation():
+            handle_invitation(received, content)
+        case Answer():
+            replies.record_answer(peer.name, content)
+        case Decided():
+            replies.record_decided(peer.name, content.decisions)
+            received.answer(Settled(content.decisions))
+        case Settled():
+            awaited.settle(peer, content.decisions)
+        case WhichParties():
+            parties.answer_question(received, content)
+        case Parties():
+            holds = parties.learn_answer(peer, content)
+            replies.record_parties(content.topic, peer.name, holds=bool(holds))
+
+
+def _report_clock(received: Received) -> None:
+    """Let the call that a letter is about fail with an error that names the clock.
+
+    The answer to a vertex with a wrong clock is not timely there either. Only its topic is used, which is fresh.
+    """
+    content = received.content
+    if isinstance(content, Invitation | WhichParties):
+        received.answer(Answer(content.topic, others=Reply("clock")))
+    elif isinstance(content, Answer | Parties):
+        replies.record_conduct(content.topic, received.peer.name, others=Conduct("clock", out=True))
+
+
+@worker_ready.connect
+def _start_readers(sender: Any, **kwargs: Any) -> None:
+    """Start the threads for letters in each worker that runs signatures."""
+    if signature_queue.NAME in sender.app.amqp.queues.consume_from:
+        readers = Readers(deliver)
+        worker_shutting_down.connect(lambda **_: readers.end(), weak=False)

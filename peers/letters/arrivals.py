@@ -1,0 +1,138 @@
+"""The way of letters from `listen` to the threads of a worker, through Redis.
+
+Each letterbox has a list of its own, and the threads serve the lists in turns. So a flood delays no other peer.
+"""
+
+import math
+import time
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event, Lock, Thread
+
+import msgspec
+import redis
+import structlog
+from django.conf import settings
+from django.db import connections
+
+from peers.letters import queries
+from peers.letters.envelope import MAX_LETTER
+from peers.letters.refusals import count_refusal
+from vertex import redis_commands
+
+MAX_WAITING = 100  # letters of one letterbox that wait for a worker
+MAX_A_MINUTE = 12_000  # letters of one letterbox; it bounds the ids that Redis must remember
+THREADS, THREADS_EACH = 16, 4  # threads of a worker for all letterboxes, and for one
+WAIT = 1.0  # seconds for which a worker waits for a letter; less than `redis_commands.TIMEOUT`
+_KEPT = 30  # seconds after which letters that no worker takes are dropped
+_MAX_SIGNALS = 10_000
+log = structlog.get_logger()
+
+
+def _signals() -> str:
+    return f"{settings.VERTEX_NAME}:letters:arrived"
+
+
+def _list(letterbox: str) -> str:
+    return f"{settings.VERTEX_NAME}:letters:{letterbox}"
+
+
+class Arrivals:
+    """The letters that `listen` receives from one relay."""
+
+    def __init__(self, relay: str) -> None:
+        self._relay = relay
+        self._minute, self._counts = 0, Counter[str]()
+        self._letterboxes: Collection[str] = ()
+        self._last = -math.inf
+
+    @property
+    def is_active(self) -> bool:
+        """True if a peer has written within the last minute."""
+        return time.monotonic() - self._last < 60
+
+    def pass_on(self, letters: Sequence[tuple[str, bytes]]) -> None:
+        """Queue letters, each with its letterbox, for the workers. Count those that exceed a limit.
+
+        Drop letters for letterboxes that this vertex doesn't have, which only a faulty relay sends.
+        """
+        if any(letterbox not in self._letterboxes for letterbox, _ in letters):
+            self._letterboxes = frozenset(queries.open_letterboxes())
+        if (minute := int(time.monotonic() // 60)) != self._minute:
+            self._minute, self._counts = minute, Counter()
+        refused = Counter[tuple[str, str]]()
+        for letterbox, letter in letters:
+            if letterbox in self._letterboxes and (reason := self._queue(letterbox, letter)):
+                refused[letterbox, reason] += 1
+        for (letterbox, reason), count in refused.items():
+            count_refusal(letterbox, reason, count)
+
+    def _queue(self, letterbox: str, letter: bytes) -> str | None:
+        if len(letter) > MAX_LETTER:
+            return "too_large"
+        self._counts[letterbox] += 1
+        if self._counts[letterbox] > MAX_A_MINUTE:
+            return "flood"
+        name, self._last = _list(letterbox), time.monotonic()
+        waiting, *_ = redis_commands.send(
+            ("RPUSH", name, msgspec.msgpack.encode((self._relay, letter))),
+            ("LTRIM", name, 0, MAX_WAITING - 1),
+            ("EXPIRE", name, _KEPT),
+            ("RPUSH", _signals(), letterbox),
+            ("LTRIM", _signals(), -_MAX_SIGNALS, -1),
+        )
+        return "flood" if waiting > MAX_WAITING else None
+
+
+class Readers:
+    """The threads of a worker that read letters. `read` gets a relay's URL, a letterbox and a letter."""
+
+    def __init__(self, read: Callable[[str, str, bytes], None]) -> None:
+        self._read, self._ending, self._lock = read, Event(), Lock()
+        self._busy = Counter[str]()  # threads, by letterbox
+        self._signalled = set[str]()  # letterboxes that got a letter while all their threads were busy
+        self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="letters")
+        Thread(target=self._take, name="letters-queue", daemon=True).start()
+
+    def end(self) -> None:
+        """Take no more letters."""
+        self._ending.set()
+
+    def _take(self) -> None:
+        while not self._ending.is_set():
+            try:
+                if entry := redis_commands.send(("BLPOP", _signals(), WAIT))[0]:
+                    self._signal(entry[1].decode())
+            except redis.RedisError:
+                time.sleep(WAIT)
+            except Exception:
+                log.exception("letter_queue_failed")
+                time.sleep(WAIT)
+
+    def _signal(self, letterbox: str) -> None:
+        with self._lock:
+            if self._busy[letterbox] >= THREADS_EACH:
+                self._signalled.add(letterbox)
+                return
+            self._busy[letterbox] += 1
+        self._threads.submit(self._turn, letterbox)
+
+    def _turn(self, letterbox: str) -> None:
+        """Read one letter. If more are waiting, queue another turn behind those of the other letterboxes."""
+        left = 0
+        try:
+            entry, left = redis_commands.send(("LPOP", _list(letterbox)), ("LLEN", _list(letterbox)))
+            if entry is not None:
+                relay, letter = msgspec.msgpack.decode(entry)
+                self._read(relay, letterbox, letter)
+        except Exception:
+            log.exception("letter_failed")
+        finally:
+            connections.close_all()
+        with self._lock:
+            self._busy[letterbox] -= 1
+            again = left or letterbox in self._signalled
+            self._signalled.discard(letterbox)
+        if again and not self._ending.is_set():
+            self._signal(letterbox)

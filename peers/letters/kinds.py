@@ -1,0 +1,100 @@
+"""The contents of letters, as JSON. Unknown fields are ignored, so that later releases can add some."""
+
+from typing import Annotated, Any, Literal
+from uuid import UUID
+
+from msgspec import Meta, Struct
+
+from mpc.wire import MAX_BATCH
+
+MAX_LISTED = 200  # parties or decisions in one letter
+MAX_SIGNERS = 1_000
+Hex32 = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+Hex64 = Annotated[str, Meta(pattern=r"\A[0-9a-f]{128}\Z")]
+Time = Annotated[int, Meta(ge=0, le=1 << 40)]  # Unix seconds, by the sender's clock
+Decisions = Annotated[list[UUID], Meta(max_length=MAX_LISTED)]
+
+
+class _Letter(Struct, frozen=True, tag_field="kind", omit_defaults=True):
+    pass
+
+
+class Asked(Struct, frozen=True, omit_defaults=True):
+    """One request for a signature. `body` has the fields of the call that state what is signed.
+
+    With `may_wait`, the request stays open until `not_after` if operators must approve it.
+    """
+
+    id: UUID
+    body: dict[str, Any]
+    not_after: Time
+    may_wait: bool = False
+
+
+class Invitation(_Letter, frozen=True, tag="sign"):
+    """The call to sign requests in the room `topic`. Without `room`, it only asks whether the recipient would sign.
+
+    `party` and `gid` name the recipient's share. `signers` are the room's parties, the sender's first. `membership` is
+    that party's signature that it belongs to the sender.
+    """
+
+    topic: UUID
+    room: bool
+    gid: Hex32
+    party: Hex32
+    signers: Annotated[list[Hex32], Meta(min_length=2, max_length=MAX_SIGNERS)]
+    membership: Hex64
+    requests: Annotated[list[Asked], Meta(min_length=1, max_length=MAX_BATCH)]
+
+
+class Reply(Struct, frozen=True, omit_defaults=True):
+    """A vertex's reply to one request. It never contains rules or amounts. `decision` is the approval that waits."""
+
+    outcome: Literal["ready", "approval", "refused", "clock"]
+    err_type: Annotated[str, Meta(pattern=r"\A[a-z_]{0,64}\Z")] = ""
+    decision: UUID | None = None
+
+
+class Answer(_Letter, frozen=True, tag="answer"):
+    """The replies to the requests of a letter, by their ids. `others` is the reply to all requests not listed.
+
+    A vertex that signs all requests at once sends no answer.
+    """
+
+    topic: UUID
+    replies: Annotated[dict[UUID, Reply], Meta(max_length=MAX_BATCH)] = {}
+    others: Reply | None = None
+
+
+class Decided(_Letter, frozen=True, tag="decided"):
+    """The news that these decisions of the sender's operators no longer wait. It is repeated until `Settled` comes."""
+
+    decisions: Decisions
+
+
+class Settled(_Letter, frozen=True, tag="settled"):
+    """The news that the sender no longer waits for these decisions of the recipient's operators."""
+
+    decisions: Decisions
+
+
+class WhichParties(_Letter, frozen=True, tag="which_parties"):
+    """The question which of these parties are the recipient's. Each comes with a proof that the sender shares its key.
+
+    The answer repeats `cursor`.
+    """
+
+    topic: UUID
+    proofs: Annotated[dict[Hex32, Hex32], Meta(max_length=MAX_LISTED)]
+    cursor: Annotated[str, Meta(max_length=100)] = ""
+
+
+class Parties(_Letter, frozen=True, tag="parties"):
+    """The answer to `WhichParties`: the sender's parties, each with its signature that it belongs to the sender."""
+
+    topic: UUID
+    memberships: Annotated[dict[Hex32, Hex64], Meta(max_length=MAX_LISTED)] = {}
+    cursor: Annotated[str, Meta(max_length=100)] = ""
+
+
+Content = Invitation | Answer | Decided | Settled | WhichParties | Parties

@@ -1,0 +1,36 @@
+"""The SQL by which letters find their peers."""
+
+from collections.abc import Collection
+from datetime import datetime
+from uuid import UUID
+
+from peers.models import Peer
+from vertex.postgres.rows import execute, fetch
+
+
+def peers_named(names: Collection[str]) -> list[tuple[Peer, datetime]]:
+    """Return those of these peers that are not suspended, each with the database's time."""
+    query = """
+        SELECT {peer:-card}, clock_timestamp() FROM peers_peer AS peer WHERE name = ANY(%s) AND suspended_at IS NULL
+    """
+    return fetch(query, [list(names)], peer=Peer)
+
+
+def peer_of_letterbox(letterbox: str) -> tuple[Peer, datetime | None, datetime] | None:
+    """Return the peer that writes to a letterbox, its last contact, and the database's time."""
+    query = """
+        SELECT {peer:-card}, last_contact, clock_timestamp() FROM peers_peer AS peer
+          JOIN peers_activity ON peer_id = peer.id WHERE letterbox = %s
+    """
+    return next(iter(fetch(query, [letterbox], peer=Peer)), None)
+
+
+def record_contact(peer_id: UUID) -> None:
+    """Record that a valid letter of this peer has just arrived."""
+    execute("UPDATE peers_activity SET last_contact = statement_timestamp() WHERE peer_id = %s", [peer_id])
+
+
+def open_letterboxes() -> list[str]:
+    """Return the letterboxes of the peers that are not suspended."""
+    query = "SELECT letterbox FROM peers_peer WHERE letterbox IS NOT NULL AND suspended_at IS NULL ORDER BY letterbox"
+    return [letterbox for (letterbox,) in fetch(query)]

@@ -1,0 +1,128 @@
+"""The letters by which peers learn which parties of their keys belong to each other.
+
+A vertex asks each peer about the parties that have no name yet. It proves that it knows the key's chain code, so a peer
+outside the key learns nothing from an answer, and only random ids from a question. Answers are entries of party lists.
+"""
+
+import hmac
+from contextlib import suppress
+from datetime import datetime
+from functools import lru_cache
+from uuid import UUID, uuid4
+
+from celery import shared_task
+from django.conf import settings
+
+from keys import vertex_identity
+from keys.models import KeyShare, PartyIdentity
+from keys.services.party_lists import is_member, sign_membership
+from keys.shares.storage import ShareUnusable
+from mpc.hashing import TH
+from peers.letters.envelope import fingerprint_of
+from peers.letters.kinds import MAX_LISTED, Parties, WhichParties
+from peers.letters.opening import Received
+from peers.letters.sending import channel_to, send_if_possible
+from peers.models import Peer
+from peers.own_keys import own_keys
+from peers.parties import queries
+from vertex import redis_commands
+from vertex.celery import app
+
+_TASK = "peers.which_parties"
+_ANSWERED_WITHIN = 120  # seconds for which the parties of a question are remembered
+
+
+def membership(party: PartyIdentity) -> bytes:
+    """Return the signature by which one of this vertex's parties states that it belongs to this vertex."""
+    return _membership(party, own_keys())
+
+
+@lru_cache(maxsize=4096)
+def _membership(party: PartyIdentity, keys: object) -> bytes:
+    return sign_membership(party, vertex_identity.ensure_node().public_pem)
+
+
+def learn(peer: Peer, party: bytes, signature: bytes) -> bool:
+    """Record that a party belongs to the peer that has sent its signature. Return False if that is not so."""
+    if not is_member(party, signature, peer.identity_key):
+        return False
+    return queries.store_party(party, peer_id=peer.id, identity_key=peer.identity_key)
+
+
+def _proof(chain_code: bytes, party: bytes, asking: str) -> str:
+    return TH("holder", chain_code, party, asking.encode()).hex()
+
+
+def _question(topic: UUID, chain_codes: dict[bytes, bytes], cursor: str = "") -> WhichParties:
+    """Return the question about these parties, each with its key's chain code. Only they count in an answer."""
+    asking = fingerprint_of(own_keys().identity.public_key())
+    proofs = {party.hex(): _proof(code, party, asking) for party, code in list(chain_codes.items())[:MAX_LISTED]}
+    if proofs:
+        redis_commands.send(("SADD", _asked(topic), *proofs), ("EXPIRE", _asked(topic), _ANSWERED_WITHIN))
+    return WhichParties(topic, proofs, cursor)
+
+
+def _asked(topic: UUID) -> str:
+    return f"{settings.VERTEX_NAME}:parties:{topic.hex}"
+
+
+def question_about(key: KeyShare, topic: UUID) -> WhichParties:
+    """Return the question about all other parties of a key."""
+    others = set(map(bytes.fromhex, key.parties)) - {bytes(key.identity.public)}
+    return _question(topic, dict.fromkeys(sorted(others), bytes(key.chain_code or b"")))
+
+
+def answer_question(received: Received, asked: WhichParties) -> None:
+    """Send a peer the signatures of those parties that are this vertex's, and whose keys the peer knows."""
+    asking, memberships = channel_to(received.peer).fingerprint, {}
+    shares = KeyShare.objects.filter(identity__public__in=list(map(bytes.fromhex, asked.proofs))).exclude(
+        chain_code=None
+    )
+    for share in shares.select_related("identity").defer("sealed_share", "parties"):
+        party = bytes(share.identity.public)
+        if hmac.compare_digest(asked.proofs[party.hex()], _proof(bytes(share.chain_code or b""), party, asking)):
+            with suppress(ShareUnusable):  # the party has left its key
+                memberships[party.hex()] = membership(share.identity).hex()
+    received.answer(Parties(asked.topic, memberships, asked.cursor))
+
+
+def learn_answer(peer: Peer, answer: Parties) -> set[str]:
+    """Record the parties in a peer's answer, and return them (hex). Ignore parties that this vertex did not ask for."""
+    asked = {party.decode() for party in redis_commands.send(("SMEMBERS", _asked(answer.topic)))[0]}
+    given = {party: signature for party, signature in answer.memberships.items() if party in asked}
+    learned = {party for party, signature in given.items() if learn(peer, *map(bytes.fromhex, (party, signature)))}
+    if asked and answer.cursor:
+        at, _, change_id = answer.cursor.partition(" ")
+        with suppress(ValueError):  # a peer that changes the cursor only leaves its own parties without a name
+            queries.advance_cursor(peer.name, datetime.fromisoformat(at).astimezone(), UUID(change_id))
+        sweep()
+    return learned
+
+
+def sweep() -> None:
+    """Have workers ask the peers about the parties of new keys and reshares, and new peers about those of all keys."""
+    for name in queries.take_peers_to_ask():
+        app.send_task(_TASK, args=[name], queue="life")
+
+
+@shared_task(name=_TASK)
+def which_parties_task(peer: str) -> None:
+    """Ask a peer about the next parties that have no name."""
+    changes = queries.changes_for(peer, limit=MAX_LISTED)
+    unnamed = queries.unnamed_among([bytes.fromhex(party) for change in changes for party in change.parties])
+    chain_codes: dict[bytes, bytes] = {}
+    last = None
+    for change in changes:
+        more = {
+            party: change.chain_code
+            for party in map(bytes.fromhex, change.parties)
+            if party in unnamed and change.chain_code
+        }
+        if last is not None and len(chain_codes | more) > MAX_LISTED:
+            break
+        chain_codes, last = chain_codes | more, change
+    if last is not None and chain_codes:
+        send_if_possible(peer, _question(uuid4(), chain_codes, f"{last.at.isoformat()} {last.id}"))
+    elif last is not None:
+        queries.advance_cursor(peer, last.at, last.id)
+        sweep()

@@ -1,0 +1,85 @@
+"""The SQL by which this vertex learns which peers hold the parties of its keys."""
+
+from datetime import datetime
+from typing import NamedTuple
+from uuid import UUID
+
+from vertex.postgres.rows import execute, fetch
+
+# A share counts when it is stored and again when it becomes active. An open reshare counts too, because a leaving party
+# gets no new share. The delays let other vertices store their shares, and let earlier transactions commit.
+_CHANGES = """
+    (SELECT coalesce(activated_at, quarantined_at) AS at, id, chain_code, parties FROM keys_keyshare
+      WHERE (coalesce(activated_at, quarantined_at), id) > ({after})
+        AND coalesce(activated_at, quarantined_at) < now() - interval '2 seconds' ORDER BY 1, 2 LIMIT {limit})
+    UNION ALL
+    (SELECT began_at + interval '10 seconds', reshare.id, chain_code, old_parties || new_parties
+       FROM reshare_reshare AS reshare JOIN keys_keyshare AS share ON share.id = coalesce(old_share_id, new_share_id)
+      WHERE reshare.state IN ('running', 'voting', 'committed')
+        AND (began_at + interval '10 seconds', reshare.id) > ({after})
+        AND began_at + interval '10 seconds' < now() - interval '2 seconds' ORDER BY 1, 2 LIMIT {limit})
+"""
+_CURSOR = "coalesce(named_until, '-infinity'), coalesce(named_share, '00000000-0000-0000-0000-000000000000')"
+
+
+class Change(NamedTuple):
+    """A new share or reshare, with the parties (hex) that it names."""
+
+    at: datetime
+    id: UUID
+    chain_code: bytes | None
+    parties: list[str]
+
+
+def take_peers_to_ask() -> list[str]:
+    """Return the peers that have not answered about some change and may be asked now. Delay their next question.
+
+    The pause grows with the time for which the peer has been silent.
+    """
+    query = f"""
+        UPDATE peers_activity SET ask_at = now() + least(interval '10 minutes', greatest(interval '3 seconds',
+                                                         (now() - coalesce(last_contact, peer.created_at)) / 10))
+          FROM peers_peer AS peer WHERE peer.id = peer_id AND suspended_at IS NULL AND letterbox IS NOT NULL
+           AND (ask_at IS NULL OR ask_at <= now()) AND EXISTS ({_CHANGES.format(after=_CURSOR, limit=1)})
+        RETURNING name
+    """  # noqa: S608 - all parts are constants
+    return [name for (name,) in fetch(query)]
+
+
+def changes_for(peer: str, *, limit: int) -> list[Change]:
+    """Return the oldest changes about which a peer has not answered."""
+    query = f"""
+        SELECT changed.* FROM peers_activity JOIN peers_peer AS peer ON peer.id = peer_id,
+               LATERAL ({_CHANGES.format(after=_CURSOR, limit=int(limit))}) AS changed
+         WHERE name = %s ORDER BY 1, 2 LIMIT {int(limit)}
+    """  # noqa: S608 - all parts are constants or numbers
+    return [Change(*row) for row in fetch(query, [peer])]
+
+
+def advance_cursor(peer: str, at: datetime, change_id: UUID) -> None:
+    """Record that a peer has answered about all changes up to this one, and may be asked again."""
+    query = f"""
+        UPDATE peers_activity SET named_until = %s, named_share = %s, ask_at = NULL
+         WHERE peer_id = (SELECT id FROM peers_peer WHERE name = %s) AND ({_CURSOR}) < (%s, %s) AND %s <= now()
+    """  # noqa: S608 - all parts are constants
+    execute(query, [at, change_id, peer, at, change_id, at])
+
+
+def unnamed_among(parties: list[bytes]) -> set[bytes]:
+    """Return those parties that belong neither to a peer nor to this vertex."""
+    query = """
+        SELECT given FROM unnest(%s::bytea[]) AS given
+         WHERE NOT EXISTS (SELECT FROM peers_peerparty WHERE party = given)
+           AND NOT EXISTS (SELECT FROM keys_partyidentity WHERE public = given)
+    """
+    return {party for (party,) in fetch(query, [parties])} if parties else set()
+
+
+def store_party(party: bytes, *, peer_id: UUID, identity_key: str) -> bool:
+    """Record that a party belongs to a peer. Return False if the party is this vertex's, or the card was replaced."""
+    query = """
+        INSERT INTO peers_peerparty (party, peer_id) SELECT %s, id FROM peers_peer
+         WHERE id = %s AND identity_key = %s AND NOT EXISTS (SELECT FROM keys_partyidentity WHERE public = %s) FOR SHARE
+        ON CONFLICT (party) DO UPDATE SET peer_id = excluded.peer_id
+    """
+    return bool(execute(query, [party, peer_id, identity_key, party]))

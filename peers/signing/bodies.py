@@ -1,0 +1,36 @@
+"""The body of a request as it travels in a letter, and its way back to validated fields."""
+
+from typing import Any
+
+import msgspec
+
+from keys.models import KeyShare
+from keys.serializers.calls import SIGNED
+from keys.views.base import valid
+from vertex.errors import ApiError, as_api_error
+
+FIELDS = frozenset({"msg", "hash_algo", "derivation_path", "tweak", "extra_data"})
+MAX_BODIES = 700_000  # bytes of all bodies in one letter, which its encoding makes a third longer
+_BESIDE_BODY = 100  # bytes of a request's other fields
+
+
+def body_of(item: dict[str, Any]) -> dict[str, Any]:
+    """Return the body of the request that has these parameters of a session."""
+    call = item["permit"]["asked"]
+    fields = call["request"] | {"extra_data": call["extra_data"]}
+    return {name: value for name, value in fields.items() if name in FIELDS and value is not None}
+
+
+def size_of(body: dict[str, Any]) -> int:
+    """Return the number of bytes that a body takes in a letter."""
+    return len(msgspec.json.encode(body)) + _BESIDE_BODY
+
+
+def fields_of(key: KeyShare, body: dict[str, Any]) -> dict[str, Any]:
+    """Validate a body as the API's route for this key does. Raise ApiError."""
+    if not body.keys() <= FIELDS:  # a field of a later release may change what is signed
+        raise ApiError("bad_request_params", "the request has a field that this vertex doesn't know")
+    try:
+        return valid(SIGNED[key.scheme], body | {"key_id": str(key.id)})
+    except Exception as error:
+        raise as_api_error(error) from error

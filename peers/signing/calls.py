@@ -1,0 +1,144 @@
+"""A user's call to sign through this vertex: its checks in `web`, and its end if the caller's wait is over."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any
+from uuid import UUID
+
+from django.conf import settings
+from django.db import transaction
+
+from audit import services as audit
+from keys.calls import abandoned, operations
+from keys.models import ApiUser, KeyShare, Operation
+from keys.policies.check import Denied, Permit
+from keys.policies.counts import Planned
+from keys.policies.request import GuardedCall, plain
+from keys.selectors import key_of
+from keys.services.signing import check_request, signed_data
+from keys.sessions.signing_requests import may_be_signed
+from keys.stopping import check_running
+from peers.models import SigningRequest
+from peers.signing import queries, requests
+from peers.signing.bodies import MAX_BODIES, size_of
+from peers.signing.history import History
+from peers.signing.holders import Holders
+from peers.signing.outcomes import no_signature
+from peers.signing.planning import plan
+from peers.signing.requests import Request
+from vertex.errors import ApiError
+from vertex.postgres.rows import new
+
+LONGEST_OPEN = timedelta(days=7)
+Fields = dict[str, Any]
+
+
+@dataclass
+class _Key:
+    """A key of a call, with the call's requests about it by their positions."""
+
+    key: KeyShare
+    holders: Holders
+    planned: Planned = field(default_factory=Planned)
+    rows: dict[int, SigningRequest] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class SigningCall:
+    """A call without a room. `asked` has the validated fields of its request, or of each request of a `batch`."""
+
+    user: ApiUser
+    scheme: str
+    asked: Sequence[Fields]
+    batch: bool
+    may_wait: bool
+    time: datetime
+
+    def start(self, operation: Operation, deadline: datetime) -> None:
+        """Check the requests, and begin to get them signed. Raise ApiError if a single request is refused."""
+        check_running()
+        keys: dict[Any, _Key] = {}
+        refused: dict[int, ApiError] = {}
+        for index, fields in enumerate(self.asked):
+            try:
+                about = self._key(fields["key_id"], keys)
+                about.rows[index] = self._checked(about, dict(fields), min(deadline, self.time + LONGEST_OPEN))
+            except ApiError as error:
+                if not self.batch:
+                    raise
+                refused[index] = error
+        self._store(operation, sorted({id(each): each for each in keys.values()}.values(), key=_order), refused)
+
+    def _key(self, named: Any, keys: dict[Any, _Key]) -> _Key:
+        if named not in keys:
+            key = key_of(user=self.user, key_id=named, scheme=self.scheme)
+            keys[named] = keys[key.id] = keys.get(key.id) or _Key(key, Holders.of(key))
+        return keys[named]
+
+    def _checked(self, about: _Key, fields: Fields, deadline: datetime) -> SigningRequest:
+        """Return the row for a request that passes, or that waits for an operator. Raise ApiError otherwise."""
+        key, named, decision = about.key, fields.pop("signers", None), None
+        fields["key_id"] = key.id
+        if not about.holders.names:
+            text = "room_uuid: it is required, because this vertex has no peers. Name a room, or exchange cards first"
+            raise ApiError("bad_request_params", text)
+        if size_of(plain(fields)) > MAX_BODIES:
+            text = f"without a room, msg and extra_data may together have {MAX_BODIES // 2 - 2_000:,} bytes"
+            raise ApiError("bad_request_params", text)
+        signers = about.holders.named(named, settings.VERTEX_NAME) if named is not None and key.threshold else None
+        not_after = int(deadline.timestamp()) if self.may_wait else None
+        try:
+            item = check_request(key=key, fields=fields, planned=about.planned, not_after=not_after).params
+        except Denied as denied:
+            if not denied.waits:
+                raise
+            unchecked = Permit(GuardedCall.from_fields(key, "sign", fields), servers=True)
+            item, decision = signed_data(key.scheme, fields) | {"permit": unchecked.to_data()}, denied.decision_id
+        item |= {"not_after": int(deadline.timestamp()), "may_wait": self.may_wait}
+        row = {"item": item, "signers": signers, "may_wait": self.may_wait, "deadline": deadline, "decision": decision}
+        return new(SigningRequest, share_id=key.id, **row)
+
+    def _store(self, operation: Operation, keys: list[_Key], refused: dict[int, ApiError]) -> None:
+        with transaction.atomic(), audit.recorded_last():
+            was_stored, operation.with_peers = not operation._state.adding, True
+            abandoned.require_pending(operation)
+            if was_stored:
+                queries.mark_with_peers_later(operation.id)
+            parts = operations.create_parts(operation, parts=len(self.asked)) if self.batch else [operation]
+            operations.finish_each({parts[index].id: error for index, error in refused.items()})
+            caller = {"caller": operation.caller, "token": operation.token, "request_id": operation.request_id}
+            for about in keys:
+                for index, row in about.rows.items():
+                    row.operation_id = parts[index].id
+                    row.item |= caller | {"operation": str(row.operation_id)}
+                plan(about.key, [Request(row, History()) for row in about.rows.values()], about.holders)
+
+    def cancel(self, operation_id: UUID) -> None:
+        """End the requests that no session has. Raise ApiError `may_be_signed` if a session has one."""
+        goes_on = False
+        for share_id, ids in requests.by_share(queries.requests_of_call(operation_id)).items():
+            with requests.changing(share_id) as changes:
+                holders = Holders.of(queries.key_with_id(share_id))
+                for request in requests.with_ids(ids):
+                    goes_on |= request.is_in_session
+                    if not request.is_in_session:
+                        changes.end(request, no_signature(request, holders, late=True))
+        if goes_on:
+            raise self.unfinished(operation_id)
+
+    def unfinished(self, operation_id: UUID) -> ApiError:
+        """Return the error for a call that still goes on when its caller's wait is over."""
+        digests = []
+        for fields in self.asked:
+            try:
+                digests.append(signed_data(self.scheme, fields)["digest"])
+            except ApiError:
+                continue  # this request was refused
+        why = f"signing was not finished in time, and goes on: see /operations/{operation_id}"
+        return may_be_signed(digests, why)
+
+
+def _order(about: _Key) -> bytes:
+    """Return the order in which a transaction must lock the requests of several shares."""
+    return about.key.id.bytes

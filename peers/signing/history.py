@@ -1,0 +1,143 @@
+"""The record of a request's attempts at its initiator, and the choice of the next step. Nothing here does I/O."""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from itertools import combinations
+from typing import Literal
+from uuid import UUID
+
+from msgspec import Struct
+
+Outcome = Literal["ready", "approval", "refused", "clock", "silent", "failed", "unreachable"]
+MIN_MISHAPS = 3  # attempts that may fail at this vertex or at the relay, before the request fails
+
+
+class Step(StrEnum):
+    """What a request does now."""
+
+    NONE = ""
+    ROOM = "room"  # a session signs it
+    CHECK = "check"  # it asks peers whether they would sign
+    PARTIES = "parties"  # it asks peers whether they hold parties of the key
+    REASON = "reason"  # a signer has refused it in a shared room, and that signer's letter is still missing
+    WAIT = "wait"  # it waits for operators
+
+
+class Conduct(Struct, frozen=True, omit_defaults=True):
+    """The last thing that a peer did about a request. With `out`, the peer is not asked again."""
+
+    outcome: Outcome
+    err_type: str = ""
+    out: bool = False
+
+
+@dataclass(frozen=True)
+class Roster:
+    """The peers that may sign a request, by name.
+
+    `holders` hold a party of the key, and the first are preferred. `unknown` may hold one. `needed` peers must sign.
+    """
+
+    needed: int
+    holders: Sequence[str]
+    unknown: Sequence[str] = ()
+
+
+class History(Struct, omit_defaults=True):
+    """All that the initiator knows about a request."""
+
+    step: Step = Step.NONE
+    asked: list[str] = []  # the peers of the current or last attempt
+    conduct: dict[str, Conduct] = {}
+    decisions: dict[str, UUID] = {}  # the decision that waits at each peer
+    strikes: dict[str, int] = {}  # the number of failed attempts in which each peer took part
+    failed: list[list[str]] = []  # the sets of signers that are not tried again
+    mishaps: int = 0
+    mishap: str = ""  # the message of the last one
+    begun: bool = False  # whether it has had an attempt
+    alone: bool = False  # whether it needs a room of its own
+    released: bool = False  # whether this vertex's signature share may have left
+    waited: bool = False  # whether it has waited for operators
+    wakes: int = 0  # the number of peers' letters that have ended a wait
+
+    def begin(self, step: Step, peers: Iterable[str]) -> None:
+        """Record the beginning of an attempt."""
+        self.step, self.asked, self.begun = step, sorted(peers), True
+        self.conduct = {peer: each for peer, each in self.conduct.items() if peer not in self.asked}
+
+    @property
+    def unanswered(self) -> list[str]:
+        """The peers of the attempt that have not replied."""
+        return [peer for peer in self.asked if peer not in self.conduct]
+
+    @property
+    def is_refused(self) -> bool:
+        """True if a peer of the attempt will not sign now."""
+        return any(self.conduct[peer].out for peer in self.asked if peer in self.conduct)
+
+    def blame(self, suspects: Collection[str], conduct: Conduct, *, shared: bool) -> None:
+        """Record that the attempt has failed because of its peers. Without `suspects`, all of them are suspected.
+
+        If the room was `shared`, another request may be the cause. So these signers may get this one again, alone.
+        """
+        self.conduct |= dict.fromkeys(suspects or self.asked, conduct)
+        self._strike(shared)
+        if not shared:
+            self.failed.append(self.asked)
+
+    def record_mishap(self, message: str, *, shared: bool) -> None:
+        """Record that the attempt has failed at this vertex or at the relay."""
+        self.mishaps, self.mishap = self.mishaps + 1, message
+        self._strike(shared)  # a peer can cause errors of the relay too
+
+    def _strike(self, shared: bool) -> None:
+        self.strikes |= {peer: self.strikes.get(peer, 0) + 1 for peer in self.asked}
+        self.alone |= shared
+
+    def begin_again(self) -> None:
+        """Forget everything but refusals, after a wait."""
+        self.conduct = {peer: each for peer, each in self.conduct.items() if each.outcome == "refused"}
+        self.step, self.strikes, self.failed, self.mishaps, self.alone = Step.NONE, {}, [], 0, False
+
+    def signers(self, roster: Roster, *, after_approvals: bool = False) -> list[str] | None:
+        """Return the peers to try next, or None if no set is left.
+
+        A bad peer has taken part in every failed attempt, and those with the most strikes are left out first. So one
+        bad peer fails at most t attempts, even if it makes others look guilty.
+        """
+        if len(self.failed) >= 2 * len(roster.holders) or self.mishaps >= max(MIN_MISHAPS, roster.needed + 2):
+            return None
+        usable = [peer for peer in roster.holders if not self._is_out(peer, after_approvals)]
+        usable.sort(key=lambda peer: (self.strikes.get(peer, 0), self.outcome_of(peer) in ("silent", "failed")))
+        return next(
+            (peers for peers in map(sorted, combinations(usable, roster.needed)) if peers not in self.failed), None
+        )
+
+    def _is_out(self, peer: str, after_approvals: bool) -> bool:
+        conduct = self.conduct.get(peer)
+        return conduct is not None and conduct.out and not (after_approvals and conduct.outcome == "approval")
+
+    def outcome_of(self, peer: str) -> Outcome | None:
+        """Return the last thing that a peer did, or None if it has done nothing."""
+        return self.conduct[peer].outcome if peer in self.conduct else None
+
+    def next_step(self, roster: Roster, *, waits_here: bool) -> tuple[Step, list[str]]:
+        """Return the next step and its peers. WAIT: approvals can still make a quorum. NONE: nothing can.
+
+        `waits_here`: whether this vertex's operators must still approve. The peers are then only asked whether they
+        would sign, so that all operators learn of the request at once.
+        """
+        signers = self.signers(roster)
+        if signers is None:
+            if unasked := [peer for peer in roster.unknown if peer not in self.conduct]:
+                return Step.PARTIES, unasked
+            return Step.WAIT if self.signers(roster, after_approvals=True) else Step.NONE, []
+        unsure = [peer for peer in signers if self.outcome_of(peer) != "ready"]
+        if unsure and (waits_here or self.waited):
+            return Step.CHECK, unsure
+        return (Step.WAIT, []) if waits_here else (Step.ROOM, signers)
+
+    def may_recover(self, roster: Roster) -> bool:
+        """Return whether enough peers are left that have not refused."""
+        return sum(self.outcome_of(peer) != "refused" for peer in (*roster.holders, *roster.unknown)) >= roster.needed

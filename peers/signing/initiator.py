@@ -1,0 +1,185 @@
+"""The handler of a session that this vertex has begun for its user's requests. It is one attempt to sign them."""
+
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, ClassVar
+from uuid import UUID
+
+from django.conf import settings
+
+from keys.caller import guard_token_later
+from keys.models import ProtocolSession
+from keys.policies.check import Denied, Permit, ask_rule_servers
+from keys.policies.counts import Planned
+from keys.services.sign_handler import RELEASED, SignHandler
+from keys.services.signing import check_request
+from keys.sessions.faults import PartyFault
+from keys.sessions.lease import Lease
+from keys.sessions.services import session_fail
+from keys.sessions.signing_requests import Item, items_of, signature_answer
+from keys.stopping import check_running
+from mpc.batch import NOT_AGREED
+from mpc.errors import Abort
+from mpc.hello import HELLO_ROUND
+from mpc.protocol import Release
+from peers.signing import queries, requests
+from peers.signing.bodies import body_of, fields_of
+from peers.signing.history import Conduct, Step
+from peers.signing.inviting import invitations, post
+from peers.signing.planning import VARIANT, plan
+from peers.signing.requests import Changes, Request, after_commit
+from peers.signing.signers import check_signers
+from vertex.errors import ApiError
+
+SILENT = "silent"
+PRODUCTS_A_TIMEOUT = 50  # requests times counterparties for which a round may take one more VERTEX_PEER_TIMEOUT
+# The errors after which another attempt may succeed. All others are this vertex's refusals.
+_MISHAPS = ("executor_result", "not_ready", "internal_problem", "bad_request_params")
+
+
+class InitiatorHandler(SignHandler):
+    variant: ClassVar[str] = VARIANT
+
+    def before_join(self, session: ProtocolSession, lease: Lease) -> None:
+        """Check the requests together, and invite the peers to sign those that pass."""
+        if refused := _check(session, lease):
+            lease.update(params=session.params)
+            _refuse(session, refused)
+        if not (items := [item for item in items_of(session) if "error" not in item]):
+            raise ApiError("policy_validation_failed", "this vertex has refused every request")
+        if len(items) < len(items_of(session)):
+            session.params["items"] = items  # the peers know nothing of the others
+            lease.update(params=session.params)
+        topic = UUID(session.room)
+        if not post(topic, invitations(session.share, topic, session.params["peers"], items, room=True)):
+            raise PartyFault("a peer can't be reached", "unreachable")
+
+    def join_wait(self, session: ProtocolSession) -> float:
+        return float(session.params["wait"])
+
+    def round_wait(self, session: ProtocolSession, round: int) -> float | None:
+        """Return the time for a round. The first keeps the usual time, because a peer may ask a rule server."""
+        products = len(items_of(session)) * len(session.params["peers"])
+        return (
+            None
+            if round == HELLO_ROUND
+            else min(10.0, settings.VERTEX_PEER_TIMEOUT * (1 + products / PRODUCTS_A_TIMEOUT))
+        )
+
+    def begin_to_wait(self, session: ProtocolSession) -> None:
+        silent = PartyFault(f"not all of {', '.join(session.params['peers'])} have joined in time", SILENT)
+        session_fail(session_id=session.id, error=silent, actor="system")
+
+    def guard_callers(self, session: ProtocolSession, checkpoint: Release) -> None:
+        peers: dict[str, str] = session.params["peers"]
+        check_signers(checkpoint, peers.values())
+        items = items_of(session)
+        for token in sorted({items[index]["token"] for index in checkpoint.items}):
+            guard_token_later(token)
+        for name, party in sorted(peers.items()):
+            barred = PartyFault(f"{name} was suspended or removed", "peer_suspended", [bytes.fromhex(party)])
+            queries.guard_peer_later(name, bytes.fromhex(party), if_barred=barred)
+
+    def error(self, session: ProtocolSession, error: ApiError) -> ApiError:
+        """Return the error unchanged. Each request remembers whether a signature share has left."""
+        return error
+
+    def answer_calls(self, session: ProtocolSession, results: list[Any]) -> None:
+        with requests.changing(session.share_id) as changes:
+            asked = requests.in_attempt(UUID(session.room))
+            for item, result in zip(items_of(session), results, strict=True):
+                if (request := asked.get(UUID(item["operation"]))) is not None:
+                    _settle(session, request, result, changes)
+        after_commit(partial(plan, session.share))
+
+    def fail_calls(self, session: ProtocolSession, error: ApiError) -> None:
+        with requests.changing(session.share_id) as changes:
+            for request in requests.in_attempt(UUID(session.room)).values():
+                request.history.released |= session.round == RELEASED
+                _record_failure(session, request, error, changes)
+        after_commit(partial(plan, session.share))
+
+
+def _check(session: ProtocolSession, lease: Lease) -> dict[UUID, ApiError]:
+    """Check the requests against this vertex's policies, and ask its rule servers. Return the refusals."""
+    refused, planned, is_checked = {}, Planned(), session.params["checked"]
+    if not is_checked:
+        check_running()
+    for item in items_of(session):
+        try:
+            if not is_checked:
+                _check_again(session, item, planned)
+            if item["permit"]["servers"]:
+                lease.renew()
+                permit = ask_rule_servers(Permit.from_data(session.share, item["permit"]), by_worker=True)
+                item["permit"] = permit.to_data() | {"servers": False}
+        except ApiError as error:
+            item["error"], refused[UUID(item["operation"])] = error.body, error
+    return refused
+
+
+def _check_again(session: ProtocolSession, item: Item, planned: Planned) -> None:
+    key, not_after = session.share, item["not_after"] if item["may_wait"] else None
+    item |= check_request(key=key, fields=fields_of(key, body_of(item)), planned=planned, not_after=not_after).params
+
+
+def _refuse(session: ProtocolSession, refused: Mapping[UUID, ApiError]) -> None:
+    """Take requests out of the attempt. They end, unless they wait for an operator."""
+    with requests.changing(session.share_id) as changes:
+        for request in requests.in_attempt(UUID(session.room)).values():
+            error = refused.get(request.id)
+            if isinstance(error, Denied) and error.waits:
+                request.row.decision = error.decision_id
+                request.make_due()
+                changes.keep(request)
+            elif error is not None:
+                changes.end(request, request.own_error(error))
+
+
+def _settle(session: ProtocolSession, request: Request, result: Any, changes: Changes) -> None:
+    """End a request that the session has signed. Prepare the next step of another."""
+    history = request.history
+    if not isinstance(result, Abort):
+        changes.end(request, signature_answer(result))
+        for name in history.asked:
+            changes.count(name, done=1)
+    elif result.reason != NOT_AGREED:
+        history.released = True
+        _record_failure(session, request, PartyFault(result.reason, "invalid_signature"), changes)
+    else:
+        history.step, request.row.due_at = Step.REASON, request.row.began_at
+        changes.keep(request)
+
+
+def _record_failure(session: ProtocolSession, request: Request, error: ApiError, changes: Changes) -> None:
+    """Record why an attempt has failed, and make the request due for its next one."""
+    history, is_shared = request.history, len(items_of(session)) > 1
+    if history.is_refused:
+        pass  # the peer's letter has explained it
+    elif isinstance(error, PartyFault):
+        suspects, conduct = _suspects(session, request, error, is_shared)
+        # If a peer never came, no request is the cause. So the requests stay together.
+        history.blame(suspects, conduct, shared=is_shared and error.cause != SILENT)
+        for name in suspects or history.asked:
+            changes.count(name, **{"refused" if conduct.outcome == "refused" else "failed": 1})
+    elif error.err_type in _MISHAPS:
+        history.record_mishap(error.message, shared=is_shared and session.sid is not None)
+    elif is_shared:
+        history.alone = True
+    else:
+        changes.end(request, request.own_error(error))
+    request.make_due()
+    changes.keep(request)
+
+
+def _suspects(session: ProtocolSession, request: Request, fault: PartyFault, shared: bool) -> tuple[list[str], Conduct]:
+    """Return the peers that have probably caused a failure, and what they did."""
+    if fault.cause == SILENT:
+        return request.history.unanswered, Conduct("silent")
+    peers: dict[str, str] = session.params["peers"]
+    # The reason in a room is unsigned. With one peer and one request, it can't be meant for another.
+    if fault.cause == "policy_validation_failed" and len(peers) == 1 and not shared:
+        return list(peers), Conduct("refused", fault.cause)
+    return [name for name, party in peers.items() if bytes.fromhex(party) in fault.suspects], Conduct(
+        "failed", fault.cause
+    )

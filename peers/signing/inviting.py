@@ -1,0 +1,66 @@
+"""The letters by which an initiator's worker invites peers, or asks them without a room."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+from uuid import UUID
+
+from celery import shared_task
+
+from keys.models import KeyShare
+from peers.letters.kinds import MAX_LISTED, Asked, Content, Invitation, Settled
+from peers.letters.sending import send, send_if_possible
+from peers.parties import exchange as parties
+from peers.signing import queries, requests
+from peers.signing.bodies import body_of
+from peers.signing.history import Conduct, Step
+from peers.signing.holders import Holders
+from peers.signing.planning import ASK_TASK
+from peers.signing.replies import record_conduct
+from relay.client import RelayRefused, RelayUnavailable
+
+
+def invitations(
+    key: KeyShare, topic: UUID, peers: Mapping[str, str], items: Sequence[dict[str, Any]], *, room: bool
+) -> dict[str, Content]:
+    """Return an invitation for each peer. `peers` has their parties (hex), and `items` the requests' parameters."""
+    asked = [Asked(UUID(item["operation"]), body_of(item), item["not_after"], item["may_wait"]) for item in items]
+    signers = [bytes(key.identity.public).hex(), *peers.values()]
+    gid, membership = bytes(key.gid or b"").hex(), parties.membership(key.identity).hex()
+    return {name: Invitation(topic, room, gid, party, signers, membership, asked) for name, party in peers.items()}
+
+
+def post(topic: UUID, contents: Mapping[str, Content]) -> bool:
+    """Send the letters of an attempt, and record the peers that can't be reached. Return whether all were posted."""
+    unsent = send(contents)
+    for name, cause in unsent.items():
+        record_conduct(topic, name, others=Conduct("unreachable", cause, out=True))
+    return not unsent
+
+
+@shared_task(name=ASK_TASK)
+def ask_task(attempt: str) -> None:
+    """Send the letters of an attempt without a room. If this task is lost, the peers count as silent."""
+    topic = UUID(attempt)
+    asked = list(requests.in_attempt(topic).values())
+    if not asked:
+        return
+    key, history = queries.key_with_id(asked[0].row.share_id), asked[0].history
+    contents: Mapping[str, Content]
+    if history.step == Step.PARTIES:
+        contents = dict.fromkeys(history.asked, parties.question_about(key, topic))
+    else:
+        peers = {name: party for name, party in Holders.of(key).parties.items() if name in history.asked}
+        contents = invitations(key, topic, peers, [request.row.item for request in asked], room=False)
+    try:
+        post(topic, contents)
+    except (RelayRefused, RelayUnavailable) as error:
+        cause = error.err_type if isinstance(error, RelayRefused) else "relay_unavailable"
+        for name in contents:
+            record_conduct(topic, name, others=Conduct("unreachable", cause, out=True))
+
+
+@shared_task(name=requests.SETTLE_TASK)
+def settle_task(peer: str, decisions: list[str]) -> None:
+    """Inform a peer that its operators need not make these decisions. If the letter is lost, they expire."""
+    for start in range(0, len(decisions), MAX_LISTED):
+        send_if_possible(peer, Settled(list(map(UUID, decisions[start : start + MAX_LISTED]))))

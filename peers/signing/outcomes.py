@@ -1,0 +1,78 @@
+"""The error of a request that no quorum has signed. It names each peer and what the peer did."""
+
+from django.conf import settings
+
+from keys.sessions.signing_requests import may_be_signed
+from peers.letters.opening import MAX_SKEW
+from peers.signing.holders import Holders
+from peers.signing.requests import Request
+from vertex.errors import ApiError
+
+_POLICY = "policy_validation_failed"
+_DID = {
+    "ready": "was ready",
+    "approval": "waits for its operators' approval",
+    "refused": "refused",
+    "clock": f"has a clock that differs from this vertex's by more than {MAX_SKEW // 60} minutes",
+    "silent": "did not answer in time",
+    "failed": "began, but did not finish",
+    "unreachable": "can't be reached",
+    "suspended": "is suspended here",
+    "not_asked": "was not asked",
+}
+_CAUSES = {
+    "letterbox_not_found": "it is down, has suspended this vertex, or has not accepted its card",
+    "letterbox_full": "it doesn't read its letters",
+}
+
+
+def no_signature(request: Request, holders: Holders, *, repeatable: bool = False, late: bool = False) -> ApiError:
+    """Return the error of a request that ends without a signature.
+
+    `repeatable`: approvals are missing, and the same call can pass after them. `late`: the request's time is over.
+    """
+    history, own_decision = request.history, request.row.decision
+    peers = _peers(request, holders)
+    facts = [f"{settings.VERTEX_NAME} {_DID['approval']} (decision {own_decision})"] if own_decision else []
+    facts += map(_sentence, peers)
+    if holders.unnamed and history.signers(holders.roster(request.row.signers), after_approvals=True) is None:
+        facts.append(f"{holders.unnamed} of the key's parties could not be matched with a peer")
+    if history.mishap:
+        facts.append(f"an attempt failed here ({history.mishap.partition(';')[0]})")
+    needed = f"{holders.needed + 1} parties must sign"
+    if repeatable:
+        text = f"operators must approve this call: repeat it afterwards, or use Prefer: respond-async. {needed}"
+    else:
+        text = f"no quorum has signed{' in time' if late else ''}. {needed}"
+    text = f"{text}: {'; '.join(facts)}"
+    if history.released:
+        error = may_be_signed([request.row.item["digest"]], text)
+    elif own_decision or any(each.get("err_type") == _POLICY for each in peers):
+        error = ApiError(_POLICY, text, retry_after=1 if repeatable else None)  # which frees the Idempotency-Key
+    else:
+        error = ApiError("executor_result", text)
+    error.peers, error.decision_id = list(peers), own_decision
+    return error
+
+
+def _peers(request: Request, holders: Holders) -> list[dict[str, str]]:
+    """Return the outcome of each peer that holds a party of the key, or that has not answered whether it does."""
+    history, allowed, found = request.history, request.row.signers, []
+    for name in sorted(holders.names):
+        conduct, named = history.conduct.get(name), allowed is not None and name in allowed
+        may_hold = bool(holders.unnamed) and (conduct is None or conduct.outcome != "refused")
+        if not (named or name in holders.parties or (may_hold and (conduct or name in holders.suspended))):
+            continue
+        if name in holders.suspended or conduct is None:
+            outcome = "suspended" if name in holders.suspended else "ready" if name in history.strikes else "not_asked"
+            found.append({"name": name, "outcome": outcome})
+            continue
+        waiting = history.decisions.get(name) if conduct.outcome == "approval" else None
+        more = {"err_type": conduct.err_type, "decision_id": str(waiting or "")}
+        found.append({"name": name, "outcome": conduct.outcome} | {field: text for field, text in more.items() if text})
+    return found
+
+
+def _sentence(peer: dict[str, str]) -> str:
+    cause = f"decision {peer['decision_id']}" if "decision_id" in peer else peer.get("err_type")
+    return f"{peer['name']} {_DID[peer['outcome']]}" + (f" ({_CAUSES.get(cause, cause)})" if cause else "")

@@ -1,0 +1,181 @@
+"""The planning of a share's due requests: each gets its next step, and those with equal signers share a room.
+
+Any process may plan, because planning needs only the database. Workers then send the letters.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from functools import partial
+from uuid import UUID, uuid4
+
+from django.conf import settings
+
+from keys.models import KeyShare
+from keys.services.batch_signing import MAX_SHARED
+from keys.sessions.rooms import Room
+from keys.sessions.services import new_session, session_store
+from peers.signing import queries
+from peers.signing.bodies import MAX_BODIES, body_of, size_of
+from peers.signing.history import Conduct, Roster, Step
+from peers.signing.holders import Holders
+from peers.signing.outcomes import no_signature
+from peers.signing.requests import Changes, Request, after_commit, changing
+from vertex.celery import app
+
+ASK_TASK, VARIANT = "peers.ask", "initiator"
+# A share signs in at most MAX_ROOMS rooms at a time. While MAX_YOUNG of them are younger than YOUNG seconds, further
+# requests wait, and then share the next room. Older rooms probably wait for a peer, and must not hold up others.
+MAX_ROOMS, MAX_YOUNG, YOUNG = 8, 2, 1.0
+AT_ONCE = 1_000  # requests that one transaction plans
+LAST_START = timedelta(seconds=0.5)  # no further attempt begins this shortly before a request's deadline
+CLAIM_WITHIN = timedelta(seconds=10)  # the time in which a worker must begin a session
+SHORTEST_PAUSE, LONGEST_PAUSE = timedelta(seconds=30), timedelta(hours=1)  # between the attempts of a waiting request
+
+
+def plan_share(share_id: UUID) -> None:
+    """Plan the due requests of the share with this id."""
+    plan(queries.key_with_id(share_id))
+
+
+def plan(key: KeyShare, new: Sequence[Request] = (), holders: Holders | None = None) -> None:
+    """Store new requests, and begin the next step of all requests that are due, as far as rooms are free.
+
+    This runs in the caller's transaction, or in a new one. `holders` saves a query if the caller has read them.
+    """
+    with changing(key.id) as changes:
+        load = queries.load_of(key.id, young=YOUNG)
+        for request in new:
+            request.row.due_at = load.now
+            changes.keep(request)
+        if load.rooms >= MAX_ROOMS or load.young_rooms >= MAX_YOUNG or not (new or load.has_due):
+            return
+        due = list(map(Request.of, queries.due_requests(key.id, limit=AT_ONCE))) if load.has_due else []
+        _Plan(key, holders or Holders.of(key), load, changes).make([*due, *new])
+
+
+class _Plan:
+    """One round of planning, under the lock of the share's requests."""
+
+    def __init__(self, key: KeyShare, holders: Holders, load: queries.Load, changes: Changes) -> None:
+        self._key, self._holders, self._changes, self._now = key, holders, changes, load.now
+        self._rooms, self._young_rooms = load.rooms, load.young_rooms
+        self._patience = timedelta(seconds=settings.VERTEX_PEER_TIMEOUT)
+
+    def make(self, requests: Sequence[Request]) -> None:
+        together: defaultdict[tuple[Step, tuple[str, ...], UUID | None], list[Request]] = defaultdict(list)
+        for request in requests:
+            step, peers = self._next_step(request)
+            if peers:
+                alone = step == Step.ROOM and request.history.alone
+                together[step, tuple(peers), request.id if alone else None].append(request)
+        for (step, names, alone_id), alike in together.items():
+            for chunk in self._chunks(alike):
+                if step != Step.ROOM:
+                    self._ask(step, names, chunk)
+                elif self._rooms < MAX_ROOMS and (alone_id is not None or self._young_rooms < MAX_YOUNG):
+                    self._sign(names, chunk)
+
+    def _next_step(self, request: Request) -> tuple[Step, list[str]]:
+        """Return the step for which a request needs peers. If it needs none, end it or let it wait."""
+        row, history = request.row, request.history
+        roster = self._holders.roster(row.signers)
+        if row.attempt is not None and not self._close_question(request, roster):
+            return history.step, []
+        if self._now >= row.deadline - LAST_START * history.begun:
+            self._changes.end(request, no_signature(request, self._holders, late=True))
+            return Step.NONE, []
+        if history.step == Step.WAIT:
+            history.begin_again()
+            self._changes.keep(request)
+        step, peers = history.next_step(roster, waits_here=row.decision is not None)
+        if peers:
+            return step, peers
+        is_patient = (history.waited or row.decision is not None) and history.may_recover(roster)
+        if row.may_wait and (step == Step.WAIT or is_patient):
+            self._wait(request)
+        else:
+            self._changes.end(request, no_signature(request, self._holders, repeatable=step == Step.WAIT or is_patient))
+        return step, []
+
+    def _close_question(self, request: Request, roster: Roster) -> bool:
+        """End an attempt without a session if its answers are known or overdue. Return whether it has ended."""
+        row, history = request.row, request.history
+        until = min((row.began_at or self._now) + self._patience, row.deadline)
+        if history.step == Step.REASON:
+            is_answered = history.is_refused
+        else:
+            is_answered = not history.unanswered or (history.step == Step.PARTIES and bool(history.signers(roster)))
+        self._changes.keep(request)
+        if not is_answered and self._now < until:
+            row.due_at = until
+            return False
+        if not is_answered:
+            silent = history.asked if history.step == Step.REASON else history.unanswered
+            if history.step == Step.REASON:
+                history.blame((), Conduct("failed", "request_not_agreed"), shared=not history.alone)
+            else:
+                history.conduct |= dict.fromkeys(silent, Conduct("silent", out=True))
+            for name in silent if history.step != Step.PARTIES else ():
+                self._changes.count(name, failed=1)
+        if history.step == Step.PARTIES:  # a peer that holds a party has not yet said that it would sign
+            for name in history.asked:
+                if name in roster.holders and history.outcome_of(name) == "ready":
+                    del history.conduct[name]
+        request.make_due()
+        return True
+
+    def _wait(self, request: Request) -> None:
+        """Let a request wait for a decision. The pause is for lost letters, and for peers that are down."""
+        row = request.row
+        pause = min(LONGEST_PAUSE, max(SHORTEST_PAUSE, (self._now - (row.created_at or self._now)) / 5))
+        request.history.step, request.history.waited = Step.WAIT, True
+        row.due_at = row.deadline if row.decision is not None else min(row.deadline, self._now + pause)
+        self._changes.keep(request)
+
+    def _chunks(self, requests: list[Request]) -> Iterator[list[Request]]:
+        """Split requests so that each part fits into a room and into a letter."""
+        most, chunk, size = max(1, MAX_SHARED // self._holders.needed), list[Request](), 0
+        for request in requests:
+            added = size_of(body_of(request.row.item)) if len(requests) > 1 else 0
+            if chunk and (len(chunk) == most or size + added > MAX_BODIES):
+                yield chunk
+                chunk, size = [], 0
+            chunk.append(request)
+            size += added
+        yield chunk
+
+    def _begin(self, step: Step, peers: Sequence[str], requests: list[Request], due_at: datetime | None) -> UUID:
+        attempt = uuid4()
+        for request in requests:
+            request.history.begin(step, peers)
+            request.row.attempt, request.row.began_at, request.row.due_at = attempt, self._now, due_at
+            self._changes.keep(request)
+        return attempt
+
+    def _ask(self, step: Step, peers: Sequence[str], requests: list[Request]) -> None:
+        attempt = self._begin(step, peers, requests, self._now + self._patience)
+        after_commit(partial(app.send_task, ASK_TASK, args=[str(attempt)], queue="life"))
+
+    def _sign(self, peers: Sequence[str], requests: list[Request]) -> None:
+        key, size = self._key, len(peers) + 1
+        # A request that has just passed the check of its call needs no second one, if it is alone.
+        is_checked = len(requests) == 1 and requests[0].row._state.adding
+        left = max(request.row.deadline for request in requests) - self._now - LAST_START / 2
+        attempt = self._begin(Step.ROOM, peers, requests, None)
+        params = {
+            "variant": VARIANT,
+            "items": [request.row.item for request in requests],
+            "sizes": [size, size],
+            "peers": {name: self._holders.parties[name] for name in peers},
+            "checked": is_checked,
+            "wait": max(0.1, min(self._patience, left).total_seconds()),
+        }
+        room = Room(str(attempt), None, self._now + self._patience + CLAIM_WITHIN, size=size)
+        data = [
+            {name: request.row.item[name] for name in ("digest", "path", "operation", "request_id")}
+            | {"peers": list(peers)}
+            for request in requests
+        ]
+        session_store(new_session("sign", key, params, room), actor=f"user:{key.user_id}", data=data)
+        self._rooms, self._young_rooms = self._rooms + 1, self._young_rooms + 1

@@ -1,0 +1,131 @@
+"""The news that changes an initiator's open requests: peers' replies, operators' decisions and revoked API keys."""
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from datetime import timedelta
+from uuid import UUID
+
+from keys import clock
+from keys.caller import revoked_error
+from keys.sessions import relays
+from keys.sessions.rooms import group_of
+from peers.letters.kinds import Answer, Reply
+from peers.signing import queries, requests
+from peers.signing.history import Conduct, Step
+from peers.signing.planning import LONGEST_PAUSE, plan, plan_share
+from peers.signing.requests import Changes, Request
+from relay.client import NOBODY, RelayRefused, RelayUnavailable
+
+SHARES_AT_ONCE = 100  # shares whose requests one sweep plans
+
+
+def record_answer(peer: str, answer: Answer) -> None:
+    """Record a peer's replies to the requests of an attempt."""
+    replies = {each: _conduct(reply) for each, reply in answer.replies.items()}
+    waiting = {each: reply.decision for each, reply in answer.replies.items() if reply.decision is not None}
+    others = _conduct(answer.others) if answer.others is not None else None
+    record_conduct(answer.topic, peer, replies, others=others, decisions=waiting)
+
+
+def record_parties(topic: UUID, peer: str, *, holds: bool) -> None:
+    """Record whether a peer holds a party of the key that an attempt has asked about."""
+    record_conduct(topic, peer, others=Conduct("ready") if holds else Conduct("refused", "key_id_not_exists", out=True))
+
+
+def _conduct(reply: Reply) -> Conduct:
+    return Conduct(reply.outcome, reply.err_type, out=reply.outcome != "ready")
+
+
+def record_conduct(
+    attempt: UUID,
+    peer: str,
+    each: Mapping[UUID, Conduct] = {},
+    *,
+    others: Conduct | None = None,
+    decisions: Mapping[UUID, UUID] = {},
+) -> None:
+    """Record what a peer does about `each` of these requests of an attempt, and about all `others`.
+
+    `decisions` has the peer's decision for which a request must wait. If the attempt's room can't sign any request now,
+    end it. Nothing happens if the attempt is over, or if the peer is not part of it.
+    """
+    if (share_id := queries.share_of_attempt(attempt)) is None:
+        return
+    with requests.changing(share_id) as changes:
+        asked = [request for request in requests.in_attempt(attempt).values() if peer in request.history.asked]
+        for request in asked:
+            if (conduct := each.get(request.id, others)) is not None:
+                _record(request, peer, conduct, decisions.get(request.id), changes)
+    if not asked:
+        return
+    key = queries.key_with_id(share_id)
+    if not asked[0].is_in_session:
+        plan(key)
+    elif all(request.history.is_refused for request in asked):
+        room, size = str(attempt), len(asked[0].history.asked) + 1
+        with suppress(RelayRefused, RelayUnavailable):  # then the session ends by its time limit
+            relay = relays.relay(relays.resolve(None))
+            relay.refuse(room, party=NOBODY, err_type="executor_result", group=group_of(key, room), room_size=size)
+
+
+def _record(request: Request, peer: str, conduct: Conduct, decision: UUID | None, changes: Changes) -> None:
+    history = request.history
+    if peer in history.conduct and history.conduct[peer].out:
+        return
+    history.conduct[peer] = conduct
+    if decision is not None and conduct.outcome == "approval":
+        history.decisions[peer] = decision
+    if not request.is_in_session:
+        request.row.due_at = request.row.began_at
+    if conduct.out and history.step != Step.PARTIES:
+        failed = conduct.outcome in ("unreachable", "clock")
+        changes.count(peer, refused=int(conduct.outcome == "refused"), failed=int(failed))
+    changes.keep(request)
+
+
+def record_decided(peer: str, decisions: Collection[UUID] | None = None) -> None:
+    """Try the requests again that wait for these decisions of a peer, or for any of its decisions."""
+    now = clock.now()
+
+    def wake(request: Request, changes: Changes) -> None:
+        history = request.history
+        history.decisions.pop(peer, None)
+        if history.outcome_of(peer) == "approval" and peer not in (history.asked if request.row.attempt else ()):
+            del history.conduct[peer]
+        if history.step == Step.WAIT and request.row.due_at is not None:
+            # Wait longer each time, because a peer could end the wait again and again.
+            pause = min(LONGEST_PAUSE, timedelta(seconds=2 ** min(history.wakes, 20) // 4))
+            request.row.due_at, history.wakes = min(request.row.due_at, now + pause), history.wakes + 1
+        changes.keep(request)
+
+    _change_each(queries.requests_that_await(peer, decisions), wake)
+
+
+def sweep() -> None:
+    """Continue the requests whose decision was made here or whose time has come. End those of revoked API keys."""
+    _change_each(queries.requests_with_revoked_tokens(), _end_revoked)
+    _change_each(queries.requests_with_ended_decisions(), _stop_waiting)
+    for share_id in queries.shares_with_due_requests(limit=SHARES_AT_ONCE):
+        plan_share(share_id)
+
+
+def _end_revoked(request: Request, changes: Changes) -> None:
+    if not request.is_in_session:  # the release checks the API key
+        changes.end(request, request.own_error(revoked_error()))
+
+
+def _stop_waiting(request: Request, changes: Changes) -> None:
+    """Let a request go on. The check before its next room finds out what operators have decided."""
+    request.row.decision = None
+    if request.history.step == Step.WAIT:
+        request.row.due_at = request.row.created_at
+    changes.keep(request)
+
+
+def _change_each(found: Iterable[tuple[UUID, UUID]], change: Callable[[Request, Changes], None]) -> None:
+    """Change requests, each named by its share and its id, and plan their shares."""
+    for share_id, ids in requests.by_share(found).items():
+        with requests.changing(share_id) as changes:
+            for request in requests.with_ids(ids):
+                change(request, changes)
+        plan_share(share_id)

@@ -1,0 +1,131 @@
+"""The open requests of an initiator. A transaction changes those of one share, under that share's lock.
+
+Locks are taken in this order: session, the share's requests, operations, the peers' counts, and the event log.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+from uuid import UUID
+
+import msgspec
+from django.db import transaction
+
+from audit import services as audit
+from keys.calls import operations
+from keys.sessions.signing_requests import may_be_signed
+from peers.models import SigningRequest
+from peers.signing import queries
+from peers.signing.history import History, Step
+from vertex.celery import app
+from vertex.errors import ApiError
+
+SETTLE_TASK = "peers.settle"
+_CHANGING = ("decision", "history", "attempt", "due_at", "began_at")
+
+
+@dataclass(eq=False)
+class Request:
+    """A request's row, and its decoded history."""
+
+    row: SigningRequest
+    history: History
+
+    @classmethod
+    def of(cls, row: SigningRequest) -> "Request":
+        return cls(row, msgspec.convert(row.history, History))
+
+    @property
+    def id(self) -> UUID:
+        return self.row.operation_id
+
+    @property
+    def is_in_session(self) -> bool:
+        return self.history.step == Step.ROOM
+
+    def make_due(self) -> None:
+        """Take the request out of its attempt, and have its next step planned."""
+        self.history.step, self.row.attempt, self.row.due_at = Step.NONE, None, self.row.began_at or self.row.due_at
+
+    def own_error(self, error: ApiError) -> ApiError:
+        """Return the caller's error for a refusal by this vertex."""
+        return may_be_signed([self.row.item["digest"]], error.message) if self.history.released else error
+
+
+class Changes:
+    """The changes that one transaction makes to requests."""
+
+    def __init__(self) -> None:
+        self._kept: dict[UUID, Request] = {}
+        self._ended: dict[UUID, tuple[Request, dict[str, Any] | ApiError]] = {}
+        self._counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
+
+    def keep(self, request: Request) -> None:
+        """Store a new or changed request."""
+        self._kept[request.id] = request
+
+    def end(self, request: Request, outcome: dict[str, Any] | ApiError) -> None:
+        """Answer a request with its signature or its error."""
+        self._ended[request.id] = request, outcome
+
+    def count(self, peer: str, **counts: int) -> None:
+        """Count requests that a peer has signed (`done`), has `refused`, or has `failed` to sign."""
+        self._counts[peer].update(counts)
+
+    def store(self) -> None:
+        """Write the changes. Operators who were asked to approve an ended request are no longer asked."""
+        for request in self._kept.values():
+            if request.id not in self._ended:
+                request.row.history = msgspec.to_builtins(request.history)
+                queries.store_request_later(request.row, _CHANGING)
+        needless: defaultdict[str, set[UUID]] = defaultdict(set)
+        for request, outcome in self._ended.values():
+            queries.delete_request_later(request.id)
+            if isinstance(outcome, ApiError) and not request.row.may_wait:
+                continue  # its caller may repeat it after the approvals
+            for peer, decision in request.history.decisions.items():
+                needless[peer].add(decision)
+            if request.row.decision is not None:
+                audit.withdraw([request.row.decision], asked_by=request.row.item["caller"])
+        operations.finish_each({each: outcome for each, (_, outcome) in self._ended.items()})
+        for peer, counts in sorted(self._counts.items()):
+            queries.count_invited_later(peer, **counts)
+        for peer, decisions in needless.items():
+            task = partial(app.send_task, SETTLE_TASK, args=[peer, sorted(map(str, decisions))], queue="life")
+            after_commit(task)
+
+
+def after_commit(work: Callable[[], object]) -> None:
+    """Do something after the commit, and only log its error. The periodic sweep makes up for it."""
+    transaction.on_commit(lambda: work(), robust=True)  # noqa: PLW0108 - Django's log needs the function's name
+
+
+@contextmanager
+def changing(share_id: UUID) -> Iterator[Changes]:
+    """Lock a share's requests, in the caller's transaction or a new one. Store the changes at the block's end."""
+    with transaction.atomic(savepoint=False), audit.recorded_last():
+        queries.lock_requests_later(share_id)
+        changes = Changes()
+        yield changes
+        changes.store()
+
+
+def in_attempt(attempt: UUID) -> dict[UUID, Request]:
+    """Return the requests of an attempt, by their ids."""
+    return {row.operation_id: Request.of(row) for row in queries.requests_in(attempt)}
+
+
+def with_ids(ids: Collection[UUID]) -> list[Request]:
+    """Return those of these requests that are still open."""
+    return list(map(Request.of, queries.requests_with_ids(ids)))
+
+
+def by_share(found: Iterable[tuple[UUID, UUID]]) -> dict[UUID, list[UUID]]:
+    """Return the ids of requests by the ids of their shares."""
+    grouped = defaultdict(list)
+    for share_id, request_id in found:
+        grouped[share_id].append(request_id)
+    return grouped

@@ -1,0 +1,34 @@
+"""The peers' part of `listen`'s sweep, and the work that follows a change of a peer."""
+
+from typing import Any
+
+from peers.letters.letterboxes import request_letterboxes
+from peers.letters.refusals import store_refusals
+from peers.models import Peer
+from peers.parties import exchange as parties
+from peers.signing import awaited, replies
+from peers.signing.barring import end_requests_of
+from peers.signing.requests import after_commit
+
+
+def sweep() -> None:
+    """Continue the open requests, and write the letters that are due."""
+    replies.sweep()  # also without peers, because the last one may just have been removed
+    letterboxes = list(Peer.objects.values_list("letterbox", flat=True))
+    if None in letterboxes:
+        request_letterboxes()
+    if letterboxes:
+        awaited.sweep()
+        parties.sweep()
+        store_refusals()
+
+
+def peer_admitted(**_: Any) -> None:
+    """Open the letterbox of a new or resumed peer, after the commit."""
+    after_commit(request_letterboxes)
+
+
+def peer_barred(*, peer: Peer, **_: Any) -> None:
+    """End a peer's open requests, and close its letterbox after the commit."""
+    end_requests_of(peer)
+    after_commit(request_letterboxes)
