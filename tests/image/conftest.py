@@ -18,12 +18,12 @@ COMPANIES = ("alpha", "beta", "gamma")
 
 
 def documented() -> list[str]:
-    """Return four groups of commands from docs/production.md: those that start the companies, configure the client,
-    reshare a new key, and sign after the deletions.
+    """Return six groups of commands from docs/production.md: those that start the companies, configure the client,
+    reshare a new key, sign after the deletions, propose a policy with callers, and sign through one vertex.
     """
     text = (CHECKOUT / "docs/production.md").read_text()
     blocks = re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
-    assert len(blocks) == 4
+    assert len(blocks) == 6
     return blocks
 
 

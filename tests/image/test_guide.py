@@ -1,4 +1,4 @@
-"""Test of docs/production.md: three companies configure the client, reshare a key, and confirm the deletions."""
+"""Test of docs/production.md: three companies reshare a key. Two exchange cards, and sign through one vertex."""
 
 import re
 from pathlib import Path
@@ -7,12 +7,16 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from tests.image.conftest import documented
-from tests.image.engine import EngineError, as_docker, run
+from tests.image.engine import EngineError, as_docker, compose, run
 from tests.image.installation import Installation
 
+SIGNATURE = r"30[0-9a-f]{130,}|[0-9a-f]{64}"
 
-def test_guide_changes_the_quorum_of_a_key(browser: Browser, directory: Path, companies: list[Installation]) -> None:
-    start, configure, reshare, sign = documented()
+
+def test_guide_changes_a_quorum_and_signs_through_one_vertex(
+    browser: Browser, directory: Path, companies: list[Installation]
+) -> None:
+    start, configure, reshare, sign, grant, sign_through = documented()
     functions = re.findall(r"^\w+\(\) \{.*\}\n", start + configure, re.MULTILINE)
 
     def shell(commands: str) -> str:
@@ -26,16 +30,31 @@ def test_guide_changes_the_quorum_of_a_key(browser: Browser, directory: Path, co
     with pytest.raises(EngineError, match=r"admin token|operator"):
         shell("client confirm $RID alpha --reason alone --yes")
 
-    alpha, _, gamma = companies
+    alpha, beta, gamma = companies
     for company in (alpha, gamma):
         for person in company.passwords:
             page = _signed_in(browser, company, person)
             _confirm(page, company.passwords[person], with_passkey=(company, person) == (gamma, "ben"))
             page.close()
 
-    assert re.search(r"30[0-9a-f]{130,}|[0-9a-f]{64}", shell(sign).splitlines()[-1])
+    assert re.search(SIGNATURE, shell(sign).splitlines()[-1])
     with pytest.raises(EngineError, match="gamma"):
         shell("client sign $KEY --message hello --by alpha gamma")
+
+    at_alpha, at_beta = ({name: _signed_in(browser, each, name) for name in each.passwords} for each in (alpha, beta))
+    _accept_card(at_alpha, alpha, beta, at_beta["ann"])
+    _accept_card(at_beta, beta, alpha, at_alpha["ann"])
+    shell(f"ANN={_new_token(at_beta['ann'])}\n{grant}")
+    at_beta["ben"].goto("/console/")
+    at_beta["ben"].click("a[href*='/about/policy_of_key/']")
+    _answer(at_beta["ben"], beta.passwords["ben"], "Change this key's policy", "The key has the new policy.")
+
+    (directory / "beta.token").write_text("no token")  # only alpha's token may be needed
+    assert re.search(SIGNATURE, shell(sign_through).splitlines()[-1])
+    with pytest.raises(EngineError, match="beta"):
+        shell(sign_through.replace("hello", "goodbye"))
+    at_beta["ben"].goto("/console/peers/peer/")
+    expect(at_beta["ben"].locator("#result_list .field-done")).to_have_text("1")
 
 
 def _signed_in(browser: Browser, company: Installation, person: str) -> Page:
@@ -72,3 +91,34 @@ def _confirm(page: Page, password: str, *, with_passkey: bool) -> None:
         page.fill("input[name=password]", password)
     page.click("button:has-text('Confirm deletion')")
     expect(page.get_by_text(re.compile("Proposed: another operator|Confirmed: the share is erased"))).to_be_visible()
+
+
+def _accept_card(pages: dict[str, Page], company: Installation, other: Installation, at_other: Page) -> None:
+    """Let both operators of a company accept the card that the other company's console and command show."""
+    at_other.goto("/console/peers/peer/")
+    card, digits = (at_other.text_content(f"#own-card {part}") or "" for part in (".vx-whole", ".vx-digits"))
+    assert f"digits: {digits}\ncard:   {card}" in compose(other.directory, "exec", "-T", "web", "vertex", "card")
+    pages["ann"].goto("/console/peers/peer/")
+    pages["ann"].fill("textarea[name=card]", card)
+    pages["ann"].fill("input[name=name]", other.directory.name)
+    pages["ann"].click("button:has-text('Compare the digits')")
+    pages["ben"].goto("/console/")
+    pages["ben"].click("a[href*='/about/peer/']")
+    for person, outcome in (("ann", "Proposed: another operator"), ("ben", "The card is accepted.")):
+        expect(pages[person].locator(".vx-digits")).to_have_text(digits)
+        pages[person].check("input[name=acknowledged]")
+        _answer(pages[person], company.passwords[person], "Accept this card", outcome)
+
+
+def _answer(page: Page, password: str, button: str, outcome: str) -> None:
+    page.fill("textarea[name=reason]", "as the guide says")
+    page.fill("input[name=password]", password)
+    page.get_by_role("button", name=button).click()
+    expect(page.get_by_text(outcome)).to_be_visible()
+
+
+def _new_token(page: Page) -> str:
+    page.goto("/console/account/")
+    page.select_option("select[name=scope]", "act")
+    page.click("button:has-text('Make a token')")
+    return page.inner_text("button#token")
