@@ -1,4 +1,4 @@
-"""The SQL that manages roles and databases. Each function opens its own connection to `server`, an admin's URL."""
+"""The cluster's SQL, mostly for roles and databases. Each function opens a connection. `server` is an admin's URL."""
 
 import psycopg
 from psycopg import sql
@@ -49,6 +49,12 @@ def end_connections(server: str, name: str) -> None:
     """End all connections to a database, and wait up to five seconds for each."""
     with psycopg.connect(server, autocommit=True) as connection:
         connection.execute("SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = %s", [name])
+
+
+def letterboxes(database: str) -> list[str | None]:
+    """Return the letterbox of each active peer in a vertex's database, or None where no worker has computed it yet."""
+    with psycopg.connect(database, autocommit=True) as connection:
+        return [row[0] for row in connection.execute("SELECT letterbox FROM peers_peer WHERE suspended_at IS NULL")]
 
 
 def _execute(server: str, statement: str, *names: str) -> None:

@@ -1,0 +1,120 @@
+"""Peers, keys and policies of a running cluster, made over REST with the vertices' admin tokens.
+
+The vertices must run with `VERTEX_TWO_PERSON=0`, as they do by default, because a token is only one operator.
+"""
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+from uuid import uuid4
+
+import redis
+
+from cluster import queries
+from cluster.bench.client import Caller, new_room
+from cluster.cluster import Cluster
+from cluster.process import StartError
+from cluster.vertex import Vertex
+
+PATIENCE = 60.0  # seconds to wait for an expected state
+AT_ONCE = 8  # vertices that accept cards at the same time
+
+
+@dataclass(frozen=True)
+class Share:
+    """A vertex's share of a key. `api_key` is that of the user who owns it there."""
+
+    vertex: Vertex
+    key_id: str
+    public_key: str
+    api_key: str = field(repr=False)
+
+
+def call(vertex: Vertex, route: str, body: Any = None, *, token: str | None = None) -> Any:
+    """Call a route such as `POST /peers`, by default with the admin token. Raise Refused unless the status is 200."""
+    method, _, path = route.partition(" ")
+    with closing(Caller(vertex.url, token or vertex.admin_token)) as caller:
+        return caller.call(method, path, body)
+
+
+def introduce(cluster: Cluster, vertices: Sequence[Vertex] | None = None) -> None:
+    """Make vertices (default: all) peers of each other, under their own names. Return when letters reach them."""
+    chosen = cluster.vertices if vertices is None else vertices
+    cards = {vertex.name: call(vertex, "GET /card")["card"] for vertex in chosen}
+
+    def accept_others(vertex: Vertex) -> None:
+        for name, card in cards.items():
+            if name != vertex.name:
+                call(vertex, "POST /peers", {"name": name, "card": card})
+
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        list(pool.map(accept_others, chosen))
+    wait_for_letterboxes(cluster, chosen)
+
+
+def wait_for_letterboxes(cluster: Cluster, vertices: Sequence[Vertex]) -> None:
+    """Wait until the relay knows the letterboxes of these vertices for all their active peers.
+
+    No route shows that, so this reads the vertices' databases and the relay's Redis.
+    """
+    with redis.Redis.from_url(cluster.servers.redis_url(0)) as relay:
+
+        def are_open(vertex: Vertex) -> bool:
+            addresses = queries.letterboxes(vertex.database_url)
+            return all(address and relay.exists(f"relay:letterbox:{address}") for address in addresses)
+
+        for vertex in vertices:
+            wait_until(partial(are_open, vertex), f"the letterboxes of {vertex.name}")
+
+
+def new_user(vertex: Vertex) -> str:
+    """Create an API user, and return its API key."""
+    return str(call(vertex, "GET /admin/create-user")["api_key"])
+
+
+def make_key(
+    vertices: Sequence[Vertex], scheme: str = "ecdsa", threshold: int = 2, *, api_keys: Sequence[str] = ()
+) -> list[Share]:
+    """Generate a key with a room, and return each vertex's share. `api_keys` are its owners' (default: new users)."""
+    tokens = api_keys or [new_user(vertex) for vertex in vertices]
+    made = [call(vertex, f"GET /{scheme}/create", token=token) for vertex, token in zip(vertices, tokens, strict=True)]
+    body = {"num_parties": len(made), "threshold": threshold, "others_keygen_ids": [each["keygen_id"] for each in made]}
+    body |= new_room(len(made))
+
+    def generate(vertex: Vertex, token: str, party: Mapping[str, str]) -> Share:
+        call(vertex, f"POST /{scheme}/keygen", body | {"key_id": party["key_id"]}, token=token)
+        public_key = call(vertex, f"GET /keys/{party['key_id']}", token=token)["public_key"]
+        return Share(vertex, party["key_id"], public_key, token)
+
+    with ThreadPoolExecutor(len(made)) as pool:
+        return list(pool.map(generate, vertices, tokens, made))
+
+
+def allow(share: Share, callers: Sequence[str], rules: Mapping[str, Any], *, sign_anything: bool = False) -> str:
+    """Attach a new policy to a share, under which these peers may ask for signatures. Return the policy's id.
+
+    `rules` has the parameters of each built-in rule, by its kind. `sign_anything` is the waiver, which `callers` need
+    if no rule judges what is signed. The vertex's own name is left out of `callers`, so one list serves all vertices.
+    """
+    vertex, name = share.vertex, f"key {share.public_key[:12]} ({uuid4().hex[:6]})"
+    bodies = [{"name": f"{kind} for {name}", "kind": kind, "parameters": given} for kind, given in rules.items()]
+    rule_ids = [call(vertex, "POST /admin/policies/add-built-in-rule", body)["rule_id"] for body in bodies]
+    grants = {"callers": [peer for peer in callers if peer != vertex.name], "callers_sign_anything": sign_anything}
+    policy = call(vertex, "POST /admin/policies/create-policy", {"name": name, "rules": rule_ids, **grants})
+    call(
+        vertex, "POST /admin/policies/attach-policy-to-key", {"key_id": share.key_id, "policy_id": policy["policy_id"]}
+    )
+    return str(policy["policy_id"])
+
+
+def wait_until(holds: Callable[[], bool], what: str) -> None:
+    """Wait until a condition holds. After `PATIENCE` seconds, raise a StartError that names `what` was waited for."""
+    deadline = time.monotonic() + PATIENCE
+    while not holds():
+        if time.monotonic() > deadline:
+            raise StartError(f"waited {PATIENCE:.0f} s in vain for {what}")
+        time.sleep(0.05)
