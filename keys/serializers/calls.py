@@ -80,7 +80,7 @@ class SignSerializer(RoomSerializer):
     extra_data = HexField(required=False, allow_null=True)
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        if self.parent is None:  # a batch checks its requests together with the fields beside them
+        if not isinstance(self, InBatch):  # a batch checks its requests together with the fields beside them
             _check_way(attrs)
         return attrs
 

@@ -14,7 +14,7 @@ MIN_MISHAPS = 3  # attempts that may fail at this vertex or at the relay, before
 
 
 class Step(StrEnum):
-    """What a request does now."""
+    """The present step of a request."""
 
     NONE = ""
     ROOM = "room"  # a session signs it

@@ -53,7 +53,7 @@ class OwnCardView(ApiView):
 
     @extend_schema(responses=CardAnswer)
     def get(self, request: Request) -> Response:
-        """Get this vertex's card, which the operators of another vertex accept to make it their peer."""
+        """Get this vertex's card. The operators of another vertex accept it to make this vertex their peer."""
         card = own_card()
         return Response({"card": card.text, "name": card.name, "digits": card.digits})
 
@@ -78,7 +78,7 @@ class Peers(ReadByAll):
     @refuses("policy_validation_failed")
     @extend_schema(request=AcceptPeerSerializer, responses={200: PeerAnswer, 202: Waiting()})
     def post(self, request: Request) -> Response:
-        """Accept the card of another vertex, or replace the card of the peer with this name. With this call you state
+        """Accept the card of another vertex. It replaces the card of a peer with this name. With this call you state
         that you have compared the card's digits over another channel. Two operators decide."""
         fields = valid(AcceptPeerSerializer, request.data)
         return _changed(fields["name"], peer_accept(**fields, actor=principal_in(request).actor))

@@ -210,11 +210,11 @@ def test_documentation_page_loads_files_only_from_its_vertex(anonymous: Api) -> 
 
 def test_sign_requests_are_documented_for_each_scheme(document: dict[str, Any]) -> None:
     schemas = document["components"]["schemas"]
-    shared = {"key_id", "room_uuid", "room_size", "relay_address", "msg", "derivation_path", "extra_data"}
+    shared = {"key_id", "room_uuid", "room_size", "relay_address", "signers", "msg", "derivation_path", "extra_data"}
     assert set(schemas["EcdsaSignRequest"]["properties"]) == shared | {"hash_algo"}
     assert set(schemas["Ed25519SignRequest"]["properties"]) == shared
     assert set(schemas["Bip340SignRequest"]["properties"]) == shared | {"tweak"}
-    assert set(schemas["Bip340SignRequest"]["required"]) == {"key_id", "room_uuid", "msg"}
+    assert set(schemas["Bip340SignRequest"]["required"]) == {"key_id", "msg"}
     assert set(schemas["Bip340DeriveRequest"]["properties"]) == {"key_id", "derivation_path", "tweak"}
     found = operations(document)
     for scheme in ("ed25519", "bip340"):
@@ -234,4 +234,4 @@ def test_creating_operations_accept_an_idempotency_key_and_slow_ones_a_wait_pref
     assert keyed == CREATING | CREATING_IMMEDIATELY | RETURNING_SECRETS
     assert {route for route, names in headers.items() if "Prefer" in names} == CREATING | {"get /audit/head"}
     waiting = {route for route, operation in found.items() if "202" in operation["responses"]}
-    assert waiting == CREATING | {"get /audit/head"} | PROPOSING
+    assert waiting == CREATING | {"get /audit/head", "post /peers", "post /peers/{name}/resume"} | PROPOSING

@@ -1,0 +1,127 @@
+"""Tests of the initiator's choice of signers and of its next step."""
+
+import random
+from itertools import combinations
+
+import msgspec
+import pytest
+
+from peers.signing.history import Conduct, History, Roster, Step
+from peers.signing.holders import Holders
+from vertex.errors import ApiError
+
+REFUSED, APPROVAL = Conduct("refused", "policy_validation_failed", out=True), Conduct("approval", out=True)
+READY, SILENT = Conduct("ready"), Conduct("silent", out=True)
+TWO_OF_THREE = Roster(1, ["b", "c"])
+
+
+def attempts(roster, is_bad, blamed):
+    """Return the sets that are tried until one has no bad peer, and whether such a set was found."""
+    history, tried = History(), []
+    while signers := history.signers(roster):
+        tried.append(signers)
+        if not any(map(is_bad, signers)):
+            return tried, True
+        history.begin(Step.ROOM, signers)
+        history.blame(blamed(signers), Conduct("failed"), shared=False)
+        history = msgspec.convert(msgspec.to_builtins(history), History)
+    return tried, False
+
+
+@pytest.mark.parametrize("blame", ["the bad peer", "nobody", "an innocent peer", "all innocent peers"])
+def test_one_bad_peer_fails_at_most_t_attempts(blame):
+    generator = random.Random(1)
+    for n in range(3, 10):
+        peers = [f"p{number}" for number in range(n - 1)]
+        for t in range(2, n):
+            for bad in peers:
+
+                def blamed(signers, bad=bad):
+                    innocent = [peer for peer in signers if peer != bad]
+                    one = generator.sample(innocent, min(1, len(innocent)))
+                    return {"the bad peer": [bad], "nobody": [], "an innocent peer": one}.get(blame, innocent)
+
+                tried, signed = attempts(Roster(t - 1, peers), bad.__eq__, blamed)
+                assert signed, (t, n, bad)
+                assert len(tried) <= (2 if blame == "the bad peer" else t + 1), (t, n, bad)
+
+
+def test_two_bad_peers_of_five_are_avoided_without_any_hint():
+    for bad in combinations("bcde", 2):
+        assert attempts(Roster(2, list("bcde")), bad.__contains__, lambda signers: [])[1], bad
+
+
+@pytest.mark.parametrize(("t", "n", "most"), [(2, 2, 1), (2, 3, 2), (3, 3, 1), (3, 5, 6), (11, 20, 38)])
+def test_attempts_end_if_all_peers_are_bad(t, n, most):
+    tried, signed = attempts(Roster(t - 1, [f"p{number}" for number in range(n - 1)]), bool, lambda signers: [])
+    assert (signed, len(tried), len(set(map(tuple, tried)))) == (False, most, most)
+
+
+def test_signers_of_a_failed_shared_room_may_get_the_request_alone():
+    history, roster = History(), Roster(1, ["b"])
+    history.begin(Step.ROOM, ["b"])
+    history.blame([], Conduct("failed"), shared=True)
+    assert (history.alone, history.signers(roster)) == (True, ["b"])
+    history.blame([], Conduct("failed"), shared=False)
+    assert history.signers(roster) is None
+
+
+def test_mishaps_rotate_the_signers_and_end():
+    history, tried = History(), []
+    while signers := history.signers(TWO_OF_THREE):
+        tried += signers
+        history.begin(Step.ROOM, signers)
+        history.record_mishap("the relay is down", shared=False)
+    assert tried == ["b", "c", "b"]
+
+
+STEPS = {
+    "a new request invites the first peer": ({}, TWO_OF_THREE, False, (Step.ROOM, ["b"])),
+    "a refusal passes it on": ({"b": REFUSED}, TWO_OF_THREE, False, (Step.ROOM, ["c"])),
+    "so does an approval that waits": ({"b": APPROVAL}, TWO_OF_THREE, False, (Step.ROOM, ["c"])),
+    "an approval can make a quorum": ({"b": APPROVAL, "c": REFUSED}, TWO_OF_THREE, False, (Step.WAIT, [])),
+    "one approval is too few": ({"b": APPROVAL, "c": REFUSED}, Roster(2, ["b", "c"]), False, (Step.NONE, [])),
+    "all refuse": ({"b": REFUSED, "c": REFUSED}, TWO_OF_THREE, False, (Step.NONE, [])),
+    "unknown peers are asked last": ({"b": REFUSED}, Roster(1, ["b"], ["c", "d"]), False, (Step.PARTIES, ["c", "d"])),
+    "and only once": ({"c": SILENT}, Roster(1, [], ["c"]), False, (Step.NONE, [])),
+    "own operators: peers are asked without a room": ({}, TWO_OF_THREE, True, (Step.CHECK, ["b"])),
+    "own operators: a ready peer is not asked again": ({"b": READY}, TWO_OF_THREE, True, (Step.WAIT, [])),
+}
+
+
+@pytest.mark.parametrize(("conduct", "roster", "waits_here", "step"), STEPS.values(), ids=STEPS)
+def test_next_step(conduct, roster, waits_here, step):
+    assert History(conduct=conduct).next_step(roster, waits_here=waits_here) == step
+
+
+def test_after_a_wait_only_refusals_count_and_peers_are_asked_before_a_room():
+    history = History(conduct={"b": REFUSED, "c": APPROVAL}, failed=[["c"]], waited=True, released=True)
+    history.begin_again()
+    assert (history.next_step(TWO_OF_THREE, waits_here=False), history.released) == ((Step.CHECK, ["c"]), True)
+
+
+HOLDERS = Holders(
+    2, ["Beta", "gamma", "delta", "outsider"], {"delta"}, dict.fromkeys(["Beta", "gamma", "delta"], ""), 0
+)
+
+
+def test_roster_leaves_out_suspended_peers_strangers_and_those_not_named():
+    assert HOLDERS.roster(None) == Roster(2, ["Beta", "gamma"], [])
+    assert HOLDERS.roster(["gamma", "delta"]) == Roster(2, ["gamma"], [])
+
+
+def test_signers_ignore_case_and_this_vertex():
+    assert HOLDERS.named(["GAMMA", "alpha", "beta"], "Alpha") == ["Beta", "gamma"]
+
+
+@pytest.mark.parametrize(
+    ("signers", "error"),
+    [
+        (["beta", "gama"], "there is no peer gama"),
+        (["beta", "outsider"], "outsider holds no share"),
+        (["beta", "Beta", "alpha"], "at least 2 besides this vertex"),
+    ],
+)
+def test_signers_that_cannot_sign_are_refused(signers, error):
+    with pytest.raises(ApiError, match=error):
+        HOLDERS.named(signers, "alpha")
