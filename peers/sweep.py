@@ -6,7 +6,7 @@ from peers.letters.letterboxes import request_letterboxes
 from peers.letters.refusals import store_refusals
 from peers.models import Peer
 from peers.parties import exchange as parties
-from peers.signing import awaited, replies
+from peers.signing import awaited, replies, unfinished
 from peers.signing.barring import end_requests_of
 from peers.signing.requests import after_commit
 
@@ -20,6 +20,7 @@ def sweep() -> None:
     if letterboxes:
         awaited.sweep()
         parties.sweep()
+        unfinished.forgive()
         store_refusals()
 
 

@@ -5,11 +5,13 @@ use, requires two.
 """
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import Q
+from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision
@@ -26,6 +28,7 @@ from vertex.errors import ApiError
 
 State = Decision.State
 MAX_OPEN = 100  # maximum number of calls of one user or peer that wait for operators
+WITHDRAWN_COUNT = timedelta(minutes=10)
 
 
 class _Call(DecisionKind):
@@ -199,8 +202,14 @@ def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of:
 
 
 def _check_open(call: GuardedCall, *, at_most: int) -> None:
-    """Raise NotApproved if the caller has more open decisions than this."""
-    if Decision.objects.filter(state=State.PROPOSED, asked_by=call.actor).count() > at_most:
+    """Raise NotApproved if the caller has more open decisions than this.
+
+    A peer's withdrawn decisions count for a while. Otherwise it could ask and withdraw without end.
+    """
+    counted = Q(state=State.PROPOSED)
+    if call.peer:
+        counted |= Q(state=State.VOID, created_at__gt=timezone.now() - WITHDRAWN_COUNT)
+    if Decision.objects.filter(counted, asked_by=call.actor).count() > at_most:
         caller = f"the peer {call.peer}" if call.peer else "this user"
         raise NotApproved(f"{MAX_OPEN} calls of {caller} await approval; repeat this one later")
 

@@ -95,6 +95,7 @@ class Migration(migrations.Migration):
                 ('asked_failed', models.BigIntegerField(default=0)),
                 ('failed_at', models.DateTimeField(null=True)),
                 ('unfinished', models.PositiveSmallIntegerField(default=0)),
+                ('unfinished_at', models.DateTimeField(null=True)),
                 ('letters_refused', models.JSONField(default=dict)),
                 ('named_until', models.DateTimeField(null=True)),
                 ('named_share', models.UUIDField(null=True)),

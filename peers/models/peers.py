@@ -65,6 +65,7 @@ class Activity(models.Model):
     failed_at = models.DateTimeField(null=True)
     # Rises with each session that the peer began here and did not finish, and falls with each that it finished.
     unfinished = models.PositiveSmallIntegerField(default=0)
+    unfinished_at = models.DateTimeField(null=True)
     letters_refused = models.JSONField(default=dict)  # by reason, such as `forged`
     # The peer has answered which parties it holds of the shares and reshares up to this one, in order of time.
     named_until = models.DateTimeField(null=True)

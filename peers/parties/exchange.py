@@ -93,7 +93,7 @@ def learn_answer(peer: Peer, answer: Parties) -> set[str]:
     learned = {party for party, signature in given.items() if learn(peer, *map(bytes.fromhex, (party, signature)))}
     if asked and answer.cursor:
         at, _, change_id = answer.cursor.partition(" ")
-        with suppress(ValueError):  # a peer that changes the cursor only leaves its own parties without a name
+        with suppress(ValueError, OverflowError):  # a changed cursor only leaves that peer's parties without a name
             queries.advance_cursor(peer.name, datetime.fromisoformat(at).astimezone(), UUID(change_id))
         sweep()
     return learned

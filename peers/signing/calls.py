@@ -25,7 +25,7 @@ from peers.signing.bodies import MAX_BODIES, size_of
 from peers.signing.history import History
 from peers.signing.holders import Holders
 from peers.signing.outcomes import no_signature
-from peers.signing.planning import plan
+from peers.signing.planning import plan, store_due
 from peers.signing.requests import Request
 from vertex.errors import ApiError
 from vertex.postgres.rows import new
@@ -68,7 +68,7 @@ class SigningCall:
                 if not self.batch:
                     raise
                 refused[index] = error
-        self._store(operation, sorted({id(each): each for each in keys.values()}.values(), key=_order), refused)
+        self._store(operation, list({each.key.id: each for each in keys.values()}.values()), refused)
 
     def _key(self, named: Any, keys: dict[Any, _Key]) -> _Key:
         if named not in keys:
@@ -112,7 +112,11 @@ class SigningCall:
                 for index, row in about.rows.items():
                     row.operation_id = parts[index].id
                     row.item |= caller | {"operation": str(row.operation_id)}
-                plan(about.key, [Request(row, History()) for row in about.rows.values()], about.holders)
+                opened = [Request(row, History()) for row in about.rows.values()]
+                if len(keys) == 1:
+                    plan(about.key, opened, about.holders)
+                else:  # a transaction that plans for several shares could deadlock
+                    store_due(about.key, opened, self.time)
 
     def cancel(self, operation_id: UUID) -> None:
         """End the requests that no session has. Raise ApiError `may_be_signed` if a session has one."""
@@ -137,8 +141,3 @@ class SigningCall:
                 continue  # this request was refused
         why = f"signing was not finished in time, and goes on: see /operations/{operation_id}"
         return may_be_signed(digests, why)
-
-
-def _order(about: _Key) -> bytes:
-    """Return the order in which a transaction must lock the requests of several shares."""
-    return about.key.id.bytes

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from enum import StrEnum
 from itertools import combinations
 from typing import Literal
@@ -94,6 +95,16 @@ class History(Struct, omit_defaults=True):
     def _strike(self, shared: bool) -> None:
         self.strikes |= {peer: self.strikes.get(peer, 0) + 1 for peer in self.asked}
         self.alone |= shared
+
+    def wake(self) -> timedelta:
+        """Count a peer's end of a wait, and return the pause after it. It grows, because a peer can repeat that."""
+        self.wakes += 1
+        return timedelta(seconds=2 ** min(self.wakes, 15) // 8)
+
+    @property
+    def has_missed_decision(self) -> bool:
+        """True if a peer's decision has ended since that peer replied that it waits."""
+        return any(each.outcome == "approval" and peer not in self.decisions for peer, each in self.conduct.items())
 
     def begin_again(self) -> None:
         """Forget everything but refusals, after a wait."""

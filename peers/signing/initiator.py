@@ -6,6 +6,7 @@ from typing import Any, ClassVar
 from uuid import UUID
 
 from django.conf import settings
+from django.db import transaction
 
 from keys.caller import guard_token_later
 from keys.models import ProtocolSession
@@ -42,14 +43,15 @@ class InitiatorHandler(SignHandler):
 
     def before_join(self, session: ProtocolSession, lease: Lease) -> None:
         """Check the requests together, and invite the peers to sign those that pass."""
-        if refused := _check(session, lease):
-            lease.update(params=session.params)
-            _refuse(session, refused)
-        if not (items := [item for item in items_of(session) if "error" not in item]):
+        refused = _check(session, lease)
+        items = [item for item in items_of(session) if UUID(item["operation"]) not in refused]
+        if refused:
+            with transaction.atomic():
+                session.params["items"] = items
+                lease.update(params=session.params)
+                _refuse(session, refused)
+        if not items:
             raise ApiError("policy_validation_failed", "this vertex has refused every request")
-        if len(items) < len(items_of(session)):
-            session.params["items"] = items  # the peers know nothing of the others
-            lease.update(params=session.params)
         topic = UUID(session.room)
         if not post(topic, invitations(session.share, topic, session.params["peers"], items, room=True)):
             raise PartyFault("a peer can't be reached", "unreachable")
@@ -114,7 +116,7 @@ def _check(session: ProtocolSession, lease: Lease) -> dict[UUID, ApiError]:
                 permit = ask_rule_servers(Permit.from_data(session.share, item["permit"]), by_worker=True)
                 item["permit"] = permit.to_data() | {"servers": False}
         except ApiError as error:
-            item["error"], refused[UUID(item["operation"])] = error.body, error
+            refused[UUID(item["operation"])] = error
     return refused
 
 
@@ -160,10 +162,13 @@ def _record_failure(session: ProtocolSession, request: Request, error: ApiError,
         suspects, conduct = _suspects(session, request, error, is_shared)
         # If a peer never came, no request is the cause. So the requests stay together.
         history.blame(suspects, conduct, shared=is_shared and error.cause != SILENT)
-        for name in suspects or history.asked:
-            changes.count(name, **{"refused" if conduct.outcome == "refused" else "failed": 1})
+        for name in history.asked:  # all are chosen last from now on, because the suspects may be innocent
+            is_suspect = name in (suspects or history.asked)
+            changes.count(name, **{"refused" if conduct.outcome == "refused" else "failed": int(is_suspect)})
     elif error.err_type in _MISHAPS:
         history.record_mishap(error.message, shared=is_shared and session.sid is not None)
+        for name in history.asked:
+            changes.count(name)
     elif is_shared:
         history.alone = True
     else:

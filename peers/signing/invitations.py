@@ -23,6 +23,7 @@ from peers.parties import exchange as parties
 from peers.signing import queries
 from peers.signing.bodies import body_of, fields_of
 from peers.signing.calls import LONGEST_OPEN
+from peers.signing.unfinished import check_unsigned
 from vertex.errors import ApiError
 
 VARIANT = "invited"
@@ -74,6 +75,7 @@ def _key_of(received: Received, invitation: Invitation) -> KeyShare:
         raise ApiError("vertex_stopped", "this vertex is stopped")
     if found.open_sessions >= MAX_SESSIONS:
         raise ApiError("too_many_requests", "too many sessions of this peer are open")
+    check_unsigned(peer.name)
     require(key, "sign")
     return key
 

@@ -3,7 +3,6 @@
 from typing import Any, ClassVar
 from uuid import UUID
 
-from audit import services as audit
 from keys.calls import operations
 from keys.models import ProtocolSession
 from keys.services.sign_handler import RELEASED, SignHandler
@@ -13,10 +12,10 @@ from keys.sessions.signing_requests import batch_answer, items_of, may_be_signed
 from mpc.protocol import Release
 from peers.letters.kinds import Answer, Reply
 from peers.letters.sending import send_if_possible
-from peers.models.peers import UNFINISHED_ALARM
 from peers.signing import queries
 from peers.signing.invitations import VARIANT
 from peers.signing.signers import check_signers
+from peers.signing.unfinished import count_unsigned
 from vertex.errors import ApiError
 
 _REFUSALS = ("policy_validation_failed", "access_denied", "vertex_stopped")
@@ -51,29 +50,32 @@ class InvitedHandler(SignHandler):
         outcomes: dict[UUID, dict[str, Any] | ApiError] = {}
         for item, answer in zip(items_of(session), batch_answer(session, results), strict=True):
             if "operation" in item:
-                error = answer.get("Error")
-                outcome = (
-                    ApiError(error["err_type"], error["err_msg"], digests=error.get("digests", ())) if error else None
-                )
-                outcomes[UUID(item["operation"])] = outcome or answer["Signature"]
+                outcomes[UUID(item["operation"])] = answer.get("Signature") or _stored_error(answer["Error"])
         errors = [outcome.err_type for outcome in outcomes.values() if isinstance(outcome, ApiError)]
-        refused = sum(err_type in _REFUSALS for err_type in errors)
+        done, refused = len(outcomes) - len(errors), sum(err_type in _REFUSALS for err_type in errors)
         _finish(outcomes)
-        done = len(outcomes) - len(errors)
         queries.count_asked_later(session.peer, done=done, refused=refused, failed=len(errors) - refused)
+        if errors:  # among more signers, another one may have refused them
+            is_abandoned = len(errors) > refused and len(session.params["signers"]) == 2
+            count_unsigned(session.peer, len(errors), is_abandoned=is_abandoned)
 
     def fail_calls(self, session: ProtocolSession, error: ApiError) -> None:
-        items = [item for item in items_of(session) if "operation" in item]
-        released = session.round == RELEASED
-        _finish(
-            {
-                UUID(each["operation"]): may_be_signed([each["digest"]], error.message) if released else error
-                for each in items
-            }
-        )
-        queries.count_asked_later(session.peer, **{"refused" if error.err_type in _REFUSALS else "failed": len(items)})
-        if _is_left_unfinished(session, error):
-            _count_unfinished(session.peer)
+        outcomes: dict[UUID, dict[str, Any] | ApiError] = {}
+        for item in items_of(session):
+            if "operation" in item:
+                failure = may_be_signed([item["digest"]], error.message) if session.round == RELEASED else error
+                outcomes[UUID(item["operation"])] = _stored_error(failure.body)
+        _finish(outcomes)
+        refused = len(outcomes) if error.err_type in _REFUSALS else 0
+        queries.count_asked_later(session.peer, refused=refused, failed=len(outcomes) - refused)
+        count_unsigned(session.peer, len(outcomes), is_abandoned=not refused and _is_abandoned(session, error))
+
+
+def _stored_error(body: dict[str, Any]) -> ApiError:
+    """Return the error for a peer's call. It never frees the request's id, because another room may still sign it."""
+    error = ApiError(body["err_type"], body["err_msg"], digests=body.get("digests", ()))
+    error.retry_after = None
+    return error
 
 
 def _finish(outcomes: dict[UUID, dict[str, Any] | ApiError]) -> None:
@@ -83,18 +85,12 @@ def _finish(outcomes: dict[UUID, dict[str, Any] | ApiError]) -> None:
     operations.finish_each(outcomes)
 
 
-def _is_left_unfinished(session: ProtocolSession, error: ApiError) -> bool:
+def _is_abandoned(session: ProtocolSession, error: ApiError) -> bool:
     """Return whether the other signers have stopped in the middle, or never came.
 
-    An initiator that ends a room before it is full does nothing wrong, because another peer may have refused.
+    An initiator may end a room before it is full, if this vertex is late or a third signer has refused.
     """
+    has_waited = session.state == ProtocolSession.State.WAITING
     if isinstance(error, PartyRefused):
-        return False
-    return isinstance(error, PartyFault) or (
-        session.state == ProtocolSession.State.WAITING and error.err_type not in _REFUSALS
-    )
-
-
-def _count_unfinished(peer: str) -> None:
-    if queries.count_unfinished(peer, most=4 * UNFINISHED_ALARM) == UNFINISHED_ALARM:
-        audit.record(action="peer.unfinished", actor="system", subject=f"peer:{peer}", data={"peer": peer})
+        return has_waited and len(session.params["signers"]) == 2
+    return has_waited or isinstance(error, PartyFault)

@@ -38,6 +38,16 @@ def plan_share(share_id: UUID) -> None:
     plan(queries.key_with_id(share_id))
 
 
+def store_due(key: KeyShare, new: Sequence[Request], now: datetime) -> None:
+    """Store new requests in the caller's transaction, and plan them after its commit. This takes no lock."""
+    changes = Changes()
+    for request in new:
+        request.row.due_at = now
+        changes.keep(request)
+    changes.store()
+    after_commit(partial(plan, key))
+
+
 def plan(key: KeyShare, new: Sequence[Request] = (), holders: Holders | None = None) -> None:
     """Store new requests, and begin the next step of all requests that are due, as far as rooms are free.
 
@@ -129,6 +139,8 @@ class _Plan:
         """Let a request wait for a decision. The pause is for lost letters, and for peers that are down."""
         row = request.row
         pause = min(LONGEST_PAUSE, max(SHORTEST_PAUSE, (self._now - (row.created_at or self._now)) / 5))
+        if request.history.has_missed_decision:
+            pause = min(pause, request.history.wake())
         request.history.step, request.history.waited = Step.WAIT, True
         row.due_at = row.deadline if row.decision is not None else min(row.deadline, self._now + pause)
         self._changes.keep(request)

@@ -160,13 +160,14 @@ def requests_with_revoked_tokens() -> list[tuple[UUID, UUID]]:
     return fetch(query)
 
 
-def requests_with_ended_decisions() -> list[tuple[UUID, UUID]]:
-    """Return share and id of each request that waits for a decision of this vertex which is no longer open."""
+def requests_with_ended_decisions(*, rejected: bool) -> list[tuple[UUID, UUID]]:
+    """Return share and id of each request whose decision at this vertex was `rejected`, or has ended otherwise."""
     query = """
-        SELECT share_id, operation_id FROM peers_signingrequest WHERE decision IS NOT NULL
-           AND NOT EXISTS (SELECT FROM audit_decision WHERE id = decision AND state = 'proposed')
+        SELECT share_id, operation_id FROM peers_signingrequest LEFT JOIN audit_decision ON id = decision
+         WHERE decision IS NOT NULL AND state IS DISTINCT FROM 'proposed'
+           AND (state IS NOT DISTINCT FROM 'rejected') = %s
     """
-    return fetch(query)
+    return fetch(query, [rejected])
 
 
 def requests_that_await(peer: str, decisions: Collection[UUID] | None = None) -> list[tuple[UUID, UUID]]:
@@ -176,6 +177,17 @@ def requests_that_await(peer: str, decisions: Collection[UUID] | None = None) ->
          WHERE history->'decisions'->>%s::text IS NOT NULL AND (%s OR history->'decisions'->>%s::text = ANY(%s::text[]))
     """
     return fetch(query, [peer, decisions is None, peer, list(map(str, decisions or ()))])
+
+
+def still_awaited(peer: str | None, decisions: Collection[UUID]) -> set[UUID]:
+    """Return those decisions of a peer, or with None of this vertex, for which a request waits."""
+    query = """
+        SELECT DISTINCT awaited FROM peers_signingrequest,
+               LATERAL (SELECT CASE WHEN %s THEN decision ELSE (history->'decisions'->>%s::text)::uuid END)
+                    AS found (awaited)
+         WHERE awaited = ANY(%s)
+    """
+    return {decision for (decision,) in fetch(query, [peer is None, peer or "", list(decisions)])}
 
 
 def requests_with_ids(ids: Collection[UUID]) -> list[SigningRequest]:
@@ -256,6 +268,7 @@ def count_asked_later(name: str, *, done: int = 0, refused: int = 0, failed: int
 def count_unfinished(name: str, *, most: int) -> int:
     """Count a session that a peer has begun and not finished. Return the peer's new count, at most `most`."""
     query = f"""
-        UPDATE peers_activity SET unfinished = least(%s, unfinished + 1) WHERE {_OF_PEER} RETURNING unfinished
+        UPDATE peers_activity SET unfinished = least(%s, unfinished + 1), unfinished_at = statement_timestamp()
+         WHERE {_OF_PEER} RETURNING unfinished
     """  # noqa: S608 - the condition is a constant
     return next((count for (count,) in fetch(query, [most, name])), 0)

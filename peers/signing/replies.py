@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
-from datetime import timedelta
 from uuid import UUID
 
 from keys import clock
@@ -12,9 +11,10 @@ from keys.sessions.rooms import group_of
 from peers.letters.kinds import Answer, Reply
 from peers.signing import queries, requests
 from peers.signing.history import Conduct, Step
-from peers.signing.planning import LONGEST_PAUSE, plan, plan_share
+from peers.signing.planning import plan, plan_share
 from peers.signing.requests import Changes, Request
 from relay.client import NOBODY, RelayRefused, RelayUnavailable
+from vertex.errors import ApiError
 
 SHARES_AT_ONCE = 100  # shares whose requests one sweep plans
 
@@ -93,9 +93,7 @@ def record_decided(peer: str, decisions: Collection[UUID] | None = None) -> None
         if history.outcome_of(peer) == "approval" and peer not in (history.asked if request.row.attempt else ()):
             del history.conduct[peer]
         if history.step == Step.WAIT and request.row.due_at is not None:
-            # Wait longer each time, because a peer could end the wait again and again.
-            pause = min(LONGEST_PAUSE, timedelta(seconds=2 ** min(history.wakes, 20) // 4))
-            request.row.due_at, history.wakes = min(request.row.due_at, now + pause), history.wakes + 1
+            request.row.due_at = min(request.row.due_at, now + history.wake())
         changes.keep(request)
 
     _change_each(queries.requests_that_await(peer, decisions), wake)
@@ -104,7 +102,8 @@ def record_decided(peer: str, decisions: Collection[UUID] | None = None) -> None
 def sweep() -> None:
     """Continue the requests whose decision was made here or whose time has come. End those of revoked API keys."""
     _change_each(queries.requests_with_revoked_tokens(), _end_revoked)
-    _change_each(queries.requests_with_ended_decisions(), _stop_waiting)
+    _change_each(queries.requests_with_ended_decisions(rejected=True), _end_rejected)
+    _change_each(queries.requests_with_ended_decisions(rejected=False), _stop_waiting)
     for share_id in queries.shares_with_due_requests(limit=SHARES_AT_ONCE):
         plan_share(share_id)
 
@@ -112,6 +111,12 @@ def sweep() -> None:
 def _end_revoked(request: Request, changes: Changes) -> None:
     if not request.is_in_session:  # the release checks the API key
         changes.end(request, request.own_error(revoked_error()))
+
+
+def _end_rejected(request: Request, changes: Changes) -> None:
+    if request.row.decision is not None:
+        error = ApiError("policy_validation_failed", "an operator rejected this call", decision_id=request.row.decision)
+        changes.end(request, request.own_error(error))
 
 
 def _stop_waiting(request: Request, changes: Changes) -> None:

@@ -72,7 +72,10 @@ class Changes:
         self._ended[request.id] = request, outcome
 
     def count(self, peer: str, **counts: int) -> None:
-        """Count requests that a peer has signed (`done`), has `refused`, or has `failed` to sign."""
+        """Count requests that a peer has signed (`done`), has `refused`, or has `failed` to sign.
+
+        Unless it has signed one, other peers are preferred from now on.
+        """
         self._counts[peer].update(counts)
 
     def store(self) -> None:
@@ -81,21 +84,28 @@ class Changes:
             if request.id not in self._ended:
                 request.row.history = msgspec.to_builtins(request.history)
                 queries.store_request_later(request.row, _CHANGING)
-        needless: defaultdict[str, set[UUID]] = defaultdict(set)
-        for request, outcome in self._ended.values():
-            queries.delete_request_later(request.id)
-            if isinstance(outcome, ApiError) and not request.row.may_wait:
-                continue  # its caller may repeat it after the approvals
-            for peer, decision in request.history.decisions.items():
-                needless[peer].add(decision)
-            if request.row.decision is not None:
-                audit.withdraw([request.row.decision], asked_by=request.row.item["caller"])
+        for request_id in self._ended:
+            queries.delete_request_later(request_id)
+        self._withdraw_decisions()
         operations.finish_each({each: outcome for each, (_, outcome) in self._ended.items()})
         for peer, counts in sorted(self._counts.items()):
             queries.count_invited_later(peer, **counts)
+
+    def _withdraw_decisions(self) -> None:
+        """End the decisions for which only ended requests have waited. Equal requests share a decision."""
+        needless: defaultdict[str | None, set[UUID]] = defaultdict(set)  # by peer, and None for this vertex
+        for request, outcome in self._ended.values():
+            if request.row.may_wait or not isinstance(outcome, ApiError):  # else the caller may repeat its call
+                for peer, decision in (*request.history.decisions.items(), (None, request.row.decision)):
+                    if decision is not None:
+                        needless[peer].add(decision)
         for peer, decisions in needless.items():
-            task = partial(app.send_task, SETTLE_TASK, args=[peer, sorted(map(str, decisions))], queue="life")
-            after_commit(task)
+            ended = sorted(decisions - queries.still_awaited(peer, decisions))
+            if ended and peer is None:
+                [(request, _), *_] = self._ended.values()
+                audit.withdraw(ended, asked_by=request.row.item["caller"])
+            elif ended:
+                after_commit(partial(app.send_task, SETTLE_TASK, args=[peer, list(map(str, ended))], queue="life"))
 
 
 def after_commit(work: Callable[[], object]) -> None:

@@ -140,7 +140,7 @@ OPTIONAL = {"relay_address", "extra_data", "tweak"}
 def wrong_bodies(route: str, field: str) -> list[dict[str, Any]]:
     body = VALID[route]
     wrong = [{**body, field: value} for value in INVALID[field]]
-    if field not in OPTIONAL and not (route.endswith("/sign") and field == "derivation_path"):
+    if field not in OPTIONAL and not (route.endswith("/sign") and field in ("derivation_path", "room_uuid")):
         wrong.append({name: value for name, value in body.items() if name != field})
     return wrong
 
@@ -172,7 +172,7 @@ def arguments_of_service(
 def signing_parameters(monkeypatch: pytest.MonkeyPatch, arguments: dict[str, Any]) -> dict[str, Any]:
     """Return the parameters that a worker receives for this signing request."""
     monkeypatch.setattr(
-        signing, "policy_check", lambda key, action, fields, planned: Permit(GuardedCall(key, action, {}))
+        signing, "policy_check", lambda key, action, fields, **more: Permit(GuardedCall(key, action, {}))
     )
     key = KeyShare(scheme=arguments["scheme"], state="active")
     parameters = signing.check_request(key=key, fields=arguments).params
