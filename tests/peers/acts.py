@@ -1,12 +1,18 @@
 """The changes of peers for tests/reshare/test_events_fail.py. Each function prepares one call, and returns it."""
 
 from collections.abc import Callable
+from secrets import token_hex
 from typing import Any
 
+from django.db import transaction
 from django.test import override_settings
 
+from peers.letters import refusals
+from peers.models import Activity, Peer
+from peers.models.peers import UNFINISHED_ALARM
 from peers.services.accepting import peer_accept
 from peers.services.suspending import peer_remove, peer_resume, peer_suspend
+from peers.signing import invited
 from tests.peers.made import new_keys, new_own_card, new_peer
 from tests.reshare.full_disk import Act
 
@@ -17,9 +23,23 @@ def _by_one(service: Callable[..., object], **arguments: Any) -> Act:
     return override_settings(VERTEX_TWO_PERSON=False)(lambda: service(name="beta", actor="admin", **arguments))
 
 
+def _letter_refused() -> Act:
+    letterbox = token_hex(32)
+    Peer.objects.filter(id=new_peer("beta").id).update(letterbox=letterbox)
+    refusals.count_refusal(letterbox, "forged")
+    return refusals.store_refusals
+
+
+def _left_unfinished() -> Act:
+    Activity.objects.filter(peer=new_peer("beta")).update(unfinished=UNFINISHED_ALARM - 1)
+    return transaction.atomic(lambda: invited._count_unfinished("beta"))  # as in `session_fail`
+
+
 PEER_CHANGES: dict[str, Callable[[], Act]] = {
     "peer.accepted": lambda: _by_one(peer_accept, card=new_keys().card("beta")),
     "peer.suspended": lambda: _by_one(peer_suspend),
     "peer.resumed": lambda: _by_one(peer_resume),
     "peer.removed": lambda: _by_one(peer_remove),
+    "letter.refused": _letter_refused,
+    "peer.unfinished": _left_unfinished,
 }

@@ -4,6 +4,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from django.conf import settings
 
 from peers.cards import read_card
+from peers.letters.envelope import Channel, channel
 from peers.models import Activity, OwnCard, Peer
 from peers.own_keys import OwnKeys
 
@@ -26,3 +27,9 @@ def new_own_card() -> OwnKeys:
     keys = new_keys()
     OwnCard.objects.update_or_create(id=1, defaults={"text": keys.card(settings.VERTEX_NAME)})
     return keys
+
+
+def channel_between(own: OwnKeys, other: OwnKeys) -> Channel:
+    """Return the channel that the vertex with the first keys has to the vertex with the second keys."""
+    card = read_card(other.card("other"))
+    return channel(own, card.identity_key, card.letter_key)
