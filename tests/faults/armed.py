@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from tests.faults.points import SITES, Site, SiteCall, When
+from tests.faults.points import ANY_PARTY, SITES, Site, SiteCall, When
 
 ARMED, FIRED, READY = "armed", "fired", "ready"
 SIGNALS = {"kill": signal.SIGKILL, "stop": signal.SIGSTOP}
@@ -60,7 +60,7 @@ class Orders:
             except FileNotFoundError:  # another thread has obeyed the order, or the order was withdrawn
                 continue
             here = (wanted["site"], wanted["when"]) == (site, when) and seen.label in wanted["label"].split("|")
-            if here and wanted["party"] in ("", seen.party):
+            if here and (wanted["party"] in ("", seen.party) or seen.party == ANY_PARTY):
                 self._carry_out(order, wanted["action"])
 
     def _carry_out(self, order: Path, action: str) -> None:

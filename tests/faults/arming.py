@@ -32,7 +32,7 @@ class Order:
 def arm(folder: Path, point: Point, *, party: str = "", action: str = "kill") -> Order:
     """Order the next process that reaches the point to kill or suspend itself.
 
-    `party`: the identity (hex) of a party. If it is set, only processes that work for this party obey.
+    `party`: the identity (hex) of a party. If it is set, processes that work for another party don't obey.
     """
     (folder / ARMED).mkdir(parents=True, exist_ok=True)
     (folder / FIRED).mkdir(exist_ok=True)

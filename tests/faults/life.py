@@ -1,5 +1,6 @@
 """A key with its parties, and the calls that its users and operators make. One key is used for many scenarios."""
 
+import queue
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -41,6 +42,15 @@ class Member:
         return decode_keygen_id(self.keygen_id).hex()
 
 
+@dataclass
+class Circle:
+    """Three vertices that sign through one of them. The first scenario makes them peers, and generates their key."""
+
+    names: list[str]
+    are_peers: bool = False
+    life: "Life | None" = None
+
+
 class World:
     """The cluster with a user on each vertex, a reader of all databases (`witness`), and the time limit for waits."""
 
@@ -56,6 +66,9 @@ class World:
         self._pool = ThreadPoolExecutor(64, thread_name_prefix="user")
         self.signatures = 0
         self._count = threading.Lock()
+        self.circles: queue.Queue[Circle] = queue.Queue()  # those that no scenario uses now
+        for start in range(0, len(self.names) - 2, 3):
+            self.circles.put(Circle(self.names[start : start + 3]))
 
     def together(self, calls: Sequence[Callable[[], Any]]) -> list[Any]:
         """Run calls in parallel and return their results in order. If calls fail, wait for all others and then raise

@@ -1,6 +1,4 @@
-"""The list of fault scenarios: every kill point with every role, all other faults, and the twenty scenarios of
-`make check`.
-"""
+"""The list of fault scenarios: every kill point with every role, all other faults, and those of `make check`."""
 
 import random
 from collections import Counter
@@ -9,9 +7,10 @@ from dataclasses import replace
 from functools import partial
 
 from cluster.vertex import LISTEN, WEB, WORKER
+from tests.faults.one_vertex import OneVertexRun
 from tests.faults.operations import CarryRun, ForgottenRun, RefreshRun, SignRun, SupersedeRun
 from tests.faults.outages import ForgottenMeanwhile, servers
-from tests.faults.points import Path, Point, Role, cells, point_named
+from tests.faults.points import THROUGH_ONE_VERTEX, Path, Point, Role, cells, point_named
 from tests.faults.restore import restores
 from tests.faults.scenario import Scenario
 from tests.faults.shapes import GROW, SAME, SHAPES, SHRINK, Shape
@@ -75,6 +74,13 @@ _CARRIED = frozenset(
     )
     for role in roles
 )
+# Steps of a signature through one vertex (site, role) that are tested again on other paths than their own.
+_AGAIN = {
+    Path.ONE_PEER: {(site, Role.INVITED) for site in ("sid stored", "released", "signature stored")},
+    Path.PEER_REFUSES: {("letter passed on", Role.INITIATOR), ("letter opened", Role.INITIATOR)},
+    Path.PEER_APPROVES: {("released", Role.INVITED)},
+    Path.OWN_APPROVAL: {("released", Role.INITIATOR)},
+}
 CLOCKS = tuple((process, offset) for process in (WORKER, LISTEN) for offset in ("+1h", "-1h"))
 
 
@@ -116,6 +122,24 @@ def operations() -> Iterator[Scenario]:
             yield replace(scenario, path=Path.CARRY, run=CarryRun)
 
 
+def through_one_vertex() -> Iterator[Scenario]:
+    """Yield scenarios in which a process is killed during signatures through one vertex: at a point, or at random."""
+    for point, role in cells():
+        if point.path in THROUGH_ONE_VERTEX:
+            scenario = replace(killed(point, role, SAME), run=OneVertexRun)
+            yield scenario
+            for path, steps in _AGAIN.items():
+                yield from (replace(scenario, path=path, role=at) for site, at in steps if _is_step(point, site, at))
+    for role in (Role.INITIATOR, Role.INVITED):
+        for process in (WEB, WORKER, LISTEN):
+            fault = partial(KilledAtRandom, process)
+            yield Scenario(SAME, Path.PEERS, role, fault, fault().name, run=OneVertexRun)
+
+
+def _is_step(point: Point, site: str, role: Role) -> bool:
+    return point.site == site and point.label in ("", role)
+
+
 def _frozen(name: str, role: Role, shape: Shape) -> Scenario:
     point = point_named(name)
     return Scenario(shape, point.path, role, partial(Frozen, point), f"stop {point.name}")
@@ -154,6 +178,11 @@ def server_faults() -> list[Scenario]:
             )
             for path in (Path.RESHARE, Path.CONFIRM)
             for number in range(len(servers()))
+        ),
+        *(
+            Scenario(SAME, path, Role.INITIATOR, partial(replace, fault), fault.name, run=OneVertexRun, alone=True)
+            for path in (Path.PEERS, Path.PEER_APPROVES)
+            for fault in servers()
         ),
     ]
 
@@ -194,7 +223,7 @@ def everything(seed: int) -> list[Scenario]:
 
     Every combination of operation, fault and role comes once before any is repeated with another change of the quorum.
     """
-    scenarios = [*kill_points(), *operations(), *others(SAME), *others(GROW), *others(SHRINK)]
+    scenarios = [*kill_points(), *operations(), *through_one_vertex(), *others(SAME), *others(GROW), *others(SHRINK)]
     random.Random(seed).shuffle(scenarios)
     rounds: list[list[Scenario]] = [[] for _ in SHAPES]
     times: Counter[tuple[Path, str, Role]] = Counter()
@@ -226,15 +255,19 @@ _FIXED_OPERATIONS = frozenset(
         (Path.REFRESH, "after database: confirm", _R),
         (Path.SUPERSEDE, "before dropped: discard superseded", _R),
         (Path.CARRY, "after journal: answer", _D),
+        (Path.PEERS, "after released: initiator", Role.INITIATOR),
+        (Path.PEER_APPROVES, "before letter posted: decided", Role.INVITED),
     }
 )
 
 
 def fixed() -> list[Scenario]:
-    """Return the twenty scenarios of `make check`: fifteen kill points and five other faults."""
+    """Return the scenarios of `make check`: seventeen kill points and five other faults."""
     chosen = [killed(point_named(name), role, shape) for name, role, shape in _FIXED]
     chosen += [
-        each for each in operations() if (each.path, each.name.removeprefix("kill "), each.role) in _FIXED_OPERATIONS
+        each
+        for each in (*operations(), *through_one_vertex())
+        if (each.path, each.name.removeprefix("kill "), each.role) in _FIXED_OPERATIONS
     ]
     chosen.append(_frozen("after journal: accept confirmed", _D, SAME))
     chosen.append(Scenario(SAME, Path.CONFIRM, _R, partial(LyingRelay, "loses", DISTURBANCES["loses"]), "relay loses"))

@@ -1,5 +1,5 @@
 """The points where the tests can kill a process: before and after each durable step of docs/lifecycle.md, and each step
-of a signature.
+of a signature, with a room or through one vertex.
 
 A *site* is a function of the product that stores or sends something. Its *label* says what a particular call stores or
 sends, for example a round. A kill point lies before or after such a call.
@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from cluster.vertex import WEB, WORKER
+ANY_PARTY = "*"  # the party of a call that serves no single party, or does not know it yet
 
 
 class When(StrEnum):
@@ -19,11 +19,13 @@ class When(StrEnum):
 
 
 class Role(StrEnum):
-    """A party's role in a reshare."""
+    """A party's role in a reshare, or in a signature through one vertex."""
 
     REMAINING = "remaining"
     JOINING = "joining"
     DEPARTING = "departing"
+    INITIATOR = "initiator"
+    INVITED = "invited"  # the peer that the initiator asks first
 
 
 class Path(StrEnum):
@@ -37,6 +39,14 @@ class Path(StrEnum):
     REFRESH = "refresh"  # a refresh, which has only one phase because no operator has to vote
     SUPERSEDE = "supersede"  # a reshare that replaces an earlier, incomplete attempt
     CARRY = "carry"  # a committed but incomplete attempt that is proposed again
+    PEERS = "peers"  # a signature through one vertex
+    ONE_PEER = "one peer"  # the same, but its call allows only the invited peer
+    PEER_REFUSES = "peer refuses"  # The invited peer refuses, so the other one must sign.
+    PEER_APPROVES = "peer approves"  # Both peers need an approval, and the invited one gets it.
+    OWN_APPROVAL = "own approval"  # The initiator needs an approval.
+
+
+THROUGH_ONE_VERTEX = (Path.PEERS, Path.ONE_PEER, Path.PEER_REFUSES, Path.PEER_APPROVES, Path.OWN_APPROVAL)
 
 
 class SiteCall(NamedTuple):
@@ -51,13 +61,11 @@ class Site:
     """A function of the product. Tests can kill a process before and after each call of it.
 
     `target` names the function as `module:attribute`. `read` computes the SiteCall from the arguments of a call.
-    `process` is the process that calls the function first.
     """
 
     name: str
     target: str
     read: Callable[..., SiteCall]
-    process: str = WORKER
 
 
 def _of_session(session: Any) -> str:
@@ -86,7 +94,7 @@ def _round(log: Any, round: int, frames: Any) -> SiteCall:
 
 
 def _kind(session: Any, *_: Any, **__: Any) -> SiteCall:
-    return SiteCall(session.kind, _of_session(session))
+    return SiteCall(session.params.get("variant", session.kind), _of_session(session))
 
 
 def _kind_of_log(log: Any) -> SiteCall:
@@ -94,7 +102,7 @@ def _kind_of_log(log: Any) -> SiteCall:
 
 
 def _method(_: Any, session: Any, *__: Any, **___: Any) -> SiteCall:
-    return SiteCall(session.kind, _of_session(session))
+    return _kind(session)
 
 
 def _share(key: Any) -> SiteCall:
@@ -120,8 +128,27 @@ def _queued(session_id: Any) -> SiteCall:
     return _stored_session(id=session_id)
 
 
-def _call(operation_id: Any, **_: Any) -> SiteCall:
-    return _stored_session(operation=operation_id)
+def _call(*ids: Any, **_: Any) -> SiteCall:
+    from keys.models import Operation
+
+    caller = Operation.objects.filter(id=ids[0], with_peers=True).values_list("caller", flat=True).first()
+    if caller is None:
+        return _stored_session(operation=ids[0])
+    return SiteCall(Role.INVITED if caller.startswith("peer:") else Role.INITIATOR, ANY_PARTY)
+
+
+def _entered(driver: Any, _: Any) -> SiteCall:
+    return _kind(driver._session)
+
+
+def _letter(contents: Any, **_: Any) -> SiteCall:
+    content = next(iter(contents.values()))
+    kind = "question" if getattr(content, "room", None) is False else type(content).__name__.lower()
+    return SiteCall(kind, ANY_PARTY)
+
+
+def _unlabelled(*_: Any, **__: Any) -> SiteCall:
+    return SiteCall("", ANY_PARTY)
 
 
 def _identity(*, identity: Any, **_: Any) -> SiteCall:
@@ -160,13 +187,29 @@ SITES = {
         Site("keygen STORED", "keys.services.keygen:issue_keygen_receipt", _identity),
         Site("keygen active", "keys.services.keygen:keygen_advance", _kept),
         # Steps of a signature, in their order.
-        Site("queued", "keys.sessions.signature_queue:push", _queued, WEB),
-        Site("answer awaited", "keys.calls.wakes:wait_for", _call, WEB),
+        Site("queued", "keys.sessions.signature_queue:push", _queued),
+        Site("answer awaited", "keys.calls.wakes:wait_for", _call),
         Site("room joined", "keys.sessions.worker:_join", _kind),
         Site("sid stored", "keys.services.sign_handler:begin", _kind),
         Site("released", "keys.services.sign_handler:release", _kind),
         Site("signature stored", "keys.services.sign_handler:SignHandler.finish", _method),
         Site("view woken", "keys.calls.wakes:wake", _call),
+        # Further steps of a signature through one vertex. The label of a session's step is the vertex's role.
+        Site("call stored", "peers.signing.calls:SigningCall._store", _unlabelled),
+        Site("attempt posted", "peers.signing.inviting:send", _letter),
+        Site("letter passed on", "peers.letters.arrivals:Arrivals.pass_on", _unlabelled),
+        Site("letter opened", "peers.delivery:open_letter", _unlabelled),
+        Site("session stored", "peers.signing.invitations:_Checked.open_session", _unlabelled),
+        Site("room entered", "keys.sessions.driver:Driver._enter_room", _entered),
+        Site("letter posted", "peers.letters.sending:send", _letter),
+        Site("answer recorded", "peers.signing.replies:record_answer", _unlabelled),
+        Site("failure recorded", "peers.signing.initiator:InitiatorHandler.fail_calls", _method),
+        Site("next attempt planned", "peers.signing.initiator:plan", _unlabelled),
+        Site("decision awaited", "peers.signing.queries:await_decision", _unlabelled),
+        Site("wait planned", "peers.signing.planning:_Plan._wait", _unlabelled),
+        Site("peer's decision recorded", "peers.signing.replies:record_decided", _unlabelled),
+        Site("own decision noticed", "peers.signing.replies:_stop_waiting", _unlabelled),
+        Site("wait ended", "peers.signing.replies:plan_share", _unlabelled),
     )
 }
 
@@ -191,6 +234,8 @@ class Point:
 
 R, J, D = Role.REMAINING, Role.JOINING, Role.DEPARTING
 ALL, OLD, NEW = (R, J, D), (R, D), (R, J)
+INITIATOR, INVITED = (Role.INITIATOR,), (Role.INVITED,)
+_OF_BOTH = ("queued", "room entered", "sid stored", "released", "signature stored", "view woken")
 ROUNDS = (*((number, ALL) for number in (0, 1, 2)), *((number, NEW) for number in (3, 4, 5)))
 
 # Each row (site, label, path, roles) gives two kill points: before and after the call.
@@ -252,6 +297,24 @@ _TABLE: tuple[tuple[str, str, Path, tuple[Role, ...]], ...] = (
     ("released", "sign", Path.SIGN, (R,)),  # after: the signature share is not sent yet
     ("signature stored", "sign", Path.SIGN, (R,)),
     ("view woken", "sign", Path.SIGN, (R,)),  # before: the result is committed
+    *((site, role, Path.PEERS, (role,)) for site in _OF_BOTH for role in (*INITIATOR, *INVITED)),
+    ("call stored", "", Path.PEERS, INITIATOR),
+    ("attempt posted", "invitation", Path.PEERS, INITIATOR),
+    ("letter passed on", "", Path.PEERS, INVITED),
+    ("letter opened", "", Path.PEERS, INVITED),
+    ("session stored", "", Path.PEERS, INVITED),
+    ("answer recorded", "", Path.PEER_REFUSES, INITIATOR),
+    ("failure recorded", "initiator", Path.PEER_REFUSES, INITIATOR),  # after: not committed yet
+    ("next attempt planned", "", Path.PEER_REFUSES, INITIATOR),
+    ("decision awaited", "", Path.PEER_APPROVES, INVITED),
+    ("letter posted", "answer", Path.PEER_APPROVES, INVITED),
+    ("wait planned", "", Path.PEER_APPROVES, INITIATOR),  # after: not committed yet
+    ("letter posted", "decided", Path.PEER_APPROVES, INVITED),
+    ("peer's decision recorded", "", Path.PEER_APPROVES, INITIATOR),
+    ("letter posted", "settled", Path.PEER_APPROVES, INITIATOR),
+    ("attempt posted", "question", Path.OWN_APPROVAL, INITIATOR),
+    ("own decision noticed", "", Path.OWN_APPROVAL, INITIATOR),  # after: not committed yet
+    ("wait ended", "", Path.OWN_APPROVAL, INITIATOR),
 )
 POINTS = tuple(
     Point(site, label, when, path, roles) for site, label, path, roles in _TABLE for when in (When.BEFORE, When.AFTER)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from cluster.vertex import LISTEN, WORKER
 from tests.faults.arming import Order, arm
 from tests.faults.disks import variant
-from tests.faults.points import SITES, Point
+from tests.faults.points import Point
 from tests.faults.proxy import HONEST, Disturbance
 from tests.faults.supervisor import Supervisor
 from tests.faults.vertices import LEASE, SECOND, FaultyCluster, freeze, thaw
@@ -87,7 +87,7 @@ class AtPoint(Fault):
 
     def strike(self, stage: Stage) -> Times:
         fired = self.await_fired(stage)
-        back = stage.supervisor.restarted_at(stage.vertex, SITES[self.point.site].process, fired - 1)
+        back = stage.supervisor.restarted_at(stage.vertex, None, fired)
         return Times(fired, back or time.time())
 
     def await_fired(self, stage: Stage) -> float:

@@ -44,7 +44,7 @@ class Supervisor:
         self._held: set[tuple[str, str]] = set()  # (vertex, process) that stays dead until `release` is called
         self._restarting: list[Death] = []
         # locked during a fault, so that a vertex has only one fault at a time
-        self.locks = {vertex.name: threading.Lock() for vertex in cluster.vertices}
+        self.locks = {vertex.name: threading.RLock() for vertex in cluster.vertices}
 
     # Methods for the test's threads --------------------------------------------------------------------------------
 
@@ -72,14 +72,17 @@ class Supervisor:
     def release(self, vertex: str, *processes: str) -> None:
         self._held -= {(vertex, process) for process in processes}
 
-    def restarted_at(self, vertex: str, process: str, since: float, patience: float = START_PATIENCE) -> float | None:
+    def restarted_at(
+        self, vertex: str, process: str | None, since: float, patience: float = START_PATIENCE
+    ) -> float | None:
         """Wait until a process that died after `since` runs again, and return the time (Unix seconds). Return None
-        after the time limit.
+        after the time limit. Without `process`, any process of the vertex counts.
         """
         deadline = time.monotonic() + patience
         while time.monotonic() < deadline:
             for death in list(self.deaths):
-                if (death.vertex, death.process) == (vertex, process) and death.at >= since and death.restarted_at:
+                is_meant = death.vertex == vertex and process in (None, death.process)
+                if is_meant and death.at >= since and death.restarted_at:
                     return death.restarted_at
             time.sleep(0.05)
         return None

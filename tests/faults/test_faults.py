@@ -1,4 +1,4 @@
-"""The twenty fault scenarios of `make check`: fifteen kill points and five other faults.
+"""The fault scenarios of `make check`: seventeen kill points and five other faults.
 
 They run on one cluster with several keys.
 """
@@ -13,7 +13,7 @@ from tests.faults.table import summary, table
 SEED = 20251125
 
 
-def test_no_invariant_is_violated_under_twenty_faults(fault_servers: Servers, tmp_path: Path) -> None:
+def test_no_invariant_is_violated_under_the_fixed_faults(fault_servers: Servers, tmp_path: Path) -> None:
     scenarios = plan.fixed()
     with Harness(tmp_path, seed=SEED, say=print, servers=fault_servers) as harness:
         harness.play([scenario for scenario in scenarios if not scenario.alone], lanes=3)

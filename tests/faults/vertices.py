@@ -24,6 +24,7 @@ SETTINGS = {
     "VERTEX_SWEEP": str(SWEEP),
     "VERTEX_LEASE": str(LEASE),
     "VERTEX_STORE_BY": str(STORE_BY),
+    "VERTEX_PEER_TIMEOUT": "5",  # restarts keep the cores busy, and a peer without a fault must not count as silent
     "VERTEX_LOG_LEVEL": "INFO",
     "VERTEX_DB_POOL": "4",
 }
