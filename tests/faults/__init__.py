@@ -7,7 +7,8 @@ check the databases and keystores of all vertices.
   killed processes.
 * `life` is a key that is reshared many times. `scenario` is one reshare under one fault, and `operations` has scenarios
   for other operations. `one_vertex` has those for signatures through one vertex. `plan` lists all scenarios.
-* `evidence` reads all databases and keystores, and `invariants` checks these data.
+* `evidence` reads all databases and keystores, and `invariants` checks these data. `outcomes` checks the ends of
+  signatures through one vertex.
 
 A new kind of operation needs a `Path` in `points`, and a method in `scenario` or `operations`. A new fault is a class
 in `struck`.

@@ -16,7 +16,18 @@ from reshare.rule.types import Kind
 from tests.faults import plan
 from tests.faults.armed import FIRED, Orders, wrap
 from tests.faults.arming import arm
-from tests.faults.points import POINTS, SITES, Role, Site, SiteCall, When, cells, point_named
+from tests.faults.points import (
+    ANY_PARTY,
+    POINTS,
+    SITES,
+    THROUGH_ONE_VERTEX,
+    Role,
+    Site,
+    SiteCall,
+    When,
+    cells,
+    point_named,
+)
 from tests.faults.points import Path as Way
 from tests.faults.shapes import SAME, SHAPES
 
@@ -53,13 +64,13 @@ def test_labels_are_transitions_or_receipts_of_the_commit_rule() -> None:
     assert {point.label for point in POINTS if point.site == "receipt"} <= set(Kind)
 
 
-def test_twenty_fixed_scenarios_cover_all_paths_and_shapes() -> None:
+def test_fixed_scenarios_cover_all_operations_and_shapes() -> None:
     fixed = plan.fixed()
-    assert len(fixed) == 20
+    assert len(fixed) == 22
     assert sum(scenario.shape is not SAME for scenario in fixed) == 2
     assert {scenario.shape for scenario in fixed} == set(SHAPES)
-    assert len({(scenario.name, scenario.role, scenario.shape) for scenario in fixed}) == 20
-    assert {scenario.path for scenario in fixed} == set(Way)
+    assert len({(scenario.name, scenario.role, scenario.shape) for scenario in fixed}) == 22
+    assert {scenario.path for scenario in fixed} == set(Way) - {Way.ONE_PEER, Way.PEER_REFUSES, Way.OWN_APPROVAL}
 
 
 def test_every_operation_is_tested_at_the_points_it_reaches() -> None:
@@ -75,6 +86,18 @@ def test_every_operation_is_tested_at_the_points_it_reaches() -> None:
     assert all(each.run is not None and not each.run.uses_up_key for each in rows.values())
     drawn = [each.path for each in plan.everything(seed=1)]
     assert {Way.REFRESH, Way.SUPERSEDE, Way.CARRY} <= set(drawn[:60]), "a short run must contain each kind"
+
+
+def test_signature_through_one_vertex_is_tested_on_each_path_and_under_each_outage() -> None:
+    rows = [(each.path, each.name, each.role) for each in plan.through_one_vertex()]
+    assert len(set(rows)) == len(rows), "each scenario must have its own row"
+    assert {path for path, _, _ in rows} == set(THROUGH_ONE_VERTEX)
+    assert (Way.ONE_PEER, "kill after released: invited", Role.INVITED) in rows
+    assert (Way.PEER_REFUSES, "kill before letter passed on", Role.INITIATOR) in rows
+    outages = {(each.path, each.name) for each in plan.alone(seed=1)}
+    assert {
+        (path, name) for path in (Way.PEERS, Way.PEER_APPROVES) for name in ("relay killed", "redis flushed")
+    } <= outages
 
 
 def test_plan_covers_every_point_and_role() -> None:
@@ -106,11 +129,12 @@ def _hit_site(folder: Path, site: str, when: When, seen: SiteCall) -> None:
     ("seen", "when", "code"),
     [
         (SiteCall("confirm", "aa"), When.AFTER, -signal.SIGKILL),
+        (SiteCall("confirm", ANY_PARTY), When.AFTER, -signal.SIGKILL),
         (SiteCall("confirm", "bb"), When.AFTER, 0),
         (SiteCall("abort", "aa"), When.AFTER, 0),
         (SiteCall("confirm", "aa"), When.BEFORE, 0),
     ],
-    ids=["the ordered point", "another party", "another label", "too early"],
+    ids=["the ordered point", "no single party", "another party", "another label", "too early"],
 )
 def test_process_dies_only_at_the_ordered_point(tmp_path: Path, seen: SiteCall, when: When, code: int) -> None:
     order = arm(tmp_path, point_named("after journal: confirm"), party="aa")
