@@ -27,6 +27,7 @@ from reshare.models import Reshare
 from tests import contract
 from tests.api import Api, error_of
 from tests.life import MemoryRelay
+from tests.peers.made import new_keys, new_own_card
 from tests.vertex.nasty import BODIES, HEADERS, TEXTS, VALUES, example, with_field
 from vertex.celery import app
 
@@ -70,6 +71,8 @@ class World:
 
     def __init__(self, alice: Api, relay: MemoryRelay) -> None:
         self.alice, self.relay = alice, relay
+        new_own_card()
+        self.card = new_keys().card("beta")
         self.peers = [os.urandom(32) for _ in range(2)]
         self.active = {scheme: self._share(scheme, "active") for scheme in POINTS}
         self.created = {scheme: self._share(scheme, "created") for scheme in POINTS}
@@ -106,6 +109,7 @@ class World:
             "operation_id": str(self.operation.id),
             "user_id": str(uuid.uuid4()),
             "pubkey": PEM,
+            "card": self.card,
         }
 
 
