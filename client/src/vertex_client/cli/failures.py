@@ -55,9 +55,9 @@ NEXT_STEPS = {
 PEER_STEPS = {
     "approval": "ask them to decide in their console",
     "refused": "ask its operators for the reason, and whether the key's policy lists this vertex in callers",
-    "silent": "ask its operators whether it runs, and whether they have accepted this vertex's card",
+    "silent": "ask its operators whether it runs",
     "failed": "repeat the command, or choose other peers with --signer",
-    "unreachable": "check that the relay runs, and that the peer has accepted this vertex's card",
+    "unreachable": "ask its operators whether it runs, and whether this vertex is an active peer there",
     "clock": "correct the clocks of both vertices",
     "suspended": "two operators can resume it: vertex-client peers resume NAME",
 }
