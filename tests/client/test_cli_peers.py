@@ -275,6 +275,12 @@ def test_commands_about_peers_call_one_vertex(command: str, line: str, answer: A
     assert isinstance(json.loads(run(Cluster(a={path: answer}), "--json", *command.split()).stdout), dict | list)
 
 
+def test_card_is_printed_as_it_is(run: Any) -> None:
+    own = {"card": "vertex-card:b:" + "x" * 200, "name": "b", "digits": "12"}  # `:b:` is the name of an emoji
+    assert run(Cluster(a={"/card": own}), "card").stdout.splitlines()[0] == own["card"]
+    assert json.loads(run(Cluster(a={"/card": own}), "--json", "card").stdout) == own
+
+
 def test_peer_is_not_changed_after_a_no_or_with_empty_digits(run: Any) -> None:
     cluster = Cluster(a={"/peers/b": PEER})
     assert run(cluster, "peers", "remove", "b", input="n\n").exit_code == failures.FAILED

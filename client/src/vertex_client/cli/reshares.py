@@ -5,10 +5,9 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
-from rich.console import Console
 
 from vertex_client.answers import Reshare
-from vertex_client.cli.failures import ENDED, FAILED, print_failures
+from vertex_client.cli.failures import ENDED, FAILED, error_console, print_failures
 from vertex_client.cli.session import NAMES, AnyRid, PublicKey, Reason, Rid, Seconds, Session, Watch, split_names
 from vertex_client.cli.show import as_json, follow_progress, move_text, progress_data, progress_table
 from vertex_client.quorum import MoveProgress, Progress, Quorum, Reshared
@@ -206,7 +205,5 @@ def _report_votes(session: Session, quorum: Quorum, rid: str, answered: Answers[
             session.line(f"{', '.join(missing)}: not cast yet; another operator may have to approve it in the console")
     _print(session, now)
     if answered.failures:
-        print_failures(
-            Console(stderr=True, soft_wrap=True, highlight=False, markup=False), answered.failures, session.json
-        )
+        print_failures(error_console(), answered.failures, session.json)
         raise typer.Exit(FAILED)

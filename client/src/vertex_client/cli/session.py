@@ -114,7 +114,7 @@ Seconds = Annotated[
 
 def session_of(config: Path | None, cluster: Path | None, json: bool) -> Session:
     """Return a session with these options. Without a terminal, its tables are 160 columns wide."""
-    return Session(config, cluster, json, Console(width=None if os.isatty(1) else 160))
+    return Session(config, cluster, json, Console(width=None if os.isatty(1) else 160, emoji=False))
 
 
 def split_names(quorum: Quorum, words: Sequence[str] | str) -> list[str]:
