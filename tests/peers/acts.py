@@ -12,7 +12,7 @@ from peers.models import Activity, Peer
 from peers.models.peers import UNFINISHED_ALARM
 from peers.services.accepting import peer_accept
 from peers.services.suspending import peer_remove, peer_resume, peer_suspend
-from peers.signing import invited
+from peers.signing.unfinished import count_unsigned
 from tests.peers.made import new_keys, new_own_card, new_peer
 from tests.reshare.full_disk import Act
 
@@ -32,7 +32,7 @@ def _letter_refused() -> Act:
 
 def _left_unfinished() -> Act:
     Activity.objects.filter(peer=new_peer("beta")).update(unfinished=UNFINISHED_ALARM - 1)
-    return transaction.atomic(lambda: invited._count_unfinished("beta"))  # as in `session_fail`
+    return transaction.atomic(lambda: count_unsigned("beta", 1, is_abandoned=True))  # as in `session_fail`
 
 
 PEER_CHANGES: dict[str, Callable[[], Act]] = {
