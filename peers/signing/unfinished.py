@@ -7,6 +7,7 @@ from datetime import timedelta
 from functools import partial
 
 from django.conf import settings
+from django.db import transaction
 from django.db.models.functions import Now
 
 from audit import services as audit
@@ -26,8 +27,15 @@ def _counter(peer: str) -> str:
 
 
 def check_unsigned(peer: str) -> None:
-    """Raise ApiError `too_many_requests` if too many of a peer's requests have lately ended without a signature."""
+    """Raise ApiError `too_many_requests` if too many of a peer's requests have lately ended without a signature.
+
+    That also raises the alarm, because a peer that ends its rooms early abandons no session.
+    """
     if int(redis_commands.send(("GET", _counter(peer)))[0] or 0) >= MAX_UNSIGNED:
+        with transaction.atomic():
+            quiet = Activity.objects.filter(peer__name=peer, unfinished__lt=UNFINISHED_ALARM)
+            if quiet.update(unfinished=UNFINISHED_ALARM, unfinished_at=Now()):
+                _record_alarm(peer)
         raise ApiError("too_many_requests", "too many requests of this peer have ended without a signature")
 
 
@@ -40,7 +48,11 @@ def count_unsigned(peer: str, requests: int, *, is_abandoned: bool) -> None:
     counting = ("MULTI",), ("SET", name, 0, "NX", "EX", PERIOD), ("INCRBY", name, requests), ("EXEC",)
     after_commit(partial(redis_commands.send, *counting))
     if is_abandoned and queries.count_unfinished(peer, most=4 * UNFINISHED_ALARM) == UNFINISHED_ALARM:
-        audit.record(action="peer.unfinished", actor="system", subject=f"peer:{peer}", data={"peer": peer})
+        _record_alarm(peer)
+
+
+def _record_alarm(peer: str) -> None:
+    audit.record(action="peer.unfinished", actor="system", subject=f"peer:{peer}", data={"peer": peer})
 
 
 def forgive() -> None:
