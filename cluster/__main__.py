@@ -9,8 +9,12 @@ import time
 from pathlib import Path
 from types import FrameType
 
+from cluster.bench.client import Refused
 from cluster.cluster import MAX_PARTIES, Cluster
+from cluster.example import HOLDERS, make_example, signing_command
+from cluster.peers import introduce
 from cluster.process import StartError
+from vertex_input.values import switch
 
 # Environment variables that a user can set for all vertices. The cluster sets all others itself.
 TUNABLE = (
@@ -27,6 +31,7 @@ TUNABLE = (
     "VERTEX_WEBHOOK_HOSTS",
 )
 EPILOG = (
+    "All vertices are peers, and the first three hold an example key of each scheme. "
     "It starts its own PostgreSQL and Valkey, unless DATABASE_URL and REDIS_URL name yours. "
     f"It passes these settings on to all vertices: {', '.join(TUNABLE)}."
 )
@@ -41,6 +46,20 @@ def _interrupt(_number: int, _frame: FrameType | None) -> None:
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, signal.SIG_IGN)
     raise KeyboardInterrupt
+
+
+def _prepare(cluster: Cluster) -> dict[str, str] | None:
+    """Make the vertices peers. If there are enough, make the example keys and return their description."""
+    if len(cluster.vertices) == 1:
+        return None
+    if switch(cluster.vertices[0].settings["VERTEX_TWO_PERSON"]):
+        _say("there are no peers and no example keys, because VERTEX_TWO_PERSON is on: accept cards in the consoles")
+        return None
+    try:
+        introduce(cluster)
+        return make_example(cluster) if len(cluster.vertices) >= HOLDERS else None
+    except (Refused, OSError) as error:
+        raise StartError(f"peers and example keys can't be made: {error}. The logs are in {cluster.run_dir}") from error
 
 
 def _watch(cluster: Cluster) -> None:
@@ -82,7 +101,10 @@ def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, p
             (run_dir / "cluster.json").unlink(missing_ok=True)
             settings = {name: os.environ[name] for name in TUNABLE if name in os.environ}
             with Cluster(options.parties, run_dir, settings=settings, say=_say) as cluster:
-                _say(f"described in {cluster.write_description()}; Ctrl-C stops it")
+                example = _prepare(cluster)
+                _say(f"described in {cluster.write_description(example)}; Ctrl-C stops it")
+                if example:
+                    _say(f"to sign: {signing_command(run_dir)}")
                 _watch(cluster)
         except KeyboardInterrupt:
             _say("stopped")

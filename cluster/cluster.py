@@ -197,14 +197,15 @@ class Cluster:
             # Remove the keystore, because it contains secrets and is useless without the vertex's database.
             shutil.rmtree(vertex.keystore, ignore_errors=True)
 
-    def write_description(self) -> Path:
-        """Write `cluster.json` (mode 600) atomically and return its path."""
+    def write_description(self, example: Mapping[str, str] | None = None) -> Path:
+        """Write `cluster.json` (mode 600) atomically and return its path. `example` describes the example keys."""
         assert self.relay.child is not None
         description = {
             "relay": self.relay.url,
             "relay_api_key": self.relay.api_key,
             "relay_pid": self.relay.child.pid,
             "vertices": [vertex.describe() for vertex in self.vertices],
+            **({"example": dict(example)} if example else {}),
         }
         descriptor, temporary = tempfile.mkstemp(dir=self.run_dir)  # only the owner can read it
         with os.fdopen(descriptor, "w") as file:

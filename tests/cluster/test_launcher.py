@@ -1,25 +1,33 @@
 """Tests of the launcher with a minimal copy of the project's directory: the settings of each process, the file that
-describes the cluster, and the order in which processes end.
+describes the cluster, and the order in which processes end. The tests of peers and example keys run real vertices.
 """
 
 import json
 import os
+import re
 import signal
 import stat
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import httpx
 import psycopg
 import pytest
+from coincurve import PublicKey, PublicKeyXOnly
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from cluster import cluster as launcher
 from cluster.cluster import Cluster
+from cluster.demo.ethereum import Transaction, keccak256
 from cluster.embedded import Servers
 from cluster.process import StartError
 from tests.cluster import standin
+from tests.cluster.outside import Caller
 from tests.cluster.test_embedded import alive, eventually
 
 VERTEX_KEYS = {
@@ -172,3 +180,116 @@ def test_command_runs_until_interrupted_and_stops_in_order(tmp_path: Path, sig: 
     assert not any(alive(pid) for pid in vertex["pids"].values())
     assert not description.exists()
     assert not Path(vertex["keystore"]).exists()
+
+
+ROOT = Path(__file__).parents[2]
+ETHER = 10**18
+
+
+@dataclass(frozen=True)
+class Launched:
+    """A running `python -m cluster`: its folder, its output, and its `cluster.json` as that first appeared."""
+
+    folder: Path
+    log: Path
+    description: dict[str, Any]
+
+    def admin(self, index: int) -> Caller:
+        vertex = self.description["vertices"][index]
+        return Caller(vertex["url"], vertex["admin_token"])
+
+    @property
+    def owner(self) -> Caller:
+        return Caller(self.description["vertices"][0]["url"], self.description["example"]["api_key"])
+
+    @property
+    def peers(self) -> list[list[str]]:
+        listed = [self.admin(index).ok("GET /peers")["results"] for index in range(len(self.description["vertices"]))]
+        return [sorted(peer["name"] for peer in each) for each in listed]
+
+
+@contextmanager
+def launched(folder: Path, parties: int, **settings: str) -> Iterator[Launched]:
+    environment = {name: value for name, value in os.environ.items() if name not in ("DATABASE_URL", "REDIS_URL")}
+    environment |= {"PYTHONPATH": str(ROOT), **settings}
+    log, description = folder / "output", folder / ".cluster" / "cluster.json"
+    with log.open("w") as output:
+        arguments = [sys.executable, "-m", "cluster", "--parties", str(parties)]
+        command = subprocess.Popen(arguments, cwd=folder, env=environment, stderr=output)
+    try:
+        eventually(lambda: description.exists() or command.poll() is not None, 240)
+        assert description.exists(), log.read_text()
+        yield Launched(folder, log, json.loads(description.read_text()))
+    finally:
+        command.terminate()
+        command.wait(60)
+
+
+def payment(value: int, *, nonce: int = 0, chain_id: int = 31337, fee: int = 10**9) -> dict[str, str]:
+    """Return the fields that sign a payment which costs `value` wei with its fee. `fee` is the price of gas."""
+    transaction = Transaction(chain_id, nonce, 0, fee, 21_000, b"\x35" * 20, value - 21_000 * fee)
+    return {"msg": transaction.message().hex(), "hash_algo": "keccak256"}
+
+
+class TestExampleKeys:
+    @pytest.fixture(scope="class")
+    def four(self, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Launched]:
+        with launched(tmp_path_factory.mktemp("four"), 4) as started:
+            yield started
+
+    def test_ed25519_key_signs_any_message_with_one_call(self, four: Launched) -> None:
+        public_key = four.description["example"]["ed25519"]
+        signed = four.owner.ok("POST /ed25519/sign", {"key_id": public_key, "msg": b"hello".hex()})
+        verifier = Ed25519PublicKey.from_public_bytes(bytes.fromhex(public_key))
+        verifier.verify(bytes.fromhex(signed["signature"]), b"hello")  # raises if the signature is wrong
+
+    @pytest.mark.parametrize("signer", ["b", "c"])
+    def test_bip340_key_signs_any_message_with_each_peer(self, four: Launched, signer: str) -> None:
+        public_key = four.description["example"]["bip340"]
+        signed = four.owner.ok("POST /bip340/sign", {"key_id": public_key, "msg": b"hello".hex(), "signers": [signer]})
+        assert PublicKeyXOnly(bytes.fromhex(public_key)).verify(bytes.fromhex(signed["signature"]), b"hello")
+
+    def test_ecdsa_key_pays_ten_ether_a_day_on_one_chain(self, four: Launched) -> None:
+        key = {"key_id": four.description["example"]["ecdsa"]}
+        text = {"msg": b"hello".hex(), "hash_algo": "keccak256"}
+        for fields in (payment(ETHER, chain_id=1), payment(10 * ETHER + 1), text):
+            assert four.owner.refused("POST /ecdsa/sign", key | fields) == "policy_validation_failed"
+        der = four.owner.ok("POST /ecdsa/sign", key | payment(10 * ETHER))["der"]
+        message = bytes.fromhex(payment(10 * ETHER)["msg"])
+        assert PublicKey(bytes.fromhex(key["key_id"])).verify(bytes.fromhex(der), message, hasher=keccak256)
+        assert four.owner.refused("POST /ecdsa/sign", key | payment(1, nonce=1, fee=0)) == "policy_validation_failed"
+
+    def test_all_vertices_are_peers_and_may_ask_each_holder(self, four: Launched) -> None:
+        assert four.description["example"].keys() == {"api_key", "ecdsa", "ed25519", "bip340"}
+        assert four.peers == [list(others) for others in ("bcd", "acd", "abd", "abc")]
+        for index, others in enumerate(four.peers[:3]):
+            policies = four.admin(index).ok("GET /admin/policies/list-all-policies")["policies"]
+            grants = [(each["callers"], each["callers_sign_anything"], len(each["rules"])) for each in policies]
+            assert sorted(grants) == [(others, False, 1), (others, True, 0), (others, True, 0)]
+
+    def test_printed_command_signs(self, four: Launched) -> None:
+        assert eventually(lambda: "to sign: " in four.log.read_text())
+        command = four.log.read_text().partition("to sign: ")[2].splitlines()[0]
+        done = subprocess.run(["/bin/sh", "-c", command], cwd=four.folder, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        [signature] = re.findall(r"[0-9a-f]{128}", done.stdout)
+        verifier = Ed25519PublicKey.from_public_bytes(bytes.fromhex(four.description["example"]["ed25519"]))
+        verifier.verify(bytes.fromhex(signature), b"hello")
+
+
+@pytest.mark.parametrize(
+    ("settings", "peers", "explained"),
+    [
+        pytest.param({}, [["b"], ["a"]], False, id="one operator decides"),
+        pytest.param({"VERTEX_TWO_PERSON": "yes"}, [[], []], True, id="two operators decide"),
+    ],
+)
+def test_two_vertices_have_no_example_keys(
+    tmp_path: Path, settings: dict[str, str], peers: list[list[str]], explained: bool
+) -> None:
+    with launched(tmp_path, 2, **settings) as two:
+        assert "example" not in two.description
+        assert two.peers == peers
+        assert "proposed" not in [each["state"] for each in two.admin(0).ok("GET /decisions")["results"]]
+    assert ("VERTEX_TWO_PERSON is on" in two.log.read_text()) is explained
+    assert "to sign" not in two.log.read_text()
