@@ -4,6 +4,8 @@
 * ``floor`` lists the operations that a protocol can't avoid, and ``bare`` measures them.
 * ``rest`` measures a running cluster, with the REST client ``client``.
 * ``delay`` measures signatures of vertices that are far from the relay, behind a ``link``.
+* ``peers`` compares signatures through one vertex with those in a room. ``waiting`` measures calls that wait for
+  operators. Both sign ``payments``.
 * ``queries`` reads and fills the databases of vertices.
 * ``figures`` prints the results.
 """

@@ -16,7 +16,7 @@ TIMEOUT = 90.0  # seconds; longer than a vertex takes to answer any call
 
 
 class Refused(RuntimeError):
-    """An answer with another status than 200."""
+    """An answer with an unexpected status."""
 
     def __init__(self, call: str, status: int, answer: Any) -> None:
         super().__init__(f"{call}: {status} {answer}")
@@ -41,11 +41,19 @@ class Caller:
 
     def call(self, method: str, path: str, body: Any = None) -> Any:
         """Make a call and return the JSON of the answer. Raise Refused if the status is not 200."""
+        return self._send(method, path, body, self._headers, http.client.OK)
+
+    def start(self, path: str, body: Any) -> str:
+        """Post a call without waiting, and return the path of its operation. Raise Refused if it has ended at once."""
+        answer = self._send("POST", path, body, self._headers | {"Prefer": "respond-async"}, http.client.ACCEPTED)
+        return f"/operations/{answer['operation_id']}"
+
+    def _send(self, method: str, path: str, body: Any, headers: dict[str, str], expected: int) -> Any:
         content = None if body is None else json.dumps(body).encode()
-        self._connection.request(method, path, content, self._headers)
+        self._connection.request(method, path, content, headers)
         response = self._connection.getresponse()
         answer = json.loads(response.read())
-        if response.status != http.client.OK:
+        if response.status != expected:
             raise Refused(f"{method} {path}", response.status, answer)
         return answer
 

@@ -10,25 +10,27 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Figure:
-    """One result of the benchmark. The value should not exceed `bar`, which has the same unit."""
+    """One result of the benchmark. The value should not exceed `bar`, or should reach it if `at_least` is set."""
 
     name: str
     value: float
     unit: str
     bar: float | None = None
     more: dict[str, Any] = field(default_factory=dict)
+    at_least: bool = False
 
     def line(self) -> str:
         """Return the figure as one line of JSON. The values in `more` come last."""
-        bar = {} if self.bar is None else {"bar": self.bar}
+        bar = {} if self.bar is None else {"at least" if self.at_least else "bar": self.bar}
         fixed = {"name": self.name, "value": _rounded(self.value), "unit": self.unit, **bar}
         return json.dumps(fixed | {name: _rounded(value) for name, value in self.more.items()})
 
     def show(self) -> None:
-        """Print the figure on standard output, and a warning on standard error if it exceeds the bar."""
+        """Print the figure on standard output, and a warning on standard error if it misses the bar."""
         print(self.line(), flush=True)
-        if self.bar is not None and self.value > self.bar:
-            say(f"{self.name}: {self.value:.1f} {self.unit} is over the bar of {self.bar:g}")
+        if self.bar is not None and (self.value < self.bar if self.at_least else self.value > self.bar):
+            side = "under" if self.at_least else "over"
+            say(f"{self.name}: {self.value:.2f} {self.unit} is {side} the bar of {self.bar:g}")
 
 
 def of_times(name: str, seconds: Sequence[float], *, share: float = 0.5, bar: float | None = None) -> Figure:

@@ -1,4 +1,4 @@
-"""The SQL of the benchmarks, which watch the moves of keys and fill a vertex's database.
+"""The SQL of the benchmarks, which watch moves and waiting calls, and fill a vertex's database.
 
 A database is filled with copies of the rows that a real key and its last signature have left. Copies differ from the
 original in their ids and times. They belong to many keys and two users.
@@ -42,6 +42,12 @@ def may_confirm(connection: Connection, key_id: str) -> bool:
     """Return whether an operator may confirm the deletion of this share."""
     query = "SELECT EXISTS (SELECT FROM audit_deletion WHERE key_id = %s AND own AND ready_at IS NOT NULL)"
     return connection.execute(query, [key_id]).fetchone() == (True,)
+
+
+def all_requests_wait(connection: Connection) -> bool:
+    """Return whether all open requests of an initiator wait for operators, so that none is in an attempt."""
+    query = "SELECT NOT EXISTS (SELECT FROM peers_signingrequest WHERE history->>'step' IS DISTINCT FROM 'wait')"
+    return connection.execute(query).fetchone() == (True,)
 
 
 def vote_times(connection: Connection) -> list[tuple[bytes, datetime]]:

@@ -11,12 +11,15 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
+from coincurve import PrivateKey
 from coincurve._libsecp256k1 import lib
 
 from cluster.bench import bare, cpu, floor, schnorr
 from cluster.bench.figures import Figure, of_times, quantile
 from cluster.bench.link import Link
 from cluster.bench.memory import CHANNEL, Run
+from cluster.bench.payments import check_signature, payment
+from cluster.demo.ethereum import keccak256
 from mpc import group, hashing
 from mpc.hashing import TH
 from mpc.identity import Identity
@@ -53,6 +56,23 @@ def test_figure_is_printed_as_one_line_of_json(
         "max": 300.0,
     }
     assert ("over the bar" in err) is over
+
+
+@pytest.mark.parametrize(("value", "missed"), [(1.4, True), (1.5, False), (1.6, False)])
+def test_figure_can_have_a_lower_bar(value: float, missed: bool, capsys: pytest.CaptureFixture[str]) -> None:
+    Figure("rate ratio", value, "", 1.5, at_least=True).show()
+    out, err = capsys.readouterr()
+    assert json.loads(out) == {"name": "rate ratio", "value": value, "unit": "", "at least": 1.5}
+    assert (bool(err), "under the bar of 1.5" in err) == (missed, missed)
+
+
+def test_signature_of_another_payment_or_key_stops_the_benchmark() -> None:
+    key, fields = PrivateKey(), payment(1)
+    signature = {"der": key.sign(bytes.fromhex(fields["msg"]), hasher=keccak256).hex()}
+    check_signature(key.public_key.format().hex(), fields, signature)
+    for signer, signed in ((key, payment(2)), (PrivateKey(), fields)):
+        with pytest.raises(RuntimeError, match="wrong signature"):
+            check_signature(signer.public_key.format().hex(), signed, signature)
 
 
 def test_all_figures_of_the_other_schemes_are_measured() -> None:

@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from cluster.bench import company, delay, growth, move, rest, service, sustained
+from cluster.bench import company, delay, growth, move, peers, rest, service, sustained, waiting
 from cluster.bench.queries import Size
 from cluster.cluster import Cluster
 from tests.bench.test_figures import names_of
@@ -56,6 +56,27 @@ def test_signatures_are_measured_with_each_delay_to_the_relay(cluster: Cluster) 
     assert names_of(figures) == [
         f"sign rest {share} 2-of-3, {ms} ms to the relay" for ms in (0, 50) for share in ("p50", "p95", "p99")
     ]
+
+
+def test_signatures_through_one_vertex_are_compared_with_those_in_a_room(cluster: Cluster) -> None:
+    before = cluster.vertices[:]
+    shorter = {"ROUNDS": 1, "TURN": 0.2, "BUSY_ROUNDS": 1, "BUSY_TURN": 0.3, "CLIENTS": 4}
+    with patch.multiple(peers, **shorter), patch.multiple(waiting, USERS=2, EACH=3):
+        lone, busy, far, memory, threads = figures = list(peers.measure(cluster))
+    assert [(figure.name, figure.bar, figure.at_least) for figure in figures] == [
+        ("peers sign p50 ratio 2-of-3", 1.6, False),
+        ("peers rate ratio, 4 clients", 1.5, True),
+        ("peers sign p50 extra, 50 ms to the relay", 200, False),
+        ("peers rss growth, 6 waiting calls", 20, False),
+        ("peers threads growth, 6 waiting calls", 100, False),
+    ]
+    assert lone.value == pytest.approx(lone.more["through p50"] / lone.more["room p50"])
+    assert busy.value == pytest.approx(busy.more["through /s"] / busy.more["room /s"])
+    assert far.value == pytest.approx(far.more["through p50"] - far.more["room p50"])
+    for grown in (memory, threads):
+        assert grown.value == pytest.approx(sum(grown.more[process] for process in ("web", "worker", "listen")))
+        assert grown.more["before"] > 3
+    assert cluster.vertices == before
 
 
 def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster) -> None:
