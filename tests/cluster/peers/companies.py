@@ -4,15 +4,15 @@ import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cached_property
-from itertools import permutations
 from typing import Any
 
 import psycopg
 
 from cluster.cluster import Cluster
+from cluster.peers import wait_for_letterboxes
 from cluster.vertex import PROCESSES
 from tests.cluster.outside import Caller, keygen, new_party, parallel_map, until
-from tests.cluster.peers.wallets import Wallet
+from tests.cluster.peers.wallets import Body, OpenCall, Wallet
 
 NAMES = "abcd"
 PEER_TIMEOUT = 4  # seconds. A loaded machine must not look silent, but each silent peer costs a test this time.
@@ -29,8 +29,13 @@ class Companies(Cluster):
                 shifted = f"SELECT pg_catalog.{function}() + by FROM clock.ahead"
                 signature = f"public.{function}() RETURNS timestamptz LANGUAGE sql SECURITY DEFINER"
                 owner.execute(f"CREATE FUNCTION {signature} AS $${shifted}$$")
-            owner.execute(f'ALTER DATABASE "{owner.info.dbname}" SET search_path = public, pg_catalog')
+        self.use_moved_clock(name)
         return {"VERTEX_PEER_TIMEOUT": str(PEER_TIMEOUT), "VERTEX_SWEEP": "0.5"}
+
+    def use_moved_clock(self, name: str) -> None:
+        """Let new connections find the clock that tests move. A restored copy of a database lacks this setting."""
+        [(database,)] = self.sql(name, "SELECT current_database()")
+        self.sql(name, f'ALTER DATABASE "{database}" SET search_path = public, pg_catalog')
 
     @cached_property
     def admins(self) -> dict[str, Caller]:
@@ -45,11 +50,7 @@ class Companies(Cluster):
     def accept(self, name: str, peer: str) -> None:
         """Let a vertex accept the card of another."""
         self.admins[name].ok("POST /peers", {"name": peer, "card": self.admins[peer].ok("GET /card")["card"]})
-
-    def introduce(self) -> None:
-        """Make all vertices peers."""
-        for name, peer in permutations(NAMES, 2):
-            self.accept(name, peer)
+        wait_for_letterboxes(self, [self.vertex(name)])
 
     def peer(self, name: str, peer: str) -> dict[str, Any]:
         """Return a vertex's description of one of its peers."""
@@ -76,9 +77,35 @@ class Companies(Cluster):
         until(lambda: wallet.ask(wallet.body(signers=[other]), name).status, 200)
 
     def forget_failures(self) -> None:
-        """Let every vertex choose its peers in the order of their names again."""
+        """Let every vertex choose its peers in the order of their names again, and end all open decisions."""
         for name in NAMES:
-            self.sql(name, "UPDATE peers_activity SET failed_at = NULL, unfinished = 0")
+            self.sql(
+                name,
+                """UPDATE peers_activity SET failed_at = NULL, unfinished = 0; DELETE FROM peers_awaiteddecision;
+                   UPDATE audit_decision SET state = 'expired' WHERE state IN ('proposed', 'void')""",
+            )
+
+    def decisions(self, name: str, body: Body) -> dict[str, str]:
+        """Return the state of each decision about a request at a vertex, by the decision's id."""
+        query = "SELECT id::text, state FROM audit_decision WHERE statement->'request'->>'msg' = %s ORDER BY created_at"
+        return dict(self.sql(name, query, body["msg"]))
+
+    def until_decision_is(self, name: str, body: Body, state: str) -> str:
+        """Wait until a vertex has exactly one decision about a request, in this state. Return the decision's id."""
+        until(lambda: list(self.decisions(name, body).values()), [state])
+        return next(iter(self.decisions(name, body)))
+
+    def decide(self, name: str, body: Body, verb: str = "approve") -> None:
+        """Wait until a vertex asks its operators about a request, and `approve` or `reject` it."""
+        self.admins[name].ok(f"POST /decisions/{self.until_decision_is(name, body, 'proposed')}/{verb}", {})
+
+    def until_waiting(self, call: OpenCall, peers: str) -> None:
+        """Wait until a call does nothing but wait for operators, among them those of exactly these peers."""
+        query = "SELECT history->>'step', history->'decisions' FROM peers_signingrequest WHERE operation_id = %s"
+        until(
+            lambda: [(step, sorted(decisions or ())) for step, decisions in self.sql(call.at, query, call.id)],
+            [("wait", sorted(peers))],
+        )
 
     def set_clocks(self, names: str, seconds: float) -> None:
         """Let the clocks of these vertices' databases be ahead by so many seconds, until `reset_clocks`."""
@@ -103,6 +130,13 @@ class Companies(Cluster):
         finally:
             for child in children:
                 child.send(signal.SIGCONT)
+
+    @contextmanager
+    def stalled(self, name: str) -> Iterator[None]:
+        """Let a vertex join rooms but release no signature share, because the release waits for its peers' rows."""
+        with psycopg.connect(self.owner_url(name)) as owner:
+            owner.execute("SELECT FROM peers_peer FOR NO KEY UPDATE")
+            yield
 
     @contextmanager
     def killed(self, name: str, *processes: str) -> Iterator[None]:

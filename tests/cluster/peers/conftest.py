@@ -7,6 +7,7 @@ from contextlib import closing
 import pytest
 
 from cluster.embedded import EmbeddedServers, open_servers
+from cluster.peers import introduce
 from tests.cluster.listener import Listener
 from tests.cluster.peers.companies import NAMES, Companies
 from tests.cluster.peers.wallets import Wallet
@@ -34,7 +35,7 @@ def older_than_cards(strangers: Companies) -> Wallet:
 @pytest.fixture(scope="package")
 def cluster(strangers: Companies, older_than_cards: Wallet) -> Companies:
     """The vertices a, b, c and d. Each has accepted the cards of all others."""
-    strangers.introduce()
+    introduce(strangers)
     return strangers
 
 
