@@ -10,6 +10,7 @@ from tests.upgrade.checkout import CHECKOUT
 from tests.upgrade.checks import until
 from tests.upgrade.installation import Installation
 from tests.upgrade.operators import Operators
+from tests.upgrade.peers import Peers
 from tests.upgrade.releases import RELEASES
 
 STAGE_TIMEOUT = 1800
@@ -41,9 +42,11 @@ def upgrade_from(release, old, folder, check):
 
         _heading(f"three vertices and a relay of {release.commit} are filled")
         program.run("users.fill", "keys.fill", "policies.fill", "approvals.fill", "reshares.fill", "records.fill")
+        program.run("shared.fill")
         operators.fill()
 
-        _upgrade(installation, release, program)
+        peers = Peers(installation, program.folder, check)
+        _upgrade(installation, release, program, peers)
 
         _heading(f"everything is used with the client of {release.commit}")
         operators.use_console()
@@ -60,12 +63,13 @@ def upgrade_from(release, old, folder, check):
 
         _heading(f"vertex a is upgraded again, and the program for {release.commit} runs with today's client")
         installation.upgrade("a")
+        peers.after_way_back()
         topics = ("keys", "policies", "approvals", "reshares")
         steps = [f"{topic}.{step}" for topic in topics for step in ("fill", "use")]
         Program(installation, release, CHECKOUT, folder / "new-client").run("users.fill", *steps)
 
 
-def _upgrade(installation, release, program):
+def _upgrade(installation, release, program, peers):
     _heading("vertex a stops, and the relay is upgraded on the same Redis")
     # So b and c return to their rooms with the old code, and a with today's.
     installation.vertex("a").stop()
@@ -80,8 +84,12 @@ def _upgrade(installation, release, program):
     _heading("vertex b is upgraded")
     installation.upgrade("b")
     program.run("mixed.new_vertices")
+    peers.without_c()
+    if release.protocol == PROTOCOL:
+        program.run("mixed.peers_and_old_vertex")
     _heading("vertex c is upgraded")
     installation.upgrade("c")
+    peers.with_c()
 
 
 def _heading(text):

@@ -21,11 +21,13 @@ from keys.models import ApiKey, CountedRequest, KeyShare, Operator, Policy, Stat
 from keys.policies.as_approval import approval_of, approvals
 from keys.policies.check import Denied, policy_check
 from keys.services import users
+from peers.models import Peer
 from tests.decided import decide, with_approval
 from tests.keys import corpus
 from tests.keys.migrating.conftest import Upgrade, schema, stored_approvals
 from tests.keys.migrating.first_release import APPROVALS, DELETIONS, IDS, KEY, ROOM, RULE, SHOWN, ago, first_models
 from tests.keys.policed import passes
+from tests.peers.made import new_peer
 from vertex.errors import ApiError
 
 # These spellings of a call gave way to another approval of the same call.
@@ -142,6 +144,7 @@ def test_way_back_restores_the_first_release_and_leads_forward_again(upgrade: Up
     for scope in ("read", "act"):
         users.operator_token_create(operator=anna, actor="system", scope=scope)
     limited = ApiKey.objects.get(scope="read").pk
+    Policy.objects.update(callers=[new_peer("beta").name], callers_sign_anything=True)
 
     go_back()
     assert schema() == upgrade.schema
@@ -167,6 +170,8 @@ def test_way_back_restores_the_first_release_and_leads_forward_again(upgrade: Up
 
     call_command("migrate", verbosity=0)
     assert schema() == today
+    assert not Peer.objects.exists()
+    assert list(Policy.objects.values_list("callers", "callers_sign_anything").distinct()) == [([], False)]
     assert [repeat("approved"), repeat("denied")] == [False, False]
     Policy.objects.update(allows=["backup"])
     with pytest.raises(Denied, match="waits for operators"):  # the older release may have made the backup

@@ -5,6 +5,7 @@ import re
 from vertex_client import ToSign, Vertex, VertexError
 
 from tests.upgrade.checks import same
+from tests.upgrade.program import reshares
 from tests.upgrade.program.keys import SCHEMES
 
 CAUSE = re.compile("upgrade[ _]all[ _]parties")  # old vertices show only the type of the relay's refusal
@@ -47,6 +48,15 @@ def other_protocol(world):
 def new_vertices(world):
     with world.check("the two new vertices sign while the third is old"):
         _sign_with_all_keys(world, "ab")
+
+
+def peers_and_old_vertex(world):
+    with world.check("the two peers sign with the old vertex in rooms, also with keys that have `callers`"):
+        _sign_with_all_keys(world, "ac")
+        world.sign(world.kept.shared["ecdsa"], "bc")
+        world.sign(world.kept.shared["ed25519"], "abc")
+    with world.check("they generate and reshare a key with the old vertex, and only its new quorum signs"):
+        reshares.complete(world, "ecdsa")
 
 
 def gone_back(world):

@@ -35,6 +35,14 @@ def use(world):
         _assert_only_new_quorum_signs(world, kept.waiting)
 
 
+def complete(world, scheme):
+    """Generate a key, reshare it, and check the result."""
+    reshared = _reshare(world, scheme)
+    _confirm(world, reshared, "ab")
+    _wait_until_clean(world, reshared)
+    _assert_only_new_quorum_signs(world, reshared)
+
+
 def _reshare(world, scheme):
     key = world.quorum.keygen(scheme, 2, ["a", "b", "c"])
     return world.quorum.reshare(key, ["b", "c"], 2)
