@@ -3,6 +3,7 @@
 import queue
 import threading
 import time
+import uuid
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
@@ -176,10 +177,16 @@ class Life:
 
     def begin(self, member: Member, route: str, body: dict[str, Any]) -> str:
         """Make an asynchronous call as this party's user, and return the id of its operation."""
-        answer = call(member.user, route, body, patience=self.world.patience, prefer="respond-async")
-        if answer.status != 202:
+        once = uuid.uuid4().hex
+        answer = call(
+            member.user, route, body, patience=self.world.patience, prefer="respond-async", idempotency_key=once
+        )
+        if answer.status == 202:
+            operation = str(answer.headers["location"].rsplit("/", 1)[-1])
+        elif ended := self.world.witness.query(member.vertex, _ENDED, once, answer.status):
+            operation = str(ended[0][0])  # the first answer was lost, and the signature has ended meanwhile
+        else:
             raise Refused(f"{member.vertex} {route}: {answer.status} {answer.body}")
-        operation = str(answer.headers["location"].rsplit("/", 1)[-1])
         self.calls.made[operation] = (route, body)
         return operation
 
@@ -350,6 +357,7 @@ def _is_valid(public_key: bytes, signature: dict[str, Any]) -> bool:
     return coincurve.PublicKey(public_key).verify(bytes.fromhex(signature["der"]), MESSAGE)
 
 
+_ENDED = "SELECT id FROM keys_operation WHERE with_peers AND idempotency_key = %s AND status = %s"
 _CONFIRMED = "SELECT party FROM keys_receipt WHERE kind = 'CONFIRMED' AND subject = %s"
 _RESHARE = """SELECT reshare.id, reshare.state, reshare.rid
                 FROM reshare_reshare reshare JOIN keys_protocolsession session ON session.id = reshare.session_id

@@ -97,6 +97,9 @@ class OneVertexRun(Run):
         self.result.outcome = " or ".join(sorted({each.outcome for each in ended}))
         may_fail = path == Path.ONE_PEER or (path == Path.PEERS and self.fault.exclusive)
         self.result.wrong += wrong_outcomes(life.public_key, ended, counted, self.initiator.vertex, may_fail=may_fail)
+        barred = {Path.ONE_PEER: self.third, Path.PEER_REFUSES: self.invited, Path.PEER_APPROVES: self.third}.get(path)
+        if barred and counted[life.members.index(barred)].released:
+            self.result.wrong.append(f"{barred.vertex} has released a share although it must not sign")
         self._sign_afterwards()
 
     def _attach_policy(self, member: Member, *, plain: bool = False) -> str:
