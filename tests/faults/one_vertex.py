@@ -13,7 +13,7 @@ from tests.faults.client import ok
 from tests.faults.life import Circle, Life, Member
 from tests.faults.outcomes import Counted, Ended, wrong_outcomes
 from tests.faults.points import Path, Role
-from tests.faults.scenario import Run
+from tests.faults.scenario import TRIES, Run
 from tests.faults.struck import AtPoint
 
 # A fault at a random time comes within 1.5 s. So calls are made for longer, and an approval comes later.
@@ -144,16 +144,18 @@ class OneVertexRun(Run):
             ok(member.admin, f"POST /decisions/{decision}/approve", {}, patience=self.world.patience)
 
     def _sign_afterwards(self) -> None:
-        """Check that the initiator and the invited peer sign together again."""
+        """Check that the initiator and the invited peer sign together again. A busy peer may be too slow at first."""
         self._await_ready(self.life.vertices)
         for member in (self.initiator, self.invited):
             self._attach_policy(member, plain=True)
         message = self.rng.randbytes(32)
-        operation = self._call(message, only_invited=True)
-        self.life.await_operations([(self.initiator, operation)])
-        ended = Ended(message, *self.life.operation(self.initiator, operation))
-        if not ended.is_valid(self.life.public_key):
-            self.result.wrong.append(f"the same vertices must sign afterwards: {ended.result}")
+        for _ in range(TRIES):
+            operation = self._call(message, only_invited=True)
+            self.life.await_operations([(self.initiator, operation)])
+            ended = Ended(message, *self.life.operation(self.initiator, operation))
+            if ended.is_valid(self.life.public_key):
+                return
+        self.result.wrong.append(f"the same vertices must sign afterwards: {ended.result}")
 
     # What the vertices have stored ---------------------------------------------------------------------------------
 

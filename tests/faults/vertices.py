@@ -19,12 +19,12 @@ from tests.faults.disks import KEYSTORE_SIZE, TMPFS, Disk, DiskServers, unmount,
 from tests.faults.proxy import Proxy
 
 SECOND = "second worker"
-SWEEP, LEASE, STORE_BY = 1.5, 3.0, 60  # seconds
+# Seconds. LEASE must exceed VERTEX_PEER_TIMEOUT, or an initiator loses its lease before a peer counts as silent.
+SWEEP, LEASE, STORE_BY = 1.5, 3.0, 60
 SETTINGS = {
     "VERTEX_SWEEP": str(SWEEP),
     "VERTEX_LEASE": str(LEASE),
     "VERTEX_STORE_BY": str(STORE_BY),
-    "VERTEX_PEER_TIMEOUT": "5",  # restarts keep the cores busy, and a peer without a fault must not count as silent
     "VERTEX_LOG_LEVEL": "INFO",
     "VERTEX_DB_POOL": "4",
 }
