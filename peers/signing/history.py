@@ -61,6 +61,7 @@ class History(Struct, omit_defaults=True):
     released: bool = False  # whether this vertex's signature share may have left
     waited: bool = False  # whether it has waited for operators
     wakes: int = 0  # the number of peers' letters that have ended a wait
+    retries: int = 0  # the number of waits that were short, because a peer was down
 
     def begin(self, step: Step, peers: Iterable[str]) -> None:
         """Record the beginning of an attempt."""
@@ -100,6 +101,13 @@ class History(Struct, omit_defaults=True):
         """Count a peer's end of a wait, and return the pause after it. It grows, because a peer can repeat that."""
         self.wakes += 1
         return timedelta(seconds=2 ** min(self.wakes, 15) // 8)
+
+    def retry_pause(self) -> timedelta | None:
+        """Count a wait for a peer that is down, and return its growing pause. Return None if no peer is down."""
+        if not any(each.outcome in ("silent", "failed", "unreachable") for each in self.conduct.values()):
+            return None
+        self.retries += 1
+        return timedelta(seconds=2 ** min(self.retries, 15))
 
     @property
     def has_missed_decision(self) -> bool:

@@ -57,7 +57,7 @@ class InitiatorHandler(SignHandler):
             raise PartyFault("a peer can't be reached", "unreachable")
 
     def join_wait(self, session: ProtocolSession) -> float:
-        return float(session.params["wait"])
+        return min(float(session.params["wait"]), settings.VERTEX_LEASE * 2 / 3)  # nothing renews the lease meanwhile
 
     def round_wait(self, session: ProtocolSession, round: int) -> float | None:
         """Return the time for a round. The first keeps the usual time, because a peer may ask a rule server."""

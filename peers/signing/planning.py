@@ -139,6 +139,7 @@ class _Plan:
         """Let a request wait for a decision. The pause is for lost letters, and for peers that are down."""
         row = request.row
         pause = min(LONGEST_PAUSE, max(SHORTEST_PAUSE, (self._now - (row.created_at or self._now)) / 5))
+        pause = min(pause, request.history.retry_pause() or pause)
         if request.history.has_missed_decision:
             pause = min(pause, request.history.wake())
         request.history.step, request.history.waited = Step.WAIT, True

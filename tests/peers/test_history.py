@@ -100,6 +100,13 @@ def test_after_a_wait_only_refusals_count_and_peers_are_asked_before_a_room():
     assert (history.next_step(TWO_OF_THREE, waits_here=False), history.released) == ((Step.CHECK, ["c"]), True)
 
 
+def test_pause_for_a_peer_that_is_down_grows_and_does_not_delay_the_news_of_a_decision():
+    assert History(conduct={"b": APPROVAL}).retry_pause() is None
+    history = History(conduct={"b": APPROVAL, "c": SILENT})
+    assert [history.retry_pause().seconds for _ in range(4)] == [2, 4, 8, 16]
+    assert [history.wake().seconds for _ in range(4)] == [0, 0, 1, 2]
+
+
 HOLDERS = Holders(
     2, ["Beta", "gamma", "delta", "outsider"], {"delta"}, dict.fromkeys(["Beta", "gamma", "delta"], ""), 0
 )
