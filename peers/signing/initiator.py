@@ -166,7 +166,8 @@ def _record_failure(session: ProtocolSession, request: Request, error: ApiError,
             is_suspect = name in (suspects or history.asked)
             changes.count(name, **{"refused" if conduct.outcome == "refused" else "failed": int(is_suspect)})
     elif error.err_type in _MISHAPS:
-        history.record_mishap(error.message, shared=is_shared and session.sid is not None)
+        message = error.message if session.fence else "no worker of this vertex has taken it"
+        history.record_mishap(message, shared=is_shared and session.sid is not None)
         for name in history.asked:
             changes.count(name)
     elif is_shared:

@@ -4,6 +4,7 @@ from django.conf import settings
 
 from keys.sessions.signing_requests import may_be_signed
 from peers.letters.opening import MAX_SKEW
+from peers.signing.history import History
 from peers.signing.holders import Holders
 from peers.signing.requests import Request
 from vertex.errors import ApiError
@@ -18,6 +19,7 @@ _DID = {
     "failed": "began, but did not finish",
     "unreachable": "can't be reached",
     "suspended": "is suspended here",
+    "unknown": "may not have got its letter",
     "not_asked": "was not asked",
 }
 _CAUSES = {
@@ -36,7 +38,7 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     facts = [f"{settings.VERTEX_NAME} {_DID['approval']} (decision {own_decision})"] if own_decision else []
     facts += map(_sentence, peers)
     if holders.unnamed and history.signers(holders.roster(request.row.signers), after_approvals=True) is None:
-        facts.append(f"{holders.unnamed} of the key's parties could not be matched with a peer")
+        facts.append(f"{holders.unnamed} of the key's parties could not be matched with a peer: check the cards")
     if history.mishap:
         facts.append(f"an attempt failed here ({history.mishap.partition(';')[0]})")
     needed = f"{holders.needed + 1} parties must sign"
@@ -64,13 +66,21 @@ def _peers(request: Request, holders: Holders) -> list[dict[str, str]]:
         if not (named or name in holders.parties or (may_hold and (conduct or name in holders.suspended))):
             continue
         if name in holders.suspended or conduct is None:
-            outcome = "suspended" if name in holders.suspended else "ready" if name in history.strikes else "not_asked"
-            found.append({"name": name, "outcome": outcome})
+            found.append(
+                {"name": name, "outcome": "suspended" if name in holders.suspended else _unheard(name, history)}
+            )
             continue
         waiting = history.decisions.get(name) if conduct.outcome == "approval" else None
         more = {"err_type": conduct.err_type, "decision_id": str(waiting or "")}
         found.append({"name": name, "outcome": conduct.outcome} | {field: text for field, text in more.items() if text})
     return found
+
+
+def _unheard(name: str, history: History) -> str:
+    """Return the outcome of a peer that has neither replied nor been suspected."""
+    if any(name in signers for signers in history.failed):
+        return "ready"
+    return "unknown" if name in history.strikes or name in history.asked else "not_asked"
 
 
 def _sentence(peer: dict[str, str]) -> str:

@@ -21,7 +21,14 @@ def test_api_page_sends_requests_only_to_its_own_vertex(browser: Browser, cluste
     page.on("request", lambda request: requests.append(request.url))
     page.on("console", lambda message: console_messages.append(message.text))
     page.goto(f"{url}/docs")
-    page.locator("#operations-health-get_version .opblock-summary-control").click()
+    page.locator(".opblock-summary-control").first.wait_for()
+    version = page.locator("#operations-health-get_version .opblock-summary-control")
+    for _ in range(100):  # Swagger UI draws only the visible part of a long list
+        if version.count():
+            break
+        page.mouse.wheel(0, 800)
+        page.wait_for_timeout(50)
+    version.click()
     page.screenshot(path=shots / "docs.png")
     page.locator("button.try-out__btn").click()
     page.locator("button.execute").click()

@@ -96,7 +96,7 @@ def test_bad_name_or_card_is_refused_before_operators_are_asked(two_operators: N
         assert (refusal.value.err_type, Decision.objects.exists()) == ("bad_request_params", False), case
 
 
-@pytest.mark.parametrize("name", ["b", "7", "B_e.t-a", "x" * 64, uuid4().hex])
+@pytest.mark.parametrize("name", ["b", "7", "B_e.t-a", "x" * 64, "16e41e031ae743f9ab8e30c50b6f75c4"])
 def test_second_operator_makes_the_peer(two_operators: None, sent: list[Any], name: str) -> None:
     card = read_card(BETA.card("Beta Ltd"))
     proposal = peer_accept(name=name, card=card.text, digits=f" {card.digits.replace(' ', '', 2)}", actor=FIRST)

@@ -17,6 +17,7 @@ _OUTCOMES = {
     "unreachable": "can't be reached",
     "clock": "refused, because the two clocks differ",
     "suspended": "is suspended",
+    "unknown": "may not have got its letter",
     "not_asked": "was not asked",
 }
 
@@ -33,7 +34,8 @@ class Page(Generic[T]):
 class PeerOutcome:
     """One peer's part in a call that gave no signature. `decision_id` names a decision at that peer.
 
-    `outcome` is `ready`, `approval`, `refused`, `silent`, `failed`, `unreachable`, `clock`, `suspended` or `not_asked`.
+    `outcome` is `ready`, `approval`, `refused`, `silent`, `failed`, `unreachable`, `clock`, `suspended`, `not_asked`
+    or `unknown`.
     """
 
     name: str
