@@ -97,6 +97,10 @@ class RequestSerializer(serializers.Serializer[Any]):
             return self._unsupported_fault(name, value, data)
         if meant := self.known.meant(name):
             lost = self.closed or self._is_lost(meant, value, data, name)
+            # An object is no value for a list, so its content shows better what is meant.
+            wraps = lost and isinstance(value, dict) and isinstance(self.fields[meant], serializers.ListField)
+            if wraps and meant not in self._inner and (fault := self._wrapper_fault(name, data)):
+                return fault
             return f"Unknown field. Its name is `{meant}`." if lost else None
         fault = self._unsupported_fault(name, value, data) or self._level_fault(name, value, data)
         fault = fault or self._wrapper_fault(name, data)

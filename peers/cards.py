@@ -2,7 +2,7 @@
 
 A card is ``vertex-card:<name>:<keys>``, with a percent-encoded name. The keys are base64url: the identity key (P-256,
 33 bytes), the letter key (X25519, 32 bytes), and the identity key's signature of all this (DER). So the digits of the
-identity key vouch for the whole card.
+identity key vouch for the whole card. Of the two valid signatures (r, s) and (r, -s), a card has that with the lower s.
 """
 
 import base64
@@ -12,17 +12,20 @@ from urllib.parse import quote, unquote
 
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature, encode_dss_signature
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from keys.services.party_lists import digits_of
+from peers import pasting
 from peers.models import OwnCard
 from vertex.errors import ApiError
 
 PREFIX = "vertex-card:"
 MAX_CARD = 2_000  # characters
-_CARD = re.compile(rf"{PREFIX}([A-Za-z0-9_.~%-]+):([A-Za-z0-9_-]+)")
+_HEAD = re.compile(rf"{PREFIX}[^:]*:")
+_CARD = re.compile(r"([A-Za-z0-9_.~%-]*)(?::([A-Za-z0-9_-]*))?")  # after the prefix; it also matches a card's beginning
 _IDENTITY_BYTES, _KEYS_BYTES = 33, 33 + 32
 
 
@@ -46,24 +49,66 @@ def write_card(name: str, identity: ec.EllipticCurvePrivateKey, letter_key: byte
     head = f"{PREFIX}{quote(name, safe='')}:"
     keys = identity.public_key().public_bytes(Encoding.X962, PublicFormat.CompressedPoint) + letter_key
     signature = identity.sign(head.encode() + keys, ec.ECDSA(SHA256(), deterministic_signing=True))
+    return _canonical(head, keys, signature)
+
+
+def _canonical(head: str, keys: bytes, signature: bytes) -> str:
+    r, s = decode_dss_signature(signature)
+    signature = encode_dss_signature(r, min(s, ec.SECP256R1().group_order - s))
     return head + base64.urlsafe_b64encode(keys + signature).decode().rstrip("=")
 
 
 def read_card(text: str) -> Card:
-    """Verify a card. White space is ignored, because mail programs break long lines. Raise `bad_request_params`."""
-    text = "".join(text.split())
-    if len(text) > MAX_CARD or not (parts := _CARD.fullmatch(text)):
+    """Verify a card that may have come by mail. `Card.text` is the same for all copies. Raise `bad_request_params`."""
+    text = pasting.without_mail_marks(text)
+    if len(_HEAD.findall("".join(text.split()))) > 1:
+        raise ApiError("bad_request_params", "card: this text has several cards. Paste only one")
+    line, beside = pasting.card_and_digits(text)
+    card = _verify(*_parts(line))
+    if any(digits != pasting.bare_digits(card.digits) for digits in beside):
+        raise ApiError("bad_request_params", "card: the digits beside it are not its own. Ask for the card again")
+    return card
+
+
+def _parts(line: str) -> tuple[str, str]:
+    """Return the encoded name and the encoded keys of a card."""
+    fits = max(n for n in range(len(PREFIX) + 1) if line.startswith(PREFIX[:n]))  # the length of the valid beginning
+    parts = _CARD.match(line, fits) if fits == len(PREFIX) else None
+    fits = parts.end() if parts else fits
+    if fits < len(line) and ("card:" in line or line.startswith("vertex")):
+        text = f"card: the character {pasting.named(line[fits])} does not belong there. Paste only the card's line"
+        raise ApiError("bad_request_params", text)
+    if len(line) > MAX_CARD or not (parts and parts[1] and parts[2]):
         raise ApiError("bad_request_params", f"card: this is not a card. Paste the whole line, which begins {PREFIX}")
+    return parts[1], parts[2]
+
+
+def _verify(encoded_name: str, encoded_keys: str) -> Card:
+    head = f"{PREFIX}{encoded_name}:"
     try:
-        data = base64.urlsafe_b64decode(parts[2] + "==")
-        keys, letter_key = data[:_KEYS_BYTES], data[_IDENTITY_BYTES:_KEYS_BYTES]
+        data = base64.urlsafe_b64decode(encoded_keys + "==")
+        keys, letter_key, signature = data[:_KEYS_BYTES], data[_IDENTITY_BYTES:_KEYS_BYTES], data[_KEYS_BYTES:]
         identity = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), keys[:_IDENTITY_BYTES])
-        identity.verify(data[_KEYS_BYTES:], f"{PREFIX}{parts[1]}:".encode() + keys, ec.ECDSA(SHA256()))
+        identity.verify(signature, head.encode() + keys, ec.ECDSA(SHA256()))
         X25519PrivateKey.generate().exchange(X25519PublicKey.from_public_bytes(letter_key))  # refuses weak keys
     except (ValueError, InvalidSignature) as error:
-        raise ApiError("bad_request_params", "card: it was changed or cut off. Copy the whole line again") from error
-    name = "".join(filter(str.isprintable, unquote(parts[1])))
-    return Card(text, name, identity.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode(), letter_key)
+        text = "card: it was changed or cut off. Copy the whole line again, and no words after it"
+        raise ApiError("bad_request_params", text) from error
+    name = "".join(filter(str.isprintable, unquote(encoded_name)))
+    pem = identity.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+    return Card(_canonical(head, keys, signature), name, pem, letter_key)
+
+
+def check_digits(card: Card, digits: str) -> None:
+    """Raise `bad_request_params` unless these are the card's digits. Separators between them are ignored."""
+    given, own = pasting.bare_digits(digits), pasting.bare_digits(card.digits)
+    if other := re.search("[^0-9]", given):
+        raise ApiError("bad_request_params", f"digits: the character {pasting.named(other[0])} is no digit. Correct it")
+    if len(given) != len(own):
+        text = f"digits: you gave {len(given)} digits, and a card has {len(own)}. Check what you have typed"
+        raise ApiError("bad_request_params", text)
+    if given != own:
+        raise ApiError("bad_request_params", "digits: the card has other digits. Ask that vertex's operators for it")
 
 
 def own_card() -> Card:

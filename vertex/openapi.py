@@ -165,7 +165,7 @@ def refusals(view: APIView, method: str) -> frozenset[str]:
     found = {"bad_request_params", "internal_problem", *getattr(getattr(view, method.lower()), "refusals", ())}
     if view.authentication_classes:
         found |= {"access_denied", "not_ready"}
-    if IsAdmin in view.permission_classes:
+    if IsAdmin in view.permission_classes and method.upper() not in getattr(view, "methods_of_users", ()):
         found.add("you_have_to_be_admin")
     if view.throttle_classes:
         found.add("too_many_requests")

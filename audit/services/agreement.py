@@ -64,9 +64,8 @@ class Agreement:
     def approval_error(self, actor: str) -> ApiError | None:
         """Return the reason why this actor can't be the decision's approver, or None if the actor can."""
         if actor in self.involved:
-            return ApiError(
-                "policy_validation_failed", "your API user asked for this: another operator must approve it"
-            )
+            text = "this concerns your account, your API user, or a user whose API key you have seen"
+            return ApiError("policy_validation_failed", f"{text}: another operator must approve it")
         return permission_error(actor, APPROVE)
 
     def candidates(self) -> list[str]:

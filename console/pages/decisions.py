@@ -102,7 +102,7 @@ class DecisionPage:
         step, refusal = next_step(self.agreement, actor_of(self.request)) if self.question else (None, "")
         return {
             "agreement": self.agreement,
-            "missing": missing(self.agreement) if self.question else "",
+            "missing": missing(self.agreement, actor_of(self.request)) if self.question else "",
             "may_confirm": step is not None,
             "takes_over": step is Step.PROPOSE and self.agreement.first is not None,
             "refusal": refusal,

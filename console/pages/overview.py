@@ -119,7 +119,7 @@ def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[
             url=url,
             mine=step is not None,
             warnings=summary.warnings if summary else (),
-            missing=missing(agreement) if question else f"It can only be rejected: {closed}.",
+            missing=missing(agreement, actor_of(request)) if question else f"It can only be rejected: {closed}.",
         )
 
 

@@ -22,6 +22,8 @@ from console.toolkit.admins import ReadOnlyAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.labels import badge
 from console.toolkit.sentences import names_for, sentence
+from keys.models import Policy
+from keys.policies.callers import effective_callers
 from keys.stopping import MAX_REASON
 from peers import selectors
 from peers.alarms import UNFINISHED
@@ -35,10 +37,17 @@ _SHOWN = 20  # maximum number of keys, policies and events on a peer's page
 _SEARCHED = 500  # number of the newest keys in which a peer's page looks for its parties
 
 
+def _why_no_effect(policy: Policy, *, is_used: bool) -> str:
+    """Return the reason why a policy lets none of its callers ask. It is empty if the policy has an effect."""
+    if not effective_callers(policy, policy.rules.all()):
+        return "None of its rules judges what is signed."
+    return "" if is_used else "No key in use and no user has it."
+
+
 @admin.register(Peer)
 class PeerAdmin(ReadOnlyAdmin):
     empty_text = "Send your card to the operators of another vertex, and accept theirs."
-    list_display = ["name", "state_badge", "last_contact", "done", "refused", "failed"]
+    list_display = ["name", "state_and_contact", "signatures"]  # more columns don't fit on a phone
     list_after_template = "console/parts/cards.html"
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Peer]:
@@ -110,7 +119,7 @@ class PeerAdmin(ReadOnlyAdmin):
 
     def _context(self, request: HttpRequest, peer: Peer) -> dict[str, Any]:
         card, events = read_card(peer.card), last_events(subjects=[peer.actor], limit=_SHOWN)
-        names = names_for(events)
+        names, policies = names_for(events), selectors.policies_by_use(peer.name, limit=_SHOWN + 1)
         return {
             **self.admin_site.each_context(request),
             "title": peer.name,
@@ -124,7 +133,7 @@ class PeerAdmin(ReadOnlyAdmin):
             "card": card,
             "digits": large_digits(card.digits),
             "letters": sorted((why.replace("_", " "), n) for why, n in peer.activity.letters_refused.items()),
-            "policies": selectors.policies_naming(peer.name)[: _SHOWN + 1],
+            "policies": [(policy, _why_no_effect(policy, is_used=is_used)) for policy, is_used in policies],
             "keys": selectors.keys_shared_with(peer, among=_SEARCHED)[: _SHOWN + 1],
             "shown": _SHOWN,
             "searched": _SEARCHED,
@@ -134,25 +143,20 @@ class PeerAdmin(ReadOnlyAdmin):
             "choices": links({ResumePeer.name: peer.actor}),
         }
 
-    @display(description="state")
     def state_badge(self, peer: Peer) -> SafeString:
         marks = [badge("active" if peer.suspended_at is None else "suspended")]
         marks += [badge("doesn't finish", "bad")] if peer.activity.leaves_unfinished else []
         return format_html_join(" ", "{}", zip(marks))
 
-    @display(description="last contact (UTC)", ordering="activity__last_contact")
-    def last_contact(self, peer: Peer) -> SafeString | str:
-        time = peer.activity.last_contact
-        return format_html('<span class="vx-one-line">{}</span>', f"{time:%Y-%m-%d %H:%M:%S}") if time else "never"
+    @display(description="state", ordering="activity__last_contact")
+    def state_and_contact(self, peer: Peer) -> SafeString:
+        contact: SafeString | str = "No contact yet"
+        if time := peer.activity.last_contact:
+            contact = format_html('Last contact <span class="vx-one-line">{}</span> {} UTC', f"{time:%F}", f"{time:%T}")
+        return format_html('{} <div class="vx-soft">{}</div>', self.state_badge(peer), contact)
 
-    @display(description="signatures done")
-    def done(self, peer: Peer) -> int:
-        return peer.activity.invited_done + peer.activity.asked_done
-
-    @display(description="refused")
-    def refused(self, peer: Peer) -> int:
-        return peer.activity.invited_refused + peer.activity.asked_refused
-
-    @display(description="failed")
-    def failed(self, peer: Peer) -> int:
-        return peer.activity.invited_failed + peer.activity.asked_failed
+    @display(description="signatures")
+    def signatures(self, peer: Peer) -> str:
+        activity = peer.activity
+        done, failed = activity.invited_done + activity.asked_done, activity.invited_failed + activity.asked_failed
+        return f"{done} done, {activity.invited_refused + activity.asked_refused} refused, {failed} failed"

@@ -57,6 +57,10 @@ class PassCall(_Call):
     name = "call"
     title = "Approve this call"
     meaning = "Its caller can then repeat the call once. If you reject it, the same call is refused for a while."
+    meaning_while_open = (
+        "The call is signed as soon as enough have approved, and its caller need not repeat it. "
+        "If you reject it, the same call is refused for a while."
+    )
     done = "The call is approved."
     people = 1
 

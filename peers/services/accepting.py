@@ -16,7 +16,7 @@ from audit.services import DecisionKind, OperatorAnswer, Question
 from audit.services.decisions import request_decision
 from audit.services.events import recorded_last
 from audit.services.people import PROPOSE, check_permission
-from peers.cards import Card, own_card, read_card
+from peers.cards import Card, check_digits, own_card, read_card
 from peers.models import Activity, OwnCard, Peer
 from peers.selectors import NAME, SUBJECT, find_peer, policies_naming
 from peers.signals import peer_admitted, peer_barred
@@ -26,13 +26,16 @@ COMPARED = "confirm that you have compared all 30 digits with that vertex's oper
 
 
 @transaction.atomic
-def peer_accept(*, name: str, card: str, actor: str, digits: str | None = None, reason: str = "") -> Decision | None:
+def peer_accept(
+    *, name: str, card: str, actor: str, digits: str | None = None, replace: bool = False, reason: str = ""
+) -> Decision | None:
     """Accept a card under this name, or propose that. The actor thereby states that the digits were compared.
 
     Return the decision if it still waits for a second operator, else None. Raise `bad_request_params` for a name or a
-    card that can't be accepted, and if `digits` are not the card's.
+    card that can't be accepted, and if `digits` are not the card's. `replace` must be true if a peer with this name has
+    another card, and false if no peer has this name.
     """
-    if (change := _change(name, card, digits, actor)) is None:
+    if (change := _change(name, card, actor, digits=digits, replace=replace)) is None:
         return None
     subject, arguments = change
     answer = OperatorAnswer(actor, reason, acknowledged=True)
@@ -44,23 +47,30 @@ def peer_accept(*, name: str, card: str, actor: str, digits: str | None = None, 
 def peer_request(*, name: str, card: str, actor: str) -> Decision | None:
     """Ask operators to accept a card, so that the actor sees its digits before answering. Check as `peer_accept` does.
 
-    Return None if the peer has this card already.
+    Return None if the peer has this card already. The decision's page warns if the card replaces another.
     """
-    if (change := _change(name, card, None, actor)) is None:
+    if (change := _change(name, card, actor)) is None:
         return None
     subject, arguments = change
     return request_decision(kind=AcceptPeer.name, subject=subject, arguments=arguments, asked_by=actor)
 
 
-def _change(name: str, text: str, digits: str | None, actor: str) -> tuple[str, dict[str, str]] | None:
+def _change(
+    name: str, text: str, actor: str, *, digits: str | None = None, replace: bool | None = None
+) -> tuple[str, dict[str, str]] | None:
     """Return the subject and the arguments of the decision, or None if the peer has this card already."""
     check_permission(actor, PROPOSE)
     card = read_card(text)
-    if digits is not None and "".join(digits.split()) != card.digits.replace(" ", ""):
-        raise ApiError("bad_request_params", "digits: the card has other digits. Ask that vertex's operators for it")
+    if digits is not None:
+        check_digits(card, digits)
     peer = _lock_and_check(name, card)
     if peer is not None and peer.card == card.text:
         return None
+    if peer is None and replace:
+        raise ApiError("bad_request_params", "replace: no peer has this name. Check the name, or leave `replace` out")
+    if peer is not None and replace is False:
+        fault = f"name: the peer {peer.name} has another card, and the new card would get its grants in all policies"
+        raise ApiError("bad_request_params", f"{fault}. Choose another name, or confirm that with `replace`")
     return SUBJECT + (peer.name if peer is not None else name), {"card": card.text}
 
 
@@ -134,10 +144,10 @@ def _create(name: str, card: Card) -> Peer:
 
 
 def _replace_card(peer: Peer, card: Card) -> Peer:
-    """Give a peer another card, and delete what the old keys have proved. A suspended peer stays suspended."""
+    """Give a peer another card, and delete what the old keys have proved and done. A suspended peer stays suspended."""
     peer_barred.send(sender=Peer, peer=peer)
     peer.card, peer.identity_key, peer.letter_key, peer.letterbox = card.text, card.identity_key, card.letter_key, None
     peer.save(update_fields=["card", "identity_key", "letter_key", "letterbox"])
     peer.parties.all().delete()
-    Activity.objects.filter(peer=peer).update(named_until=None, named_share=None, ask_at=None)
+    Activity(peer=peer).save(force_update=True)  # resets every field
     return peer

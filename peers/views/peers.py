@@ -17,6 +17,7 @@ from peers.selectors import all_peers, get_peer
 from peers.services.accepting import peer_accept
 from peers.services.suspending import peer_remove, peer_resume, peer_suspend
 from peers.views.serializers import AcceptPeerSerializer, CardAnswer, PeerAnswer, PeerListAnswer
+from vertex.errors import ApiError
 from vertex.openapi import Empty, Waiting, refuses
 
 
@@ -61,10 +62,14 @@ class OwnCardView(ApiView):
 class ReadByAll(OperatorDecision):
     """A path at which operators make changes. API users and operators in every group can read it."""
 
+    methods_of_users = ("GET",)
+
     def check_permissions(self, request: Request) -> None:
         principal = principal_in(request)
-        if request.method != "GET" or not (principal.user is not None or principal.in_groups(READERS)):
+        if request.method not in self.methods_of_users:
             super().check_permissions(request)
+        elif principal.user is None and not principal.in_groups(READERS):
+            raise ApiError("access_denied", "this token's operator is in no group: ask for one, or use another token")
 
 
 class Peers(ReadByAll):
@@ -78,8 +83,8 @@ class Peers(ReadByAll):
     @refuses("policy_validation_failed")
     @extend_schema(request=AcceptPeerSerializer, responses={200: PeerAnswer, 202: Waiting()})
     def post(self, request: Request) -> Response:
-        """Accept the card of another vertex. It replaces the card of a peer with this name. With this call you state
-        that you have compared the card's digits over another channel. Two operators decide."""
+        """Accept the card of another vertex. With this call you state that you have compared the card's digits over
+        another channel. Two operators decide."""
         fields = valid(AcceptPeerSerializer, request.data)
         return _changed(fields["name"], peer_accept(**fields, actor=principal_in(request).actor))
 

@@ -4,19 +4,28 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.request_fields import StrictCharField
+from keys.request_fields import StrictBooleanField, StrictCharField
+from keys.request_names import Unsupported
 from keys.serializers.decisions import ReasonSerializer
 
 STATES = ("active", "suspended")
+_OF_POLICY = Unsupported(
+    "It belongs to a policy. Accept the card, name the peer in `callers` of create-policy, and attach that policy.",
+    harmless=(False,),
+)
 
 
 class AcceptPeerSerializer(ReasonSerializer):
-    synonyms = {"digits": "fingerprint"}
+    synonyms = {"digits": "fingerprint", "replace": "overwrite"}
+    unsupported = dict.fromkeys(("callers", "callers_sign_anything"), _OF_POLICY)
 
     name = StrictCharField(help_text="This vertex's name for the peer: 1 to 64 ASCII letters, digits, `_`, `.` or `-`.")
     card = StrictCharField(help_text="The line that `GET /card` returns at the other vertex.")
     digits = StrictCharField(
         required=False, help_text="The 30 digits that you got over another channel. A card with others is refused."
+    )
+    replace = StrictBooleanField(
+        required=False, default=False, help_text="Replace the card of the peer with this name, which keeps its grants."
     )
 
 

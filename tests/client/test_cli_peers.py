@@ -275,6 +275,15 @@ def test_commands_about_peers_call_one_vertex(command: str, line: str, answer: A
     assert isinstance(json.loads(run(Cluster(a={path: answer}), "--json", *command.split()).stdout), dict | list)
 
 
+@pytest.mark.parametrize(("options", "sent"), [([], {}), (["--replace"], {"replace": True})])
+def test_card_of_a_peer_is_replaced_only_on_request(run: Any, options: list[str], sent: dict[str, bool]) -> None:
+    cluster = Cluster(a={"/peers": PEER})
+    run(cluster, "peers", "accept", "b", "CARD", *options)
+    assert [json.loads(each.content) for each in cluster.memories["a"].requests] == [
+        {"name": "b", "card": "CARD"} | sent
+    ]
+
+
 def test_card_is_printed_as_it_is(run: Any) -> None:
     own = {"card": "vertex-card:b:" + "x" * 200, "name": "b", "digits": "12"}  # `:b:` is the name of an emoji
     assert run(Cluster(a={"/card": own}), "card").stdout.splitlines()[0] == own["card"]

@@ -378,7 +378,7 @@ def test_an_id_stays_one_part_of_the_path() -> None:
 
 
 def test_admin_routes_are_called_with_the_admin_token() -> None:
-    """Check all admin routes except those for webhooks and for reading peers, which users can call too."""
+    """Check all admin routes except those for webhooks, which users can call too."""
     demanded = {
         normal(f"{method.upper()} {path}")
         for path, methods in OPENAPI["paths"].items()
@@ -387,4 +387,4 @@ def test_admin_routes_are_called_with_the_admin_token() -> None:
     }
     ours = {normal(line): call.as_admin for call, line, _ in TABLE.values()}
     assert "POST /keys/{}/lift-bans" in demanded
-    assert {line for line in demanded & ours.keys() if not ours[line]} <= {"GET /peers", "GET /peers/{}"}
+    assert {line for line in demanded & ours.keys() if not ours[line]} == set()

@@ -54,7 +54,7 @@ def test_guide_changes_a_quorum_and_signs_through_one_vertex(
     with pytest.raises(EngineError, match="beta"):
         shell(sign_through.replace("hello", "goodbye"))
     at_beta["ben"].goto("/console/peers/peer/")
-    expect(at_beta["ben"].locator("#result_list .field-done")).to_have_text("1")
+    expect(at_beta["ben"].locator("#result_list .field-signatures")).to_contain_text("1 done")
 
 
 def _signed_in(browser: Browser, company: Installation, person: str) -> Page:

@@ -36,7 +36,7 @@ def _left_unfinished() -> Act:
 
 
 PEER_CHANGES: dict[str, Callable[[], Act]] = {
-    "peer.accepted": lambda: _by_one(peer_accept, card=new_keys().card("beta")),
+    "peer.accepted": lambda: _by_one(peer_accept, card=new_keys().card("beta"), replace=True),
     "peer.suspended": lambda: _by_one(peer_suspend),
     "peer.resumed": lambda: _by_one(peer_resume),
     "peer.removed": lambda: _by_one(peer_remove),

@@ -67,7 +67,7 @@ def approve(proposal: Decision | None) -> bool:
 
 
 # The arguments that differ from an acceptable call, given this vertex's keys. The peer `beta` has the keys `BETA`.
-REFUSED: dict[str, tuple[Callable[[OwnKeys], dict[str, str]], str]] = {
+REFUSED: dict[str, tuple[Callable[[OwnKeys], dict[str, Any]], str]] = {
     "empty name": (lambda own: {"name": ""}, "name: use 1 to 64"),
     "long name": (lambda own: {"name": "x" * 65}, "name: use 1 to 64"),
     "name with a space": (lambda own: {"name": "a b"}, "name: use 1 to 64"),
@@ -83,7 +83,9 @@ REFUSED: dict[str, tuple[Callable[[OwnKeys], dict[str, str]], str]] = {
     "peer's letter key": (lambda own: {"card": replace(new_keys(), letter=BETA.letter).card("x")}, "the peer beta"),
     "peer's card in place of another's": (lambda own: {"name": "delta", "card": BETA.card("x")}, "the peer beta"),
     "other digits": (lambda own: {"digits": own_card().digits}, "digits: the card has other digits"),
-    "empty digits": (lambda own: {"digits": ""}, "digits: the card has other digits"),
+    "empty digits": (lambda own: {"digits": ""}, "digits: you gave 0 digits"),
+    "peer's name": (lambda own: {"name": "BETA"}, "name: the peer beta has another card.* would get its grants"),
+    "nothing to replace": (lambda own: {"replace": True}, "replace: no peer has this name"),
 }
 
 
@@ -149,23 +151,25 @@ def test_simultaneous_acceptances_of_one_card_make_one_peer() -> None:
 def test_new_card_keeps_name_policies_and_suspension_but_no_proof_of_the_old_keys(sent: list[Any]) -> None:
     old, other, now = new_peer("Beta"), new_peer("gamma"), timezone.now()
     Peer.objects.filter(name="Beta").update(letterbox="a" * 64, suspended_at=now)
-    Activity.objects.update(named_until=now, named_share=uuid4(), ask_at=now, asked_done=3)
+    Activity.objects.update(named_until=now, named_share=uuid4(), ask_at=now, asked_done=3, last_contact=now)
+    Activity.objects.update(unfinished=5, letters_refused={"forged": 1})
     PeerParty.objects.bulk_create([PeerParty(party=b"1" * 32, peer=old), PeerParty(party=b"2" * 32, peer=other)])
     Policy.objects.create(name="Payments", callers=["Beta"])
     card = read_card(BETA.card("new"))
-    peer_accept(name="beta", card=card.text, actor="admin")
+    peer_accept(name="beta", card=card.text, replace=True, actor="admin")
     peer = Peer.objects.get(pk=old.pk)
     assert (peer.name, peer.identity_key, bytes(peer.letter_key)) == ("Beta", card.identity_key, card.letter_key)
     assert (peer.letterbox, peer.suspended_at, Policy.objects.get().callers) == (None, now, ["Beta"])
-    learned = Activity.objects.values_list("named_until", "named_share", "ask_at", "asked_done")
-    assert (learned.get(peer=peer), learned.get(peer=other)[0]) == ((None, None, None, 3), now)
+    learned = Activity.objects.values_list("named_until", "named_share", "ask_at", "last_contact")
+    assert (learned.get(peer=peer), learned.get(peer=other)[0]) == ((None, None, None, None), now)
+    assert Activity.objects.values_list("asked_done", "unfinished", "letters_refused").get(peer=peer) == (0, 0, {})
     assert PeerParty.objects.get().peer == other
     assert sent == [("barred", old.card, 0), ("admitted", card.text, 0)]
 
 
 def test_replacement_needs_new_answers_if_another_policy_names_the_peer(two_operators: None) -> None:
     new_peer("beta")
-    proposal = peer_accept(name="beta", card=BETA.card("beta"), actor=FIRST)
+    proposal = peer_accept(name="beta", card=BETA.card("beta"), replace=True, actor=FIRST)
     Policy.objects.create(name="Treasury", callers=["beta"])
     with pytest.raises(ApiError, match="the facts have changed"):
         approve(proposal)
@@ -206,7 +210,7 @@ def test_viewer_changes_no_peer(operators: None) -> None:
 
 
 CHANGES: dict[str, Callable[[], object]] = {
-    "peer.accepted": lambda: peer_accept(name="beta", card=BETA.card("beta"), actor="admin"),
+    "peer.accepted": lambda: peer_accept(name="beta", card=BETA.card("beta"), replace=True, actor="admin"),
     "peer.suspended": lambda: peer_suspend(name="beta", actor="admin"),
     "peer.resumed": lambda: peer_resume(name="beta", actor="admin"),
     "peer.removed": lambda: peer_remove(name="beta", actor="admin"),

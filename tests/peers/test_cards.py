@@ -5,10 +5,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature, encode_dss_signature
 
 from keys import vertex_identity
 from keys.services.party_lists import digits_of
-from peers.cards import MAX_CARD, PREFIX, own_card, read_card, write_card
+from peers.cards import MAX_CARD, PREFIX, check_digits, own_card, read_card, write_card
 from peers.own_keys import OwnKeys, ensure_card, own_keys
 from tests.peers.made import new_keys
 from vertex.errors import ApiError
@@ -27,6 +28,7 @@ def with_data(data: bytes) -> str:
     ("name", "shown"),
     [
         pytest.param("beta", "beta", id="plain"),
+        pytest.param("vertex-card", "vertex-card", id="like the prefix"),
         pytest.param("Bank: Zürich 100%", "Bank: Zürich 100%", id="punctuation"),
         pytest.param("be\0ta\n\N{RIGHT-TO-LEFT OVERRIDE}", "beta", id="invisible characters"),
     ],
@@ -37,14 +39,64 @@ def test_card_has_the_name_and_the_keys(name: str, shown: str) -> None:
     assert card.digits == read_card(CARD).digits != read_card(new_keys().card(name)).digits
 
 
-def test_card_survives_line_breaks() -> None:
-    assert read_card(f"  {CARD[:60]}\r\n\t{CARD[60:]}\n") == read_card(CARD)
+DIGITS = read_card(CARD).digits
+R, S = decode_dss_signature(DATA[65:])
+PASTED = {
+    "line breaks": f"  {CARD[:60]}\r\n\t{CARD[60:]}\n",
+    "quotes": f'"{CARD}"',
+    "typographic quotes and a full stop": f"“{CARD}”.",
+    "angle brackets": f"<{CARD}>",
+    "quoted mail": f"> > {CARD[:60]}\r\n> > {CARD[60:]}\r\n>",
+    "zero-width characters": f"\ufeff{CARD[:5]}\u200b{CARD[5:60]}\u00ad{CARD[60:]}",
+    "output of the client": f"{CARD}\ndigits {DIGITS}\n",
+    "output of the client in one line": f"'{CARD} digits {DIGITS}'",
+    "output of the vertex": f"name:   beta\ndigits: {DIGITS}\ncard:   {CARD}\n",
+    "quoted output of the vertex": f"> digits: {DIGITS}\n> card:   {CARD}\n",
+    "negated signature": with_data(DATA[:65] + encode_dss_signature(R, KEYS.identity.curve.group_order - S)),
+}
+
+
+@pytest.mark.parametrize("case", PASTED)
+def test_pasted_card_has_the_text_that_its_vertex_wrote(case: str) -> None:
+    assert read_card(PASTED[case]).text == CARD
+
+
+def test_unused_bits_of_base64_do_not_make_another_text() -> None:
+    card = next(card for n in range(99) if len((card := KEYS.card(f"b{n}")).rpartition(":")[2]) % 4)
+    assert read_card(card[:-1] + chr(ord(card[-1]) + 1)).text == card
+
+
+@pytest.mark.parametrize("between", ["", " ", "-", ".", " \N{EN DASH} ", "\u200b\n"])
+def test_groups_of_digits_may_have_separators(between: str) -> None:
+    check_digits(read_card(CARD), DIGITS.replace(" ", between))
+    with pytest.raises(ApiError, match="the card has other digits"):
+        check_digits(read_card(new_keys().card("beta")), DIGITS.replace(" ", between))
+
+
+@pytest.mark.parametrize(
+    ("digits", "error"),
+    [
+        pytest.param(DIGITS[:-1], "you gave 29 digits, and a card has 30", id="too few"),
+        pytest.param(f"{DIGITS}0", "you gave 31 digits", id="too many"),
+        pytest.param(f"O{DIGITS[1:]}", 'the character "O"', id="letter"),
+    ],
+)
+def test_mistyped_digits_do_not_read_like_a_forged_card(digits: str, error: str) -> None:
+    with pytest.raises(ApiError, match=error):
+        check_digits(read_card(CARD), digits)
 
 
 BAD = {
     "empty": ("", "not a card"),
     "without its prefix": (CARD.removeprefix(PREFIX), "not a card"),
-    "two cards": (f"{CARD} {CARD}", "not a card"),
+    "two cards": (f"{CARD} {CARD}", "several cards"),
+    "card in the place of the name": (f"name: {new_keys().card('x')}\ncard: {CARD}", "several cards"),
+    "another card's digits": (f"{CARD}\ndigits {read_card(new_keys().card('x')).digits}", "digits beside it"),
+    "words before it": (f"Here: {CARD}", 'the character "H"'),
+    "dash of a word processor": (f"{CARD[:60]}\N{EN DASH}{CARD[60:]}", r"U\+2013"),
+    "dash in the prefix": (CARD.replace("-", "\N{NON-BREAKING HYPHEN}", 1), r"U\+2011"),
+    "full stop inside": (f"{CARD[:60]}.{CARD[60:]}", r'the character "\."'),
+    "control character": (f"{CARD}\x1b", r"the character U\+001B"),
     "too long": (KEYS.card("x" * MAX_CARD), "not a card"),
     "another name": (CARD.replace(HEAD, f"{PREFIX}gamma:"), "changed or cut off"),
     "another letter key": (with_data(DATA[:33] + bytes(range(32)) + DATA[65:]), "changed or cut off"),

@@ -10,7 +10,7 @@ from django.utils import timezone
 from prometheus_client import REGISTRY
 
 from audit.models import Decision, Event
-from keys.models import KeyShare, Policy
+from keys.models import ApiUser, KeyShare, Policy
 from node import doctor
 from peers.cards import own_card, read_card
 from peers.models import Activity, OwnCard, Peer, PeerParty
@@ -18,6 +18,7 @@ from peers.models.peers import UNFINISHED_ALARM
 from peers.services.suspending import peer_suspend
 from tests.audit.console import PASSWORD, client_of, operators
 from tests.keys.console.pages import visible
+from tests.keys.policed import rule
 from tests.peers.made import new_keys, new_own_card, new_peer
 from tests.reshare.attempts import new_share
 
@@ -49,7 +50,8 @@ def test_list_shows_the_own_card_and_each_peers_signatures() -> None:
     Activity.objects.filter(peer=new_peer("beta")).update(**counts, last_contact=now)
     peer_suspend(name=new_peer("Gamma").name, actor="admin")
     text = visible(client_of("viewer").get(LIST))
-    assert f"beta active {now:%Y-%m-%d %H:%M:%S} 11 22 33 Gamma suspended never 0 0 0" in text
+    assert f"beta active Last contact {now:%Y-%m-%d %H:%M:%S} UTC 11 done, 22 refused, 33 failed" in text
+    assert "Gamma suspended No contact yet 0 done, 0 refused, 0 failed" in text
     assert own_card().text in text
     assert own_card().digits in text
 
@@ -110,17 +112,37 @@ def test_page_of_a_peer_shows_its_counts_policies_keys_and_events(settings: Any,
     KeyShare.objects.update(name="Treasury")
     counts = {"invited_done": 1, "invited_refused": 2, "invited_failed": 3, "asked_done": 4, "asked_refused": 5}
     Activity.objects.update(**counts, asked_failed=6, letters_refused={"too_old": 7, "forged": 8})
-    Policy.objects.create(name="Payments", callers=["beta"])
+    KeyShare.objects.update(policy=Policy.objects.create(name="Payments", callers=["beta"], callers_sign_anything=True))
     Policy.objects.create(name="Others", callers=["beta2"])
     PeerParty.objects.create(peer=peer, party=bytes.fromhex(share.parties[-1]))
     peer_suspend(name="beta", actor="operator:operator")
     client = client_of("viewer")
     text = visible(client.get(page_of(peer)))
     assert "This vertex 1 2 3 The peer 4 5 6 Letters that this vertex refused Forged 8 Too old 7" in text
-    assert "Policies that let it ask Payments Keys in which it is a party Treasury" in text
+    assert "Policies that let it ask Payments signs anything Keys in which it is a party Treasury" in text
     assert f"Digits {read_card(peer.card).digits}" in text
     assert "operator suspended the peer beta" in text
     assert "Treasury" not in visible(client.get(page_of(new_peer("gamma"))))
+
+
+@pytest.mark.parametrize(
+    ("waiver", "kind", "attached", "shown"),
+    [
+        pytest.param(True, None, True, "signs anything", id="waiver"),
+        pytest.param(True, None, False, "no effect No key in use and no user has it.", id="unused waiver"),
+        pytest.param(False, "operator_approval", True, "", id="judging rule"),
+        pytest.param(False, None, False, "no effect None of its rules judges what is signed.", id="no rule"),
+    ],
+)
+def test_page_of_a_peer_marks_policies_without_effect(
+    waiver: bool, kind: str | None, attached: bool, shown: str
+) -> None:
+    policy = Policy.objects.create(name="Payments", callers=["beta"], callers_sign_anything=waiver)
+    policy.rules.set([rule(kind)] if kind else [])
+    ApiUser.objects.create(name="shop", default_policy=policy if attached else None)
+    text = visible(client_of("viewer").get(page_of(new_peer("beta"))))
+    assert text.partition("let it ask Payments")[2].partition("Keys in which")[0].strip() == shown
+    assert "let it ask Payments" in text
 
 
 def test_one_operator_suspends_and_two_resume() -> None:

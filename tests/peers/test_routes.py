@@ -63,6 +63,27 @@ def test_admin_token_manages_a_peer_in_single_calls(admin: Api) -> None:
     assert admin.call("GET /peers").json() == {"results": []}
 
 
+def test_card_of_a_peer_is_replaced_only_on_request(admin: Api) -> None:
+    old, card = new_peer("beta").card, read_card(new_keys().card("beta"))
+    body = {"name": "Beta", "card": f"> {card.text}\u200b\n> digits {card.digits}"}
+    assert error_of(admin.call("POST /peers", body)) == (400, "bad_request_params")
+    assert Peer.objects.get().card == old
+    assert [admin.call("POST /peers", body | {"replace": True}).json()["card"] for _ in range(2)] == [card.text] * 2
+
+
+@pytest.mark.parametrize(
+    ("route", "more", "advice"),
+    [
+        ("POST /peers", {"card": "x", "callers": ["a"]}, "create-policy"),
+        ("POST /peers", {"card": "x", "callers_sign_anything": True}, "create-policy"),
+        ("POST /admin/policies/create-policy", {"grants": {"callers": ["a"]}}, "Send `callers` without this wrapper"),
+        ("POST /admin/policies/create-policy", {"grants": ["export"]}, "`allows`"),
+    ],
+)
+def test_misplaced_grant_is_refused_with_its_place(admin: Api, route: str, more: dict[str, Any], advice: str) -> None:
+    assert advice in admin.call(route, {"name": "b", **more}).json()["err_msg"]
+
+
 def test_list_has_the_counts_of_each_peer(alice: Api) -> None:
     counts = {"invited_done": 1, "invited_refused": 2, "invited_failed": 3, "asked_done": 4, "asked_refused": 5}
     more = {"asked_failed": 6, "unfinished": 5, "letters_refused": {"forged": 7}, "last_contact": timezone.now()}

@@ -184,14 +184,15 @@ def test_proposal_of_a_release_that_may_come_from_a_token_needs_the_approver_aga
 def test_page_names_who_is_missing_and_has_only_buttons_that_work() -> None:
     browsers = {name: signed_in(name) for name in ("olga", "paul", "pia")}
     cases = {
-        "olga": ("Missing: a second operator, such as paul or pia.", {"paul", "pia"}),
-        "paul": ("Missing: an approver, such as olga.", {"olga"}),
+        "olga": ("a second operator", "paul or pia", {"paul": "you or pia", "pia": "you or paul"}),
+        "paul": ("an approver", "olga", {"olga": "you"}),
     }
-    for first, (missing, able) in cases.items():
+    for first, (who, others, able) in cases.items():
         Decision.objects.all().delete()
         console.decide(browsers[first])
         for name, browser in browsers.items():
             page, overview = browser.get(console.PAGE), visible(browser.get("/console/"))
+            missing = f"Missing: {who}, such as {able.get(name, others)}."
             assert missing in visible(page)
             assert buttons(page) == ({"confirm", "reject"} if name in able else {"reject"})
             assert missing in overview

@@ -3,6 +3,7 @@
 import time
 
 import pytest
+from django.contrib.auth import get_user_model
 from django.db import transaction
 from pytest_django import Settings
 
@@ -61,8 +62,21 @@ def test_page_of_a_decision_begins_with_the_peer_that_asks(key: KeyShare) -> Non
     page = visible(client.get(page_of(decision), follow=True))
     assert page.index("The peer bank asks for this signature.") < page.index(f"Send 0.3 ETH to {SHOWN}")
     assert f"stays open until {decision.statement['open_until']}" in page
+    assert ("signed as soon as enough have approved" in page, "can then repeat" in page) == (True, False)
+    assert "Missing: an approver, such as you." in page
     assert "bank asks for this" in visible(client.get("/console/"))
     assert "bank" in visible(client.get("/console/audit/decision/"), "table")
+
+
+def test_owner_of_the_user_is_not_named_as_the_source_of_a_peers_call(key: KeyShare, settings: Settings) -> None:
+    attach(key, policy_for("bank", rules=(rule("operator_approval"),), name="granted"))
+    settings.VERTEX_TWO_PERSON = True
+    key.user.owner = get_user_model().objects.get(username="approver")
+    key.user.save()
+    denial(key, "bank")
+    page = visible(client_of("approver").get(page_of(Decision.objects.get()), follow=True))
+    assert "This concerns your account, your API user, or a user whose API key you have seen" in page
+    assert "Its caller can then repeat the call once" in page
 
 
 def test_refusal_without_a_rule_is_logged_with_its_reason(key: KeyShare) -> None:

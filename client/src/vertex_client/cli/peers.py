@@ -68,6 +68,9 @@ def accept(
     digits: Annotated[
         str | None, typer.Option(help="The 30 digits that the peer's operators gave you over another channel")
     ] = None,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Replace the card of the peer with this name. The card gets its grants")
+    ] = False,
     at: AtOne = None,
 ) -> None:
     """Accept a card, or replace the card of a peer (admin, two operators)."""
@@ -75,7 +78,7 @@ def accept(
     with _vertex(session, at) as vertex:
         if digits is not None and not digits.strip():
             raise ValueError("--digits is empty: give the 30 digits that the peer's operators see")
-        _print_change(session, vertex.accept_peer(name, card, digits=digits))
+        _print_change(session, vertex.accept_peer(name, card, digits=digits, replace=replace))
 
 
 @app.command(cls=NameLists)

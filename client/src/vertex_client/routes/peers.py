@@ -40,11 +40,15 @@ class PeerRoutes:
         return Call("GET", _path(name), read(Peer), idempotent=True)
 
     @Route
-    def accept_peer(self, name: str, card: str, *, digits: str | None = None) -> Call[PeerChange]:
-        """Accept a card under this name, or replace the card of the peer with this name (admin, two operators).
+    def accept_peer(
+        self, name: str, card: str, *, digits: str | None = None, replace: bool = False
+    ) -> Call[PeerChange]:
+        """Accept a card under this name (admin, two operators).
 
-        The vertex refuses a card with other `digits`. Get them from the peer's operators over another channel."""
-        return Call("POST", "/peers", _change, without_none(name=name, card=card, digits=digits), as_admin=True)
+        The vertex refuses a card with other `digits`. Get them from the peer's operators over another channel.
+        With `replace`, the card takes the place of the peer with this name, and gets its grants."""
+        body = without_none(name=name, card=card, digits=digits, replace=replace or None)
+        return Call("POST", "/peers", _change, body, as_admin=True)
 
     @Route
     def suspend_peer(self, name: str, *, reason: str | None = None) -> Call[Peer]:
