@@ -2,7 +2,7 @@
 
 from django.urls import URLPattern, path
 
-from peers.views import peers, signing
+from peers.views import operations, peers, signing
 
 urlpatterns: list[URLPattern] = [
     # Django tries the routes in order, so the most frequent calls come first.
@@ -12,6 +12,9 @@ urlpatterns: list[URLPattern] = [
     path("ecdsa/batch-sign", signing.EcdsaBatchSign.as_view()),
     path("ed25519/batch-sign", signing.Ed25519BatchSign.as_view()),
     path("bip340/batch-sign", signing.Bip340BatchSign.as_view()),
+    path("operations", operations.Operations.as_view()),
+    path("operations/<str:operation_id>", operations.OperationView.as_view()),
+    path("operations/<str:operation_id>/cancel", operations.CancelOperation.as_view()),
     path("card", peers.OwnCardView.as_view()),
     path("peers", peers.Peers.as_view()),
     path("peers/<str:name>", peers.PeerView.as_view()),

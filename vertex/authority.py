@@ -46,6 +46,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         (
             "POST /create-room",
             "POST /policies/evaluate",
+            "POST /operations/{operation_id}/cancel",
             "POST /keys/{key_id}/receipts",
             "POST /reshares/{name}/receipts",
             "POST /webhooks",
@@ -111,6 +112,7 @@ PROTECTING = frozenset(
     {
         "POST /admin/stop",
         "DELETE /admin/revoke-api-key",
+        "POST /operations/{operation_id}/cancel",
         "POST /peers/{name}/suspend",
         "POST /reshares/{name}/abort",
         "POST /moves/{move_id}/pause",

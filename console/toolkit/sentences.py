@@ -122,6 +122,7 @@ SENTENCES: dict[str, str] = {
     "keystore.rotated": "The keystore has a new master key",
     "move.paused": "{actor} paused {subject}",
     "node.created": "This vertex got its identity",
+    "operation.cancelled": "{actor} cancelled the signing call {subject}",
     "operator.disabled": "{actor} disabled {subject}",
     "operator.emergency_login": "{actor} signed in from {address}: the account for emergencies",
     "operator.ensured": "{actor} created or changed {subject}",

@@ -7,7 +7,7 @@ from rest_framework import serializers
 
 from keys.models import KeyShare, Operation, Scheme
 from keys.serializers.answer_fields import Hex, KeygenId, PartyNames
-from vertex.openapi import ErrorSerializer
+from vertex.openapi import ErrorSerializer, PeerOutcomeSerializer
 
 _STATES = KeyShare.State.choices
 
@@ -160,7 +160,16 @@ class OperationAnswer(serializers.Serializer[Any]):
     error = serializers.JSONField(allow_null=True)
     request_id = serializers.CharField(allow_null=True)
     created_at = serializers.DateTimeField()
+    deadline = serializers.DateTimeField(help_text="The time at which a call that is still pending fails.")
     finished_at = serializers.DateTimeField(allow_null=True)
+    decision_id = serializers.UUIDField(
+        required=False, help_text="With `peers`: a decision of this vertex for which the call waits."
+    )
+    peers = PeerOutcomeSerializer(
+        many=True,
+        required=False,
+        help_text="Of a pending call without a room, and not in lists. `silent`: no reply yet.",
+    )
 
 
 class OperationListAnswer(serializers.Serializer[Any]):

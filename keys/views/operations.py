@@ -23,7 +23,12 @@ def _seen(request: Request) -> QuerySet[Operation]:
     return seen_by(principal_in(request), Operation.objects.all())
 
 
-def _shown(operation: Operation, caller: str) -> dict[str, Any]:
+def find(request: Request, operation_id: str) -> Operation:
+    """Return an operation. Another user's is answered like an unknown one, as `not_found`."""
+    return get_object_or_404(_seen(request), id=operation_id)
+
+
+def shown(operation: Operation, caller: str) -> dict[str, Any]:
     """Return an operation as JSON. Only its own caller gets the result, because that may be a signature."""
     failed = operation.state == Operation.State.FAILED
     return {
@@ -31,26 +36,29 @@ def _shown(operation: Operation, caller: str) -> dict[str, Any]:
         "result": None if failed or operation.caller != caller else public_result(operation),
         "error": operation.result if failed else None,
         "request_id": operation.request_id or None,
-        **fields_of(operation, "action", "state", "status", "created_at", "finished_at"),
+        **fields_of(operation, "action", "state", "status", "created_at", "deadline", "finished_at"),
     }
 
 
 class Operations(ApiView):
-    """GET /operations"""
+    """GET /operations. The app `peers` routes it."""
+
+    shown = staticmethod(shown)
 
     @extend_schema(parameters=[PageSerializer], responses=OperationListAnswer)
     def get(self, request: Request) -> Response:
         """List calls, in order of creation. These are calls that ran a protocol or had an Idempotency-Key. Admins see
         all users' calls, without results."""
-        return paged(request, _seen(request), lambda operation: _shown(operation, principal_in(request).actor))
+        return paged(request, _seen(request), lambda operation: self.shown(operation, principal_in(request).actor))
 
 
 class OperationView(ApiView):
-    """GET /operations/{id}"""
+    """GET /operations/{id}. The app `peers` routes it, and shows more."""
+
+    shown = staticmethod(shown)
 
     @refuses("not_found")
     @extend_schema(responses=OperationAnswer)
     def get(self, request: Request, operation_id: str) -> Response:
         """Get the state and result of a call. Admins see other callers' calls without results."""
-        operation = get_object_or_404(_seen(request), id=operation_id)
-        return Response(_shown(operation, principal_in(request).actor))
+        return Response(self.shown(find(request, operation_id), principal_in(request).actor))

@@ -27,6 +27,7 @@ _ID_FIELDS = (
     "decision_id",
     "approval_id",
     "webhook_id",
+    "operation_id",
     "key_id",
     "user_id",
     "policy_id",

@@ -62,6 +62,7 @@ class History(Struct, omit_defaults=True):
     waited: bool = False  # whether it has waited for operators
     wakes: int = 0  # the number of peers' letters that have ended a wait
     retries: int = 0  # the number of waits that were short, because a peer was down
+    cancelled_by: str = ""  # the actor that has cancelled it
 
     def begin(self, step: Step, peers: Iterable[str]) -> None:
         """Record the beginning of an attempt."""

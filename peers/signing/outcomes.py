@@ -34,7 +34,7 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     `repeatable`: approvals are missing, and the same call can pass after them. `late`: the request's time is over.
     """
     history, own_decision = request.history, request.row.decision
-    peers = _peers(request, holders)
+    peers = peer_outcomes(request, holders)
     facts = [f"{settings.VERTEX_NAME} {_DID['approval']} (decision {own_decision})"] if own_decision else []
     facts += map(_sentence, peers)
     if holders.unnamed and history.signers(holders.roster(request.row.signers), after_approvals=True) is None:
@@ -57,7 +57,12 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     return error
 
 
-def _peers(request: Request, holders: Holders) -> list[dict[str, str]]:
+def cancelled(request: Request) -> ApiError:
+    """Return the error of a cancelled request. It keeps the Idempotency-Key, so that a repetition signs nothing."""
+    return request.own_error(ApiError("executor_result", f"cancelled by {request.history.cancelled_by}"))
+
+
+def peer_outcomes(request: Request, holders: Holders) -> list[dict[str, str]]:
     """Return the outcome of each peer that holds a party of the key, or that has not answered whether it does."""
     history, allowed, found = request.history, request.row.signers, []
     for name in sorted(holders.names):

@@ -19,7 +19,7 @@ from peers.signing import queries
 from peers.signing.bodies import MAX_BODIES, body_of, size_of
 from peers.signing.history import Conduct, Roster, Step
 from peers.signing.holders import Holders
-from peers.signing.outcomes import no_signature
+from peers.signing.outcomes import cancelled, no_signature
 from peers.signing.requests import Changes, Request, after_commit, changing
 from vertex.celery import app
 
@@ -89,6 +89,9 @@ class _Plan:
     def _next_step(self, request: Request) -> tuple[Step, list[str]]:
         """Return the step for which a request needs peers. If it needs none, end it or let it wait."""
         row, history = request.row, request.history
+        if history.cancelled_by:
+            self._changes.end(request, cancelled(request))
+            return Step.NONE, []
         roster = self._holders.roster(row.signers)
         if row.attempt is not None and not self._close_question(request, roster):
             return history.step, []

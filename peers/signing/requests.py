@@ -1,6 +1,6 @@
-"""The open requests of an initiator. A transaction changes those of one share, under that share's lock.
+"""The open requests of an initiator. A transaction changes them under the locks of their shares.
 
-Locks are taken in this order: session, the share's requests, operations, the peers' counts, and the event log.
+Locks are taken in this order: session, the shares' requests, operations, the peers' counts, and the event log.
 """
 
 from collections import Counter, defaultdict
@@ -114,10 +114,11 @@ def after_commit(work: Callable[[], object]) -> None:
 
 
 @contextmanager
-def changing(share_id: UUID) -> Iterator[Changes]:
-    """Lock a share's requests, in the caller's transaction or a new one. Store the changes at the block's end."""
+def changing(*share_ids: UUID) -> Iterator[Changes]:
+    """Lock these shares' requests, in the caller's transaction or a new one. Store the changes at the block's end."""
     with transaction.atomic(savepoint=False), audit.recorded_last():
-        queries.lock_requests_later(share_id)
+        for share_id in sorted(share_ids):
+            queries.lock_requests_later(share_id)
         changes = Changes()
         yield changes
         changes.store()

@@ -162,7 +162,7 @@ def test_wait_prints_how_to_resume_and_then_the_signature(run: Any, monkeypatch:
     ran = run(cluster, *SIGN, "--wait", "2h")
     [(prefer, key)] = {(each.headers["Prefer"], each.headers["Idempotency-Key"]) for each in posts(cluster)}
     assert (ran.exit_code, ran.stdout, prefer) == (0, PRINTED, "respond-async, wait=7200")
-    assert ran.stderr.endswith(f"repeat the command with --idempotency-key {key}\n")
+    assert ran.stderr.endswith(f"with --idempotency-key {key}\nto cancel the call: vertex-client cancel O\n")
 
 
 def test_wait_that_ends_without_an_outcome_warns_of_a_later_signature(run: Any) -> None:
@@ -176,6 +176,8 @@ EXAMPLE = {"api_key": "the-owner", "ecdsa": PUBLIC, "ed25519": "22" * 32, "bip34
 EXAMPLES = {
     "by its scheme": (["example:ed25519"], "/ed25519/sign"),
     "by its public key": (["33" * 32, "--through", "a"], "/bip340/sign"),
+    "an unknown key": (["03"], "example keys: example:ecdsa, example:ed25519"),
+    "an unknown key through one vertex": (["03", "--through", "a"], "example keys: example:ecdsa"),
     "without a scheme": (["example"], "example:ecdsa, example:ed25519"),
     "through another vertex": (["example:ed25519", "--through", "b"], "use --through a"),
 }
@@ -188,7 +190,7 @@ def test_example_key_of_a_cluster_signs_as_its_owner(
     (tmp_path / "cluster.json").write_text(json.dumps({"vertices": [{"url": "https://a"}], "example": EXAMPLE}))
     owner = Memory([ok({"signature": "ab"})])
     monkeypatch.setattr(config, "Vertex", lambda *given: Vertex(*given, transport=httpx.MockTransport(owner)))
-    ran = run(Cluster(a={}, b={}), "--cluster", str(tmp_path), "sign", "--message", "m", *words)
+    ran = run(Cluster(a=vertex(), b=vertex()), "--cluster", str(tmp_path), "sign", "--message", "m", *words)
     sent = [(request.url.path, request.headers["Authorization"]) for request in owner.requests]
     if expected.startswith("/"):
         assert (ran.stdout, sent) == ("signature ab\n", [(expected, "the-owner")])

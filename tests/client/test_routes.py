@@ -43,6 +43,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     ),
     "delete_key_share": (Vertex.delete_key_share("ecdsa", "K"), "DELETE /ecdsa/delete-key-share/K", None),
     "operation": (Vertex.operation("O"), "GET /operations/O", None),
+    "cancel_operation": (Vertex.cancel_operation("O", reason="r"), "POST /operations/O/cancel", {"reason": "r"}),
     "operations": (Vertex.operations(), "GET /operations", None),
     "sign": (
         Vertex.sign("ecdsa", TO_SIGN),
@@ -387,4 +388,5 @@ def test_admin_routes_are_called_with_the_admin_token() -> None:
     }
     ours = {normal(line): call.as_admin for call, line, _ in TABLE.values()}
     assert "POST /keys/{}/lift-bans" in demanded
-    assert {line for line in demanded & ours.keys() if not ours[line]} == set()
+    for_users_too = {"POST /operations/{}/cancel"}
+    assert {line for line in demanded & ours.keys() if not ours[line]} == for_users_too

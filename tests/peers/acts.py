@@ -12,9 +12,11 @@ from peers.models import Activity, Peer
 from peers.models.peers import UNFINISHED_ALARM
 from peers.services.accepting import peer_accept
 from peers.services.suspending import peer_remove, peer_resume, peer_suspend
+from peers.signing.cancelling import operation_cancel
 from peers.signing.unfinished import count_unsigned
 from tests.peers.made import new_keys, new_own_card, new_peer
-from tests.reshare.full_disk import Act
+from tests.peers.waiting import new_key, waiting_call
+from tests.reshare.full_disk import Act, new_user
 
 
 def _by_one(service: Callable[..., object], **arguments: Any) -> Act:
@@ -35,11 +37,17 @@ def _left_unfinished() -> Act:
     return transaction.atomic(lambda: count_unsigned("beta", 1, is_abandoned=True))  # as in `session_fail`
 
 
+def _cancelled() -> Act:
+    operation = waiting_call(new_key(new_user()))
+    return lambda: operation_cancel(operation, actor="admin")
+
+
 PEER_CHANGES: dict[str, Callable[[], Act]] = {
     "peer.accepted": lambda: _by_one(peer_accept, card=new_keys().card("beta"), replace=True),
     "peer.suspended": lambda: _by_one(peer_suspend),
     "peer.resumed": lambda: _by_one(peer_resume),
     "peer.removed": lambda: _by_one(peer_remove),
+    "operation.cancelled": _cancelled,
     "letter.refused": _letter_refused,
     "peer.unfinished": _left_unfinished,
 }

@@ -117,6 +117,25 @@ def test_deadline_ends_the_call_and_its_decisions(cluster: Companies, wallet: Wa
         cluster.until_decision_is(name, body, "void")
 
 
+def test_cancelled_call_ends_its_decisions_and_cannot_be_approved(cluster: Companies, wallet: Wallet) -> None:
+    wallet.set_rule("ab", "operator_approval")
+    call = wallet.begin(body := wallet.body(signers=["b"]))
+    cluster.until_waiting(call, "b")
+    decisions = {name: cluster.until_decision_is(name, body, "proposed") for name in "ab"}
+    waiting = call.operation
+    assert waiting["decision_id"] == decisions["a"]
+    assert {"name": "b", "outcome": "approval", "decision_id": decisions["b"]} in [
+        {field: text for field, text in peer.items() if field != "err_type"} for peer in waiting["peers"]
+    ]
+    answer = wallet["a"].user.ok(f"POST /operations/{call.id}/cancel", {})
+    error = {"err_type": "executor_result", "err_msg": f"cancelled by user:{wallet['a'].user_id}"}
+    assert (answer["state"], answer["error"]) == ("failed", error)
+    for name, decision in decisions.items():
+        cluster.until_decision_is(name, body, "void")
+        assert cluster.admins[name].call(f"POST /decisions/{decision}/approve", {}).status == 400
+    assert (call.operation, wallet.released(body)) == (answer, "")
+
+
 def test_decision_stays_while_an_equal_call_waits_for_it(
     cluster: Companies, wallet: Wallet, set_clocks: SetClocks
 ) -> None:

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
 
-from vertex_client.answers.common import Problem
+from vertex_client.answers.common import PeerOutcome, Problem
 
 
 @dataclass(frozen=True)
@@ -158,7 +158,10 @@ class Begun:
 
 @dataclass(frozen=True)
 class Operation:
-    """A call that runs a protocol. `state` is `pending`, `done` (with a `result`) or `failed` (with an `error`)."""
+    """A call that runs a protocol. `state` is `pending`, `done` (with a `result`) or `failed` (with an `error`).
+
+    A pending signature without a room waits for its `peers`, and for this vertex's `decision_id`. Lists have neither.
+    """
 
     operation_id: str
     action: str
@@ -168,3 +171,6 @@ class Operation:
     error: Problem | None
     created_at: datetime
     finished_at: datetime | None
+    deadline: datetime | None = None
+    decision_id: str | None = None
+    peers: tuple[PeerOutcome, ...] = ()

@@ -11,6 +11,7 @@ from typing import Annotated
 import typer
 
 from vertex_client.cli import keys, peers, reshares, signing
+from vertex_client.cli.cancelling import cancel
 from vertex_client.cli.importing import import_key
 from vertex_client.cli.session import NameLists, session_of
 from vertex_client.cli.users import users_create
@@ -30,6 +31,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     keys.keygen,
     keys.rename,
     signing.sign,
+    cancel,
     reshares.refresh,
     reshares.reshare,
     reshares.move,

@@ -80,16 +80,23 @@ def error_console() -> Console:
     return Console(stderr=True, soft_wrap=True, highlight=False, markup=False, emoji=False)
 
 
-def print_failure(error: VertexError, steps: Sequence[str], as_json: bool) -> None:
+def print_failure(
+    error: VertexError,
+    steps: Sequence[str],
+    as_json: bool,
+    *,
+    peer_steps: Mapping[str, str] = PEER_STEPS,
+    operation_id: str | None = None,
+) -> None:
     """Print the failure of a call to one vertex: the error, each peer with advice, and the next steps."""
     console = error_console()
     if as_json:
-        data = failure_data(error) | without_none(idempotency_key=error.idempotency_key)
+        data = failure_data(error) | without_none(idempotency_key=error.idempotency_key, operation_id=operation_id)
         console.print(json.dumps({"failures": {"": data}}))
         return
     console.print(printable(str(error)))
     for peer in error.peers:
-        step = PEER_STEPS.get(peer.outcome)
+        step = peer_steps.get(peer.outcome)
         console.print(printable(f"  {peer}: {step}" if step else f"  {peer}"))
     for step in steps:
         console.print(printable(f"→ {step}"))

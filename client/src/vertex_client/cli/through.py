@@ -4,20 +4,20 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, cast
 
 import typer
 
 from vertex_client import arguments
 from vertex_client.answers import SCHEMES, Scheme, Signature
-from vertex_client.calls import Call, new_idempotency_key
-from vertex_client.cli.failures import FAILED, NEXT_STEPS, TIMEOUT, error_console, print_failure
+from vertex_client.calls import new_idempotency_key
+from vertex_client.cli.failures import FAILED, NEXT_STEPS, PEER_STEPS, TIMEOUT, error_console, print_failure
 from vertex_client.cli.session import SHORTEST_KEY, Session, one_of, one_vertex
 from vertex_client.config import example_of
 from vertex_client.errors import BadAnswer, StillPending, Unreachable, VertexError
 from vertex_client.quorum import Quorum
-from vertex_client.quorum.finding import current_generations, only_import
+from vertex_client.quorum.finding import NoSuchKey, current_generations, only_import
 from vertex_client.quorum.keys import group_by_generation
 from vertex_client.routes.signing import ToSign
 from vertex_client.vertex import Vertex
@@ -27,6 +27,8 @@ KEY_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 WHOLE_KEY = re.compile(r"(0[23])?[0-9a-f]{64}")
 QUIET_WAIT = 3.0  # seconds after which the command prints that it waits
 INTERRUPTED = 130  # the exit code of shells for Ctrl-C
+STEPS_AFTER_WAIT = PEER_STEPS | {"approval": "the call has ended, so this decision is withdrawn"}
+EXAMPLES = ", ".join(f"example:{each}" for each in SCHEMES)
 
 
 @dataclass(frozen=True)
@@ -36,6 +38,7 @@ class ChosenKey:
     vertex: Vertex
     scheme: Scheme
     key_id: str
+    at: str | None = None  # the name of the vertex, if the configuration has several
 
 
 @contextmanager
@@ -50,11 +53,12 @@ def chosen_key(
         if by is not None:
             raise ValueError("--by calls several vertices, but this signature goes through one: use --signer PEER")
         if example is None:
-            yield _find(quorum.vertices[one_vertex(quorum, "--through", through)], typed)
+            name = one_vertex(quorum, "--through", through)
+            yield replace(_find(quorum.vertices[name], typed), at=name if len(quorum.vertices) > 1 else None)
             return
         if through is not None and one_vertex(quorum, "--through", through) != (first := next(iter(quorum.vertices))):
             raise ValueError(f"the owner of the example keys has an API key only at {first}: use --through {first}")
-        yield example
+        yield replace(example, at=next(iter(quorum.vertices)))
 
 
 @contextmanager
@@ -70,13 +74,16 @@ def _example(session: Session, typed: str) -> Iterator[ChosenKey | None]:
     with found[0] as vertex:
         public_keys = found[1]
         if word == "example" and not scheme:
-            raise ValueError(f"name one of the example keys: {', '.join(f'example:{each}' for each in SCHEMES)}")
+            raise ValueError(f"name one of the example keys: {EXAMPLES}")
         if word == "example":
             typed = public_keys[cast("Scheme", one_of("scheme", scheme, SCHEMES))]
         # Fewer digits could be meant for a key of the client's own user.
         digits = arguments.digits(typed)
         named = [each for each in SCHEMES if len(digits) >= SHORTEST_KEY and public_keys[each].startswith(digits)]
-        yield ChosenKey(vertex, named[0], public_keys[named[0]]) if named else None
+        try:
+            yield ChosenKey(vertex, named[0], public_keys[named[0]]) if named else None
+        except NoSuchKey as error:
+            raise NoSuchKey(f"{error}. This cluster also has example keys: {EXAMPLES}") from None
 
 
 def _find(vertex: Vertex, typed: str) -> ChosenKey:
@@ -118,37 +125,61 @@ def sign(
     call = Vertex.sign(key.scheme, request, idempotency_key=name)
     resume = f"repeat the command with --idempotency-key {shlex.quote(name)}"
     unknown = f"the vertex may have signed, or may still sign: {resume}, and sign nothing in its place"
+    operation_id = None
     try:
-        return key.vertex.send(call) if wait is None else _wait(session, key.vertex, call, wait, resume)
+        if wait is None:
+            return key.vertex.send(call)
+        # The first wait is only for the operation's id, which the advice after Ctrl-C needs.
+        for timeout in (0,) if session.json else (0, QUIET_WAIT):
+            try:
+                return key.vertex.wait_for(call, seconds=wait, timeout=timeout)
+            except StillPending as begun:
+                operation_id = begun.operation_id
+        if not session.json:
+            waits = f"operation {operation_id} waits for approvals or peers, also if you end this command"
+            for line in (f"{waits}. To wait again, {resume}", *_cancelling(session, key, operation_id)):
+                error_console().print(line)
+        return key.vertex.wait_for(call, seconds=wait)
     except VertexError as error:
-        is_lost = isinstance(error, Unreachable | BadAnswer) or error.status >= 500
-        steps = [unknown] if is_lost and not error.digests and not error.peers else _steps(error, idempotency_key)
-        print_failure(error, steps, session.json)
+        if (isinstance(error, Unreachable | BadAnswer) or error.status >= 500) and not (error.digests or error.peers):
+            steps = [unknown, *_cancelling(session, key, operation_id)]
+        else:
+            steps = _steps(error, idempotency_key, waited=wait is not None)
+        print_failure(error, steps, session.json, peer_steps=PEER_STEPS if wait is None else STEPS_AFTER_WAIT)
         raise typer.Exit(FAILED) from error
     except (StillPending, KeyboardInterrupt) as stopped:
         is_pending = isinstance(stopped, StillPending)
         pending = VertexError("pending", str(stopped) or "the command was interrupted")
         pending.idempotency_key = name
-        print_failure(pending, [unknown], session.json)
+        steps = [*_cancelling(session, key, operation_id), unknown]
+        print_failure(pending, steps, session.json, operation_id=operation_id)
         raise typer.Exit(TIMEOUT if is_pending else INTERRUPTED) from stopped
 
 
-def _wait(session: Session, vertex: Vertex, call: Call[Signature], seconds: float, resume: str) -> Signature:
-    if not session.json:
-        try:
-            return vertex.wait_for(call, seconds=seconds, timeout=QUIET_WAIT)
-        except StillPending as pending:
-            waits = f"operation {pending.operation_id} waits for approvals or peers, also if you end this command"
-            error_console().print(f"{waits}. To wait again, {resume}")
-    return vertex.wait_for(call, seconds=seconds)
+def _cancelling(session: Session, key: ChosenKey, operation_id: str | None) -> list[str]:
+    """Return the advice with the command that cancels an operation, or no advice if its id is unknown."""
+    if operation_id is None:
+        return []
+    options = {"--config": session.config, "--cluster": session.cluster}
+    words = [word for option, path in options.items() if path is not None for word in (option, str(path))]
+    words += ["cancel", operation_id, *(() if key.at is None else ("--at", key.at))]
+    return [arguments.printable(f"to cancel the call: vertex-client {shlex.join(words)}")]
 
 
-def _steps(error: VertexError, idempotency_key: str | None) -> list[str]:
-    """Return what to do after the vertex has refused a signature, or has found no quorum for it."""
+def _steps(error: VertexError, idempotency_key: str | None, *, waited: bool) -> list[str]:
+    """Return what to do after the vertex has refused a signature, or has found no quorum for it.
+
+    If the call has `waited`, its end has withdrawn its decisions, so no operator can approve them.
+    """
     again = "repeat the command" + ("" if idempotency_key is None else " with a new --idempotency-key")
     if error.err_type == "may_be_signed":
         return [f"a peer may have the signature: {again}, for exactly this message, and sign nothing in its place"]
-    if error.decision_id or any(peer.outcome == "approval" for peer in error.peers):
+    if error.err_msg.startswith("cancelled by"):
+        return [f"nothing was signed: if you still want the signature, {again}"]
+    needs_approval = error.decision_id or any(peer.outcome == "approval" for peer in error.peers)
+    if waited and needs_approval and "signed in time" in error.err_msg:
+        return ["nothing was signed: repeat the command with a longer --wait and a new --idempotency-key"]
+    if needs_approval and not waited:
         own = [f"this vertex's operators must approve decision {error.decision_id}"] if error.decision_id else []
         return [*own, f"{again} after the approvals, or with --wait 2h to wait for them"]
     if error.err_type in ("executor_result", "policy_validation_failed"):

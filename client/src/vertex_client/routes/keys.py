@@ -98,6 +98,12 @@ class KeyRoutes:
         return Call("GET", path("operations", operation_id), read(Operation), idempotent=True)
 
     @Route
+    def cancel_operation(self, operation_id: str, *, reason: str | None = None) -> Call[Operation]:
+        """Cancel a signature without a room. If the answer is still `pending`, it may be signed within seconds."""
+        body = without_none(reason=reason)
+        return Call("POST", path("operations", operation_id, "cancel"), read(Operation), body, idempotent=True)
+
+    @Route
     def operations(self, *, limit: int | None = None, after: str | None = None) -> Call[Page[Operation]]:
         """List the caller's calls that run a protocol. Admins see all."""
         query = without_none(limit=limit, after=after)

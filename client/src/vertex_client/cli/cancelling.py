@@ -1,0 +1,68 @@
+"""The command `cancel`, for a signature through one vertex that still waits."""
+
+from dataclasses import replace
+from typing import Annotated
+
+import typer
+
+from vertex_client import arguments
+from vertex_client.answers import Operation
+from vertex_client.calls import Call
+from vertex_client.cli.failures import FAILED, TIMEOUT, print_failure
+from vertex_client.cli.session import Reason, Session, one_vertex
+from vertex_client.cli.show import as_json
+from vertex_client.config import example_of
+from vertex_client.errors import VertexError
+from vertex_client.vertex import Vertex
+
+
+def cancel(
+    context: typer.Context,
+    operation: Annotated[str, typer.Argument(help="The operation's id, which `sign --wait` prints")],
+    at: Annotated[str | None, typer.Option(help="The vertex that has the call, if there are several")] = None,
+    admin: Annotated[bool, typer.Option("--admin", help="Use the admin token, for a call of any user")] = False,
+    reason: Reason = None,
+) -> None:
+    """Cancel a signature through one vertex. Exit with 1 if it is signed already, and with 4 if it may still be."""
+    session: Session = context.obj
+    with session.quorum() as quorum:
+        if not (operation_id := arguments.digits(operation)):
+            raise ValueError("the operation's id is empty: `sign --wait` prints it")
+        call = replace(Vertex.cancel_operation(operation_id, reason=reason), as_admin=admin)
+        try:
+            answer = _send(session, quorum.vertices[one_vertex(quorum, "--at", at)], call)
+        except VertexError as error:
+            if error.err_type != "not_found":
+                raise
+            print_failure(error, ["check the id and the vertex. Another user's call needs --admin"], session.json)
+            raise typer.Exit(FAILED) from error
+        text, code = _outcome(answer)
+        session.line(as_json(answer) if session.json else arguments.printable(text))
+    raise typer.Exit(code)
+
+
+def _send(session: Session, vertex: Vertex, call: Call[Operation]) -> Operation:
+    """Send the call. In a test cluster, the operation may belong to the owner of the example keys."""
+    try:
+        return vertex.send(call)
+    except VertexError as error:
+        if error.err_type != "not_found" or session.cluster is None or not (example := example_of(session.cluster)):
+            raise
+    with example[0] as owner:
+        return owner.send(call)
+
+
+def _outcome(operation: Operation) -> tuple[str, int]:
+    """Return the line and the exit code for an operation. The code is 0 only if nothing was or will be signed."""
+    if operation.error is not None:
+        error = operation.error
+        return f"the call has ended: {error.err_msg}", FAILED if error.err_type == "may_be_signed" else 0
+    if operation.finished_at is None:
+        return "the call is being signed, which may succeed within seconds: repeat the command to see its end", TIMEOUT
+    if not operation.action.endswith("batch-sign"):
+        return "the call has succeeded already, so nothing was cancelled", FAILED
+    if operation.result is None:
+        return "the batch has ended, and only its user can see which requests were signed", FAILED
+    signed = sum("Error" not in each or each["Error"]["err_type"] == "may_be_signed" for each in operation.result)
+    text = f"the batch has ended: {signed} of its {len(operation.result)} requests are or may be signed"
+    return text, FAILED if signed else 0
