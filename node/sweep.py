@@ -9,7 +9,6 @@ from keys.receipts.audit_heads import compare_heads
 from keys.sessions.sweep import sweep as sweep_sessions
 from keys.webhooks import sending as webhooks
 from node import queries
-from node.safely import call_safely
 from peers.sweep import sweep as sweep_peers
 from reshare.orders import wake
 from reshare.services import clean_up, restore_backup
@@ -31,12 +30,12 @@ def sweep_once() -> None:
         if complete:
             worker_calls.requeue_lost_calls()
         sweep_sessions()
-    call_safely(sweep_peers)
     host_changes.schedule_rules_check()
     webhooks.schedule_due_deliveries()
     compare_heads()
     if complete:
         wake.sweep()
+    sweep_peers()
 
 
 def clean_once() -> bool:

@@ -28,7 +28,7 @@ from keys.models import (
 )
 from keys.services.party_lists import PartyList, digits_of
 from keys.services.users import user_create
-from keys.sessions.rooms import RoomRefused, refused_error
+from keys.sessions.rooms import PartyRefused, refused_error
 from keys.sessions.services import session_fail
 from keys.shares import bans
 from keys.webhooks.events import announce
@@ -185,7 +185,7 @@ def test_failed_session_stores_its_error(key: KeyShare, monkeypatch: pytest.Monk
     session.refresh_from_db()
     event = Event.objects.get(action="sign.failed")
     assert session.error == Operation.objects.get().result == {"err_type": "executor_result", "err_msg": expected}
-    assert (event.data["message"], str(error), type(error)) == (expected, expected, RoomRefused)
+    assert (event.data["message"], str(error), type(error)) == (expected, expected, PartyRefused)
     assert event.data.get("party_names") == ({BETA: "beta"} if readable else None)
 
 

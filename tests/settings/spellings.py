@@ -42,6 +42,7 @@ SPELLINGS = {
     | {"2097152": 2 << 20, "2MiB": 2 << 20, "2 MiB": 2 << 20, "2MB": 2_000_000, "1.5kib": 1_536, "1 GiB": 1 << 30}
     | each(("0", "2M", "2k", "2000.5", "2min", "9999GiB"), NO),
     "Duration": _TIMES | {"0.5": 0.5, ".5": 0.5, "0.500": 0.5, "500ms": 0.5, "1.5": 1.5},
+    "peer_timeout": _NO_NUMBERS | {"3": 3, "10s": 10, "500ms": 0.5} | each(("0", "11", "1min", "10001ms"), NO),
     "Seconds": _TIMES | each(("0.5", "500ms", "1.5"), NO),
     "rate": each(("100/min", "100/minute", "100/m", "100 / Min", "100 per minute"), Rate(100, 60))
     | {"5/s": Rate(5, 1), "5/h": Rate(5, 3_600), "5/day": Rate(5, 86_400), "off": None}

@@ -63,7 +63,7 @@ def is_meant(name, text, value):
             return text.isascii() and int(text) == value
         case "Size":
             return amount(text, BYTES) == value > 0
-        case "Duration":
+        case "Duration" | "peer_timeout":
             return float(amount(text, SECONDS)) == value > 0
         case "Seconds":
             return amount(text, SECONDS) == value > 0
