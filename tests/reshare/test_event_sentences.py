@@ -16,8 +16,8 @@ from tests.reshare.full_disk import WORKER_EVENTS, FullDisk
 from tests.reshare.test_events_fail import CALLS, TESTED_ELSEWHERE, isolated
 
 __all__ = ["isolated"]
-# Events whose sentences may contain an id instead of a name. API keys have no names, nor have shares that are not in
-# the database. The other events are about a key that these tests don't create.
+# Events whose sentences may contain an id instead of a name. API keys, calls and shares that are not in the
+# database have no names. The other events are about a key that these tests don't create.
 WITHOUT_NAME = {
     "api_key.revoked",
     "decision.passkey_refused",
@@ -25,6 +25,7 @@ WITHOUT_NAME = {
     "decision.proposed",
     "deletion.confirmed",
     "deletion.rejected",
+    "operation.cancelled",
     "share.not_restored",
 }
 SESSIONS = ("keygen", "import", "sign", "export", "reshare")

@@ -167,7 +167,8 @@ def test_revoked_api_key_ends_its_call(cluster: Companies, wallet: Wallet) -> No
 
 def test_each_caller_has_at_most_100_open_decisions(cluster: Companies, wallet: Wallet) -> None:
     wallet.set_rule("b", "operator_approval")
-    errors = wallet.batch([wallet.body() for _ in range(102)], signers=["b"])
+    # Small batches, because b counts as silent if a loaded machine needs too long for one letter's decisions.
+    errors = [error for _ in range(17) for error in wallet.batch([wallet.body() for _ in range(6)], signers=["b"])]
     assert sorted(outcomes(error)["b"] for error in errors if error) == ["approval"] * 100 + ["refused"] * 2
     assert outcomes(wallet.refusal(wallet.body(signers=["b"]), at="c"))["b"] == "approval"
     assert "decision_id" in wallet.refusal(wallet.body(), at="b")
