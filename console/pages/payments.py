@@ -1,41 +1,20 @@
 """Ethereum transactions in words, for the approver of a payment and for a key's page. No address is shortened."""
 
-from collections.abc import Collection, Iterator, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from coincurve import PublicKey
 from django.template.defaultfilters import pluralize
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from console.toolkit.chains import CHAINS, ETHEREUM, amount, chain_name
 from console.toolkit.labels import whole
 from console.toolkit.summaries import Summary
 from keys.message_digest import digest_of
 from keys.policies.payments import payment_of, transaction_in
 from transactions.ethereum import Transaction, checksum_address
 
-
-class Chain(NamedTuple):
-    """A chain whose coin is known. The coin has 10^18 wei. A `rollup` may charge for data beside the fee for gas."""
-
-    name: str
-    coin: str
-    rollup: bool = False
-
-
-ETHEREUM = 1
-CHAINS = {
-    ETHEREUM: Chain("Ethereum", "ETH"),
-    10: Chain("OP Mainnet", "ETH", rollup=True),
-    56: Chain("BNB Smart Chain", "BNB"),
-    100: Chain("Gnosis", "xDAI"),
-    137: Chain("Polygon", "POL"),
-    8453: Chain("Base", "ETH", rollup=True),
-    42161: Chain("Arbitrum One", "ETH"),
-    43114: Chain("Avalanche C-Chain", "AVAX"),
-    11155111: Chain("the test network Sepolia", "test ETH"),
-}
-_UNKNOWN_COIN = "× 10¹⁸ wei"
 # The calls of ERC-20 that move tokens, by selector: the number of addresses before the amount, and the meaning.
 _TOKEN_CALLS = {
     "a9059cbb": (1, "sends {amount} of its smallest units to {0}"),
@@ -50,19 +29,11 @@ def address_of(public_key: bytes) -> str:
     return checksum_address(digest_of(PublicKey(public_key).format(compressed=False)[1:], "keccak256")[-_ADDRESS:])
 
 
-def amount(wei: int, chains: Collection[int | None]) -> str:
-    """Return an exact amount as text. It names a coin only if all these chains are known to have that coin."""
-    coins = {CHAINS[chain].coin if chain in CHAINS else _UNKNOWN_COIN for chain in chains}
-    units, rest = divmod(wei, 10**18)
-    number = f"{units}.{rest:018d}".rstrip("0").rstrip(".")
-    return f"{number} {coins.pop() if len(coins) == 1 else _UNKNOWN_COIN}"
-
-
 def heading(payment: Mapping[str, Any]) -> SafeString:
     """Return the sentence for a result of `payment_of`. It names each chain except Ethereum."""
     chain = int(payment["chain"]) if payment["chain"] is not None else None
     value, size = amount(int(payment["value"]), [chain]), payment["bytes_of_data"]
-    data, where = f"{size} byte{pluralize(size)}", "" if chain == ETHEREUM else f" on {_chain_name(chain)}"
+    data, where = f"{size} byte{pluralize(size)}", "" if chain == ETHEREUM else f" on {chain_name(chain)}"
     if payment["to"] is None:
         return format_html("Create a contract with {} and {} of code{}", value, data, where)
     to = _address(bytes.fromhex(payment["to"]))
@@ -92,7 +63,7 @@ def payment_summary(statement: Mapping[str, Any]) -> Summary | None:
     facts: list[tuple[str, SafeString | str]] = [
         ("recipient", _address(transaction.to) if transaction.to is not None else "none: this creates a contract"),
         ("amount", _with_wei(transaction.value, chain)),
-        ("chain", _chain_name(chain)),
+        ("chain", chain_name(chain)),
         ("highest fee", _with_wei(transaction.max_fee, chain) + extra),
         ("data", whole(f"0x{transaction.data.hex()}") if transaction.data else "none"),
     ]
@@ -125,12 +96,6 @@ def _token_call(data: bytes) -> SafeString | None:
 
 def _address(address: bytes) -> SafeString:
     return whole(checksum_address(address))
-
-
-def _chain_name(chain: int | None) -> str:
-    if chain is None:
-        return "any chain"
-    return f"{CHAINS[chain].name} (chain {chain})" if chain in CHAINS else f"chain {chain}"
 
 
 def _with_wei(wei: int, chain: int | None) -> str:

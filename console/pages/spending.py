@@ -7,7 +7,8 @@ from django.utils.safestring import SafeString
 
 from audit.models import Decision, Event
 from audit.names import uuids_in
-from console.pages.payments import ETHEREUM, address_of, amount, heading, transaction_of
+from console.pages.payments import address_of, heading, transaction_of
+from console.toolkit.chains import ETHEREUM, amount
 from keys.message_digest import digest_of
 from keys.models import KeyShare, ProtocolSession, Scheme
 from keys.policies.payments import payment_of

@@ -1,0 +1,165 @@
+"""The sentences for each kind of rule. They state what `keys.policies.builtin` and `keys.policies.external` enforce."""
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Self
+
+from console.toolkit.chains import ETHEREUM, amount, chain_name
+from keys.models import Rule
+from keys.policies.request import ACTIONS
+from keys.policies.windows import WEEKDAYS
+from transactions.ethereum import checksum_address
+
+Parameters = Mapping[str, Any]
+NOUNS = {
+    "sign": ("signature", "signatures"),
+    "reshare": ("reshare", "reshares"),
+    "refresh": ("refresh", "refreshes"),
+    "export": ("export", "exports"),
+    "backup": ("backup", "backups"),
+    "delete": ("deletion", "deletions"),
+}
+UNITS = {"day": 86_400, "hour": 3_600, "minute": 60, "second": 1}
+_NAMED_CHAINS = 4  # more chains than these become a list
+
+
+class Listing(str):
+    """A sentence that ends with a list of values. A page can show its `lead`, and fold its `values` away."""
+
+    __slots__ = ("lead", "values")
+    lead: str
+    values: tuple[str, ...]
+
+    def __new__(cls, lead: str, values: Iterable[str] = ()) -> Self:
+        listed = tuple(values)
+        sentence = super().__new__(cls, f"{lead} {', '.join(listed)}" if listed else lead)
+        sentence.lead, sentence.values = lead, listed
+        return sentence
+
+
+def joined(words: Sequence[str], last: str = "and") -> str:
+    """Return words as in "a, b and c"."""
+    return f"{', '.join(words[:-1])} {last} {words[-1]}" if len(words) > 1 else "".join(words)
+
+
+def actions_text(actions: Collection[str], last: str = "and", *, plural: bool = True) -> str:
+    """Return actions as nouns, such as "signatures and exports"."""
+    return joined([NOUNS[action][plural] for action in ACTIONS if action in actions], last)
+
+
+def _listing(lead: str, one: str, many: str, values: Iterable[str]) -> Listing:
+    listed = list(dict.fromkeys(values))
+    return Listing(f"{lead} {one if len(listed) == 1 else many.format(f'{len(listed):,}')}:", listed)
+
+
+def _allowed_actions(parameters: Parameters) -> Iterator[str]:
+    if refused := set(ACTIONS) - set(parameters["actions"]):
+        yield f"Only {actions_text(parameters['actions'])} are allowed. It refuses {actions_text(refused)}."
+    else:
+        yield "All actions are allowed, so this rule refuses nothing."
+
+
+def _hash_algorithms(parameters: Parameters) -> Iterator[str]:
+    algorithms = list(dict.fromkeys(parameters["algorithms"]))
+    yield f"ECDSA signatures must use the hash algorithm {joined(algorithms, 'or')}. Other schemes pass."
+    if "none" in algorithms:
+        yield "With none, the caller sends a hash that it has made in any way."
+
+
+def _message_prefix(parameters: Parameters) -> Iterator[str]:
+    prefixes = (f"0x{prefix}" for prefix in parameters["prefixes"])
+    yield _listing("A message is signed only if it begins with", "these bytes", "one of these {} prefixes", prefixes)
+    yield "A request that has only the message's hash is refused."
+
+
+def _ethereum(parameters: Parameters) -> Iterator[str]:
+    chains = list(dict.fromkeys(parameters["chain_ids"]))
+    names, only = list(map(chain_name, chains)), "Only Ethereum transactions (EIP-1559 or EIP-155) are signed, and only"
+    if len(chains) <= _NAMED_CHAINS:
+        yield f"{only} for {joined(names, 'or')}."
+    else:
+        yield Listing(f"{only} for these {len(chains):,} chains:", names)
+    if "recipients" not in parameters:
+        yield "They may go to any address."
+    elif parameters["recipients"]:
+        addresses = (checksum_address(bytes.fromhex(each)) for each in parameters["recipients"])
+        yield _listing("They may go only to", "this address", "these {} addresses", addresses)
+    else:
+        yield "They may go to no address."
+    yield from _limits(parameters, chains)
+    if parameters["calldata"]:
+        yield "They may carry any data, so they can call contracts and move tokens in any amount."
+    else:
+        yield "A transaction to an address must carry no data."
+    if parameters["contract_creation"]:
+        yield "They may create contracts, with any code."
+    else:
+        yield "They must not create a contract."
+
+
+def _limits(parameters: Parameters, chains: Sequence[int]) -> Iterator[str]:
+    once, daily, fee = (
+        amount(int(parameters[name]), chains) if name in parameters else None
+        for name in ("max_value", "max_value_per_day", "max_fee")
+    )
+    if once is not None:
+        yield f"One transaction may send at most {once}, including its highest fee."
+    if daily is not None:
+        together = ", on these chains together" if len(chains) > 1 else ""
+        limit = f"Each key may send at most {daily} a day (UTC){together}, including the highest fees."
+        yield f"{limit} A vertex counts only what it signs."
+    if once is None and daily is None:
+        yield "This rule doesn't limit the amount."
+    if fee is not None:
+        yield f"The highest fee of one transaction may be at most {fee}."
+
+
+def _time_window(parameters: Parameters) -> Iterator[str]:
+    days = [day.capitalize() for day in WEEKDAYS if day in parameters["weekdays"]]
+    begin, end = parameters["begin"], parameters["end"]
+    actions = actions_text(parameters.get("actions", ACTIONS)).capitalize()
+    on = "every day" if len(days) == len(WEEKDAYS) else f"on {joined(days)}"
+    if (begin, end) == ("00:00", "24:00"):
+        when = f"{on}, at any time" if len(days) == len(WEEKDAYS) else f"only {on}"
+    else:
+        when = f"only from {begin} {on} until {end}{' on the next day' if end < begin else ''}"
+    yield f"{actions} are allowed {when} (time zone {parameters['timezone']})."
+
+
+def _rate(parameters: Parameters) -> Iterator[str]:
+    calls, seconds, actions = parameters["calls"], parameters["seconds"], set(parameters.get("actions", ACTIONS))
+    unit, length = next((unit, length) for unit, length in UNITS.items() if seconds % length == 0)
+    period = unit if seconds == length else f"period of {seconds // length:,} {unit}s"
+    what = actions_text(actions, "or", plural=calls > 1)
+    yield f"Each key may have at most {calls:,} {what} in each {period}{', counted together' * (len(actions) > 1)}."
+    yield "Periods are fixed by the clock (UTC), so twice as many can pass around the end of one."
+
+
+def _operator_approval(parameters: Parameters) -> Iterator[str]:
+    actions = parameters.get("actions", ACTIONS)
+    yield f"An operator must approve each {actions_text(actions, plural=False)}."
+    if "above" in parameters:
+        limit = amount(int(parameters["above"]), [ETHEREUM])
+        if "sign" in actions:
+            exempt = f"An Ethereum transfer without data needs no approval up to {limit}, including its highest fee."
+            yield f"{exempt} On another chain, the amount is in that chain's coin."
+        else:
+            yield f"Its exemption of transfers up to {limit} has no effect, because it holds no signature."
+
+
+def _external(parameters: Parameters) -> Iterator[str]:
+    yield Listing(f"This server must approve each {actions_text(ACTIONS, plural=False)}:", [parameters["url"]])
+    key = " ".join(parameters["pubkey"].split())
+    yield Listing(f"It must sign its answers with {parameters['jwt_alg']}, under this public key:", [key])
+
+
+# For each kind of rule, a function that takes validated parameters.
+SENTENCES: dict[str, Callable[[Parameters], Iterator[str]]] = {
+    "allowed_actions": _allowed_actions,
+    "hash_algorithms": _hash_algorithms,
+    "message_prefix": _message_prefix,
+    "ethereum": _ethereum,
+    "time_window": _time_window,
+    "rate": _rate,
+    "operator_approval": _operator_approval,
+    Rule.EXTERNAL: _external,
+}

@@ -1,0 +1,178 @@
+"""Rules and policies as sentences. They may come from other companies, so no function here raises an error for them."""
+
+import json
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Any
+
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
+
+from console.toolkit.kind_sentences import SENTENCES, Listing, actions_text, joined
+from console.toolkit.labels import whole
+from keys.models import KeyShare, Policy, Rule
+from keys.policies.builtin import KINDS
+from keys.policies.external import ALGORITHMS, check_key
+from keys.policies.request import ACTIONS, GuardedCall
+from vertex.errors import ApiError
+from vertex_input.repeated_rules import RepeatedRules
+
+_OPEN_VALUES, _OPEN_CHARACTERS = 5, 240  # a longer list is folded
+_MALFORMED = (ApiError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
+
+
+def rule_sentences(kind: str, parameters: Mapping[str, Any]) -> list[str]:
+    """Return all that a rule enforces, as plain text. A sentence that ends with a list is a `Listing`.
+
+    For an unknown kind or invalid parameters, return one sentence that states this and has the parameters as JSON.
+    """
+    checked = _checked(kind, parameters)
+    bypasses = _bypass_sentences(_bypasses(kind, checked), "this rule", grants_known=False)
+    return [*_own_sentences(kind, parameters, checked), *bypasses]
+
+
+def policy_html(
+    content: Mapping[str, Any], repeated: RepeatedRules | None = None, *, links: Mapping[str, str] | None = None
+) -> SafeString:
+    """Return a policy's name, rules and grants as HTML. `content` is a result of `content_of`, or a received policy.
+
+    `repeated` has the parameters of rules with `same_as`, if another policy writes them out. `links` has the addresses
+    of the rules' pages, by the rules' names.
+    """
+    try:
+        rules, overall = policy_sentences(content, repeated)
+        name = _printable(content["name"])
+    except _MALFORMED:
+        return sentences_html([Listing("This vertex can't read this policy:", [_raw(content)])])
+    shown = format_html_join(
+        "",
+        '<div class="vx-rule"><p>Rule {}</p>{}</div>',
+        ((_name_html(rule, links or {}), sentences_html(sentences)) for rule, sentences in rules),
+    )
+    return format_html(
+        '<div class="vx-policy"><p>Policy <b class="vx-name">{}</b></p>{}{}</div>', name, shown, sentences_html(overall)
+    )
+
+
+def policy_sentences(
+    content: Mapping[str, Any], repeated: RepeatedRules | None = None
+) -> tuple[list[tuple[str, list[str]]], list[str]]:
+    """Return the name and the sentences of each rule of a well-formed policy, and the sentences about the whole."""
+    rules, bypasses, judged = [], set[str](), False
+    for given in content["rules"]:
+        rule = _written_out(given, content, repeated)
+        kind = rule["kind"]
+        if "parameters" in rule:
+            checked = _checked(kind, rule["parameters"])
+            sentences = _own_sentences(kind, rule["parameters"], checked)
+            bypasses |= _bypasses(kind, checked)
+            judged |= checked is not None and (kind == Rule.EXTERNAL or KINDS[kind].judges_content(checked))
+        else:
+            lead = f"This rule of kind {_raw(kind)} repeats another rule's parameters, which have this SHA-256 hash:"
+            sentences = [Listing(lead, [str(rule["same_as"])])]
+        rules.append((str(rule["name"]), sentences))
+    bypasses -= set(content.get("allows", ()))
+    overall = [*_without_rules(content), *_bypass_sentences(bypasses, "these rules", grants_known="allows" in content)]
+    return rules, [*overall, *_grant_sentences(content, judged=judged)]
+
+
+def sentences_html(sentences: Iterable[str]) -> SafeString:
+    """Return sentences as a list in HTML. Long lists of values are complete, but folded."""
+    items = format_html_join("", "<li>{}</li>", ((_sentence_html(each),) for each in sentences))
+    return format_html('<ul class="vx-sentences">{}</ul>', items) if items else items
+
+
+def _checked(kind: str, parameters: Any) -> dict[str, Any] | None:
+    """Return parameters as this vertex would store them, or None if it can't enforce such a rule."""
+    try:
+        if kind != Rule.EXTERNAL:
+            return KINDS[kind].validated(parameters)
+        check_key(parameters["pubkey"], parameters["jwt_alg"])
+        complete = set(parameters) == {"url", "pubkey", "jwt_alg"} and isinstance(parameters["url"], str)
+        return dict(parameters) if complete and parameters["jwt_alg"] in ALGORITHMS else None
+    except _MALFORMED:
+        return None
+
+
+def _own_sentences(kind: str, parameters: Any, checked: Mapping[str, Any] | None) -> list[str]:
+    if checked is not None:
+        return list(SENTENCES[kind](checked))
+    if isinstance(kind, str) and kind in SENTENCES:
+        return [Listing(f"This rule of kind {_raw(kind)} has invalid parameters:", [_raw(parameters)])]
+    return [Listing(f"This vertex doesn't know rules of kind {_raw(kind)}. The parameters are:", [_raw(parameters)])]
+
+
+def _bypasses(kind: str, checked: dict[str, Any] | None) -> set[str]:
+    """Return the actions that would give the key to a holder whom this rule doesn't bind."""
+    if checked is None or kind == Rule.EXTERNAL:
+        return set()
+    calls = (GuardedCall(KeyShare(), action, {}) for action in ACTIONS if action in Policy.GRANTED)
+    return {call.action for call in calls if KINDS[kind].binds_signatures(call, checked)}
+
+
+def _bypass_sentences(actions: Collection[str], rules: str, *, grants_known: bool) -> Iterator[str]:
+    unless = "" if grants_known else ", unless the policy allows them"
+    if refused := set(actions) - {"reshare"}:
+        yield f"{actions_text(refused).capitalize()} could bypass {rules}, so they are refused{unless}."
+    if "reshare" in actions:
+        yield f"Reshares could bypass {rules}, so operators must approve them{unless}."
+
+
+def _without_rules(content: Mapping[str, Any]) -> Iterator[str]:
+    if "missing" in content:
+        yield f"Its rules are unknown: {content['missing']}."
+    elif not content["rules"]:
+        # Only a policy that another party sent lacks `allows`, and no party sends a policy that has no rules.
+        yield "It has no rules, so it refuses nothing." if "allows" in content else "Its rules have not arrived."
+
+
+def _grant_sentences(content: Mapping[str, Any], *, judged: bool) -> Iterator[str]:
+    if allows := content.get("allows"):
+        yield f"It allows {actions_text(allows)}, although the key's next holder can sign without its rules."
+    if content.get("confirms_deletion"):
+        yield "It lets old shares be deleted without an operator."
+    elif "confirms_deletion" in content:
+        yield "It doesn't let old shares be deleted without an operator."
+    if callers := content.get("callers"):
+        peers = f"The peer{'s' * (len(callers) > 1)} {joined(callers)} may ask for signatures"
+        if content.get("callers_sign_anything"):
+            yield f"{peers} of anything: no rule has to judge what is signed."
+        else:
+            yield f"{peers}." if judged else f"{peers}, once a rule of this policy judges what is signed."
+
+
+def _written_out(
+    rule: Mapping[str, Any], content: Mapping[str, Any], repeated: RepeatedRules | None
+) -> Mapping[str, Any]:
+    """Return a rule with the parameters that its `same_as` names. Return it unchanged if they are unknown."""
+    if "parameters" in rule:
+        return rule
+    known = repeated if repeated is not None and repeated.knows(rule) else RepeatedRules([content])
+    written: Mapping[str, Any] = known.whole({"rules": [rule]})["rules"][0] if known.knows(rule) else rule
+    return written
+
+
+def _name_html(name: str, links: Mapping[str, str]) -> SafeString:
+    if name in links:
+        return format_html('<a class="vx-link vx-name" href="{}">{}</a>', links[name], _printable(name))
+    return format_html('<b class="vx-name">{}</b>', _printable(name))
+
+
+def _sentence_html(sentence: str) -> SafeString | str:
+    if not isinstance(sentence, Listing):
+        return _printable(sentence)
+    values = format_html_join("", "<li>{}</li>", ((whole(_printable(each)),) for each in sentence.values))
+    if len(sentence.values) <= _OPEN_VALUES and sum(map(len, sentence.values)) <= _OPEN_CHARACTERS:
+        return format_html("{} <ul>{}</ul>", sentence.lead, values)
+    return format_html("<details><summary>{}</summary> <ul>{}</ul></details>", sentence.lead, values)
+
+
+def _printable(text: Any) -> str:
+    """Return a text with escapes for the characters that are invisible, or that reorder the text around them."""
+    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in str(text))
+
+
+def _raw(value: Any) -> str:
+    try:
+        return json.dumps(value, default=lambda each: dict(each) if isinstance(each, Mapping) else repr(each))
+    except (RecursionError, TypeError, ValueError):
+        return "(no JSON, or nested too deeply)"
