@@ -3,12 +3,10 @@
 from django.contrib import admin
 from django.contrib.auth.models import Group
 
-from console.pages.cards import card_summary
 from console.pages.decisions import DecisionAdmin
 from console.pages.deletions import DeletionAdmin
 from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
 from console.pages.moves import MoveAdmin
-from console.pages.payments import payment_summary
 from console.pages.peers import PeerAdmin
 from console.pages.people import ApiKeyAdmin, ApiUserAdmin, OperatorAdmin
 from console.pages.policies import PolicyAdmin, RuleAdmin
@@ -17,7 +15,7 @@ from console.pages.sessions import ProtocolSessionAdmin
 from console.pages.shares import KeyShareAdmin
 from console.pages.stopping import StopAdmin
 from console.pages.webhooks import WebhookDeliveryAdmin, WebhookEndpointAdmin
-from console.toolkit import summaries
+from console.summaries import register_summarisers
 
 __all__ = [
     "ApiKeyAdmin",
@@ -40,8 +38,7 @@ __all__ = [
     "WebhookEndpointAdmin",
 ]
 
-summaries.register(payment_summary)
-summaries.register(card_summary)
+register_summarisers()
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

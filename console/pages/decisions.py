@@ -1,9 +1,11 @@
 """The console page on which operators confirm or reject a change, and the list of all decisions."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from dataclasses import replace
+from typing import Any, ClassVar
 
 from django.contrib import admin, messages
+from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import ObjectDoesNotExist, PermissionDenied
 from django.db import transaction
 from django.db.models import Model
@@ -15,8 +17,6 @@ from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit.models import Decision
-from audit.names import names_of
-from audit.peer_names import keygen_ids_in
 from audit.searching import stored_id
 from audit.services.agreement import Agreement, Step
 from audit.services.decisions import (
@@ -31,12 +31,10 @@ from audit.services.decisions import (
 from audit.services.people import APPROVE, PROPOSE
 from console.toolkit.admins import KnownValuesFilter, ReadOnlyAdmin, names_on
 from console.toolkit.decision_form import DecisionForm, actor_of
-from console.toolkit.labels import badge, facts
+from console.toolkit.labels import badge
 from console.toolkit.missing import missing, next_step
 from console.toolkit.sentences import actor_name
-from console.toolkit.summaries import summary_of
-from console.toolkit.vertices import move_statement
-from reshare.orders.move_decision import MoveKeys
+from console.toolkit.summaries import Case, readings_of
 from vertex.errors import ApiError
 
 State = Decision.State
@@ -60,18 +58,36 @@ def agreement_on(kind: DecisionKind, question: Question | None, proposal: Decisi
 
 
 class DecisionPage:
-    """The content of a decision's page for one HTTP request: the facts, the form, and the operator's answer."""
+    """The content of a decision's page for one HTTP request: the facts, the form, and the operator's answer.
+
+    A kind of decision whose page needs more, such as a second form, has a subclass in `PAGES`.
+    """
+
+    above_form: ClassVar[str] = ""  # a template that stands between the facts and the decision's form
+    in_form: ClassVar[str] = ""  # a template with further fields of the decision's form
 
     def __init__(self, request: HttpRequest, *, kind: str, subject: str) -> None:
         self.request, self.subject = request, subject
         self.decision_kind = DECISION_KINDS[kind]
         self.proposal = open_proposal(kind=kind, subject=subject)
-        self.arguments = self.proposal.arguments if self.proposal is not None else {}
+        self.arguments = self.chosen_arguments()
         self.question, self.closed = current_question(self.decision_kind, subject, self.arguments)
         self.agreement = agreement_on(self.decision_kind, self.question, self.proposal)
         self.changed = self.proposal is not None and self.agreement.proposal is None
         self.form = DecisionForm(request, kind=kind, subject=subject, question=self.question)
         self.may_decide = request.user.has_perm(APPROVE if self.decision_kind.people == 1 else PROPOSE)
+
+    def chosen_arguments(self) -> Mapping[str, Any]:
+        """Return the details of the change that the page shows and decides. By default they are the proposal's."""
+        return self.proposal.arguments if self.proposal is not None else {}
+
+    def case(self) -> Case | None:
+        """Return the decision with its current facts, for its summary. Return None if nothing can be confirmed."""
+        if self.question is None:
+            return None
+        if self.proposal is None:
+            return Case(self.decision_kind.name, self.subject, self.question.statement)
+        return replace(Case.of(self.proposal), statement=self.question.statement)
 
     def handle_post(self) -> HttpResponse | None:
         """Carry out the operator's answer, and return a redirect. Return None for a GET or an invalid answer."""
@@ -115,7 +131,12 @@ class DecisionPage:
             "questions": self.form.questions() if self.may_decide else {},
             "may_reject": self.proposal is not None or self.decision_kind.may_reject(self.subject),
             "may_decide": self.may_decide,
+            "above_form": self.above_form,
+            "in_form": self.in_form,
         }
+
+
+PAGES: dict[str, type[DecisionPage]] = {}  # by kind of decision
 
 
 def decision_url(kind: str, subject: str) -> str:
@@ -128,7 +149,7 @@ class DecisionAdmin(ReadOnlyAdmin):
     """The console's list of all decisions, the newest first. Each row links to the decision's page."""
 
     empty_text = "Proposals of operators, and calls that need an operator, appear here."
-    list_display = ["title", "about", "state_badge", "asked", "proposed", "decided", "created_at"]
+    list_display = ["title", "state_badge", "proposed", "decided", "created_at"]
     list_filter = ["state", ("kind", KnownValuesFilter)]
     known_values = {"kind": DECISION_KINDS}
     search_fields = [
@@ -138,23 +159,21 @@ class DecisionAdmin(ReadOnlyAdmin):
     search_help_text = "Id, operator or recipient"
     ordering = ["-created_at"]
 
+    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
+        found = super().get_changelist_instance(request)
+        for row, reading in zip(found.result_list, readings_of(list(map(Case.of, found.result_list))), strict=True):
+            row.reading = reading
+        return found
+
     @display(description="decision", ordering="kind")
-    def title(self, decision: Decision) -> SafeString | str:
-        if (summary := summary_of(decision.statement)) is not None:
-            warnings = format_html_join("", '<small class="vx-warning">{}</small>', zip(summary.warnings))
-            return format_html('<span class="vx-summary">{}{}</span>', summary.heading, warnings)
-        return DECISION_KINDS[decision.kind].title if decision.kind in DECISION_KINDS else decision.kind
+    def title(self, decision: Any) -> SafeString:
+        reading = decision.reading
+        stakes = format_html('<small class="vx-stakes">{}</small>', reading.stakes) if reading.stakes else ""
+        warnings = format_html_join("", '<small class="vx-warning">{}</small>', zip(reading.warnings))
+        return format_html('<span class="vx-summary">{}{}{}</span>', reading.heading, stakes, warnings)
 
     def ids_in(self, decision: Decision) -> Iterable[str]:
-        return decision.subject, decision.asked_by, decision.proposed_by or "", decision.decided_by or ""
-
-    @display(description="about")
-    def about(self, decision: Decision) -> str:
-        return names_on(decision).get(decision.subject, "–")
-
-    @display(description="asked by", ordering="asked_by")
-    def asked(self, decision: Decision) -> SafeString | str:
-        return actor_name(decision.asked_by, names_on(decision))
+        return decision.proposed_by or "", decision.decided_by or ""
 
     @display(description="proposed by", ordering="proposed_by")
     def proposed(self, decision: Decision) -> SafeString | str:
@@ -181,7 +200,7 @@ class DecisionAdmin(ReadOnlyAdmin):
         if (stored := stored_id(subject)) not in (None, subject):  # another spelling would get a proposal of its own
             return HttpResponseRedirect(decision_url(kind, str(stored)))
         try:
-            page = DecisionPage(request, kind=kind, subject=subject)
+            page = PAGES.get(kind, DecisionPage)(request, kind=kind, subject=subject)
         except (ValueError, ObjectDoesNotExist) as error:  # `subject` is not an id, or no row has this id
             raise Http404 from error
         last = Decision.objects.filter(kind=kind, subject=subject, decided_at__isnull=False).order_by("-decided_at")
@@ -201,32 +220,21 @@ class DecisionAdmin(ReadOnlyAdmin):
 
     def _page(self, request: HttpRequest, page: DecisionPage | None, decision: Decision | None) -> HttpResponse:
         """Show the current facts if there is something to decide, else the facts of the past decision."""
-        statement = page.question.statement if page and page.question else decision.statement if decision else {}
-        mentioned = (*self.ids_in(decision), *(str(each) for each in statement.values())) if decision else ()
-        names = names_of([*mentioned, *keygen_ids_in(statement), page.subject if page else ""])
-        decision_kind = page.decision_kind if page else DECISION_KINDS[decision.kind] if decision else None
-        summary = summary_of(statement)
-        others = {name: value for name, value in statement.items() if summary is None or name != summary.replaces}
-        if isinstance(decision_kind, MoveKeys) and (about := page or decision) is not None:
-            others = move_statement(others, about.subject)
-        if isinstance(call := others.get("request"), dict):  # show the key's id once
-            others["request"] = {
-                name: value for name, value in call.items() if (name, value) != ("key_id", others.get("key_id"))
-            }
+        case = (page.case() if page else None) or (Case.of(decision) if decision else None)
+        reading = readings_of([case], self.ids_in(decision) if decision else ())[0] if case else None
+        facts, ids = reading.facts() if reading else ([], [])
         context = {
             **self.admin_site.each_context(request),
             "title": "Decision",
             "opts": self.opts,
             "media": self.media,
-            "decision_kind": decision_kind,
+            "decision_kind": DECISION_KINDS[case.kind] if case else None,
             "past": decision if decision is not None and decision.state != State.PROPOSED else None,
-            "peer": statement.get("peer") if decision is not None and decision.asked_by.startswith("peer:") else None,
-            "open_until": statement.get("open_until"),
-            "waiver": statement.get("waiver"),
-            "summary": summary,
-            "facts": [*(summary.facts if summary else ()), *facts(others, names=names)],
-            "names": names,
-            "about": names.get(page.subject if page else decision.subject if decision else "", ""),
+            "open_until": case.statement.get("open_until") if case else None,
+            "reading": reading,
+            "facts": facts,
+            "ids": ids,
+            "names": reading.case.names if reading else {},
             **(page.context() if page else {}),
         }
         return TemplateResponse(request, "console/decision.html", context)

@@ -1,57 +1,62 @@
 """The console pages about the deletion of key shares that a reshare replaces."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import replace
 from typing import Any
 
 from django.contrib import admin
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
+from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit import selectors
 from audit.models import Deletion
-from audit.names import names_of
 from audit.services import DeleteShare
 from audit.statement import DeletionStatement
 from console.pages.decisions import DecisionPage
+from console.summaries.reshares import with_signed
+from console.summaries.words import key_text
 from console.toolkit.admins import GrowingAdmin, names_on
-from console.toolkit.labels import badge, named
+from console.toolkit.labels import badge
+from console.toolkit.parties import change_of, quorum_text, vertex_label
+from console.toolkit.progress import PartyRow, missing_parties
 from console.toolkit.sentences import actor_name
+from console.toolkit.summaries import Case, readings_of
+from reshare.models import Reshare
+from reshare.selectors import progress
+
+_ENDED = (Reshare.State.ABORTED, *Reshare.OVER)
+_HEADINGS = {
+    Deletion.State.PENDING: "The old share of {key} at {holder} waits for approval",
+    Deletion.State.CONFIRMED: "The old share of {key} at {holder} will be erased",
+    Deletion.State.ERASED: "The old share of {key} at {holder} is erased",
+    Deletion.State.ABORTED: "The old share of {key} at {holder} stays",
+}
 
 
-@dataclass(frozen=True, slots=True)
-class PartyRow:
-    """A table row for one party, with the states of its new and old share. The state of a missing share is empty."""
-
-    keygen_id: str
-    here: bool
-    role: str
-    new_share: str
-    old_share: str
-
-
-def party_rows(deletion: Deletion) -> list[PartyRow]:
+def party_rows(deletion: Deletion, reshare: Reshare | None) -> list[PartyRow]:
     """Return a row for each party: first the old quorum, then the parties that join the new one."""
     statement = DeletionStatement.parse(deletion.statement)
     states = {row.keygen_id: row.state for row in selectors.deletions(attempt=deletion.attempt)}
+    # The statement lists the stored shares only once all are stored. Until then the receipts are newer.
+    receipts = progress(reshare)["parties"] if reshare is not None else []
+    new_shares = {party["keygen_id"]: "failed" for party in receipts if party["failed"]}
+    new_shares |= dict.fromkeys(
+        [*statement.stored, *(each["keygen_id"] for each in receipts if each["stored"])], "stored"
+    )
     old, new = statement.old.parties, statement.new.parties
-    rows = []
-    for party in [*old, *(party for party in new if party not in old)]:
-        role = "joining" if party not in old else "remaining" if party in new else "leaving"
-        stored = "stored" if party in statement.stored else "waiting"
-        rows.append(
-            PartyRow(
-                keygen_id=party,
-                here=party == deletion.keygen_id,
-                role=role,
-                new_share=stored if party in new else "",
-                old_share=states.get(party, "pending") if party in old else "",
-            )
+    return [
+        PartyRow(
+            keygen_id=party,
+            here=deletion.own and party == deletion.keygen_id,
+            new_share=new_shares.get(party, "waiting") if party in new else "",
+            old_share=states.get(party, "pending") if party in old else "",
         )
-    return rows
+        for party in dict.fromkeys([*old, *new])
+    ]
 
 
 @admin.register(Deletion)
@@ -62,7 +67,7 @@ class DeletionAdmin(GrowingAdmin):
     list_display = ["key", "generation", "state_badge", "whose", "decided", "created_at"]
     list_filter = ["state", "own"]
     search_fields = ["id", "attempt", "key_id"]
-    search_help_text = "Id of a key, or rid of a reshare"
+    search_help_text = "Id of a key or of a reshare (rid)"
     ordering = ["-own", "-created_at"]
 
     def ids_in(self, deletion: Deletion) -> Iterable[str]:
@@ -79,7 +84,8 @@ class DeletionAdmin(GrowingAdmin):
 
     @display(description="held by")
     def whose(self, deletion: Deletion) -> SafeString | str:
-        return badge("this vertex", "busy") if deletion.own else named(deletion.keygen_id, names_on(deletion))
+        name = names_on(deletion).get(deletion.keygen_id)
+        return badge("this vertex", "busy") if deletion.own else vertex_label(name)
 
     @display(description="decided by")
     def decided(self, deletion: Deletion) -> SafeString | str:
@@ -98,21 +104,47 @@ class DeletionAdmin(GrowingAdmin):
             raise PermissionDenied
         if page is not None and (answer := page.handle_post()) is not None:
             return answer
-        parties = party_rows(deletion)
-        people = (deletion.requested_by, deletion.decided_by or "")
-        names = names_of([str(deletion.key_id), *(row.keygen_id for row in parties), *people])
         context = {
             **self.admin_site.each_context(request),
-            "names": names,
-            "key_name": names.get(str(deletion.key_id)),
+            **_content(deletion, page),
             "title": "Deletion of an old share",
             "opts": self.opts,
             "media": self.media,
-            "deletion": deletion,
-            "statement": DeletionStatement.parse(deletion.statement),
-            "parties": parties,
-            "progress": selectors.deletion_progress(deletion=deletion),
-            "past": deletion if deletion.decided_by else None,
             **(page.context() if page is not None else {}),
         }
         return TemplateResponse(request, "console/deletion.html", context)
+
+
+def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
+    """Return the template's variables about a deletion. `page` is None if the share is another vertex's."""
+    statement, proposal = DeletionStatement.parse(deletion.statement), page.proposal if page else None
+    case = Case.of(proposal) if proposal is not None else Case(DeleteShare.name, str(deletion.pk), {})
+    people = (deletion.decided_by or "", *(each.caller for each in statement.exports))
+    (reading,) = readings_of([replace(case, statement=deletion.statement)], people)
+    names = with_signed(reading.case.names, reading.case.loaded["signed"])
+    reshares = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)).select_related("identity")
+    reshare = min(reshares, key=lambda row: row.old_share_id != deletion.key_id, default=None)
+    parties, old, new = party_rows(deletion, reshare), statement.old, statement.new
+    has_ended = reshare.state in _ENDED if reshare is not None else deletion.state == Deletion.State.ABORTED
+    key = key_text(reading.case, reading.case.loaded["key_id"])
+    holder = "this vertex" if deletion.own else vertex_label(names.get(deletion.keygen_id))
+    change = change_of(old.parties, new.parties, (old.threshold, new.threshold), names)
+    asks = deletion.own and deletion.state == Deletion.State.PENDING
+    stated = format_html(
+        _HEADINGS[Deletion.State(deletion.state)] + ": {change}.", key=key, holder=holder, change=change
+    )
+    return {
+        "heading": reading.heading if asks else stated,
+        "stakes": reading.stakes if asks or (page is not None and page.question is not None) else "",
+        "warnings": reading.warnings,
+        "waits_for": "" if has_ended else missing_parties(parties, statement.deletions_required, names),
+        "quorums": [quorum_text(each.threshold, list(map(names.get, each.parties))) for each in (old, new)],
+        "ids": reading.facts()[1],
+        "names": names,
+        "deletion": deletion,
+        "reshare": reshare,
+        "statement": statement,
+        "parties": parties,
+        "progress": selectors.deletion_progress(deletion=deletion),
+        "past": deletion if deletion.decided_by else None,
+    }

@@ -15,14 +15,16 @@ from django.utils.text import capfirst
 
 from audit.models import Decision, Deletion
 from audit.names import names_of
+from audit.services import DeleteShare
 from audit.services.decisions import DECISION_KINDS
 from audit.services.people import PROPOSE
 from console.pages.decisions import agreement_on, current_question, decision_url
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Chart, bar_chart
+from console.toolkit.labels import Text
 from console.toolkit.missing import missing, next_step
 from console.toolkit.sentences import actor_name
-from console.toolkit.summaries import summary_of
+from console.toolkit.summaries import Case, readings_of
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers
@@ -58,13 +60,14 @@ ALARMS = {
 class Item:
     """A line of the page: what it is about, why it is there, since when, and the page on which to act."""
 
-    title: str
+    title: Text
     about: str
     detail: str
     since: datetime
     url: str
     mine: bool = True  # false if the signed-in operator has proposed this already, or may not decide it
-    warnings: Sequence[str] = ()
+    stakes: Text = ""  # sentences about what can't be undone, and until when operators can decide
+    warnings: Sequence[Text] = ()
     missing: str = ""  # a sentence about the people whose answer is still needed
 
 
@@ -99,26 +102,25 @@ def _decisions(request: HttpRequest) -> Iterator[Item]:
 
 def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[Item]:
     """Yield the open proposals, and the calls of API users that wait for an operator."""
-    names = names_of(each for proposal in proposals for each in (proposal.subject, proposal.asked_by))
-    for each in proposals:
+    for each, reading in zip(proposals, readings_of(list(map(Case.of, proposals))), strict=True):
         kind = DECISION_KINDS.get(each.kind)
         if kind is None:
             continue
         question, closed = current_question(kind, each.subject, each.arguments)
         agreement = agreement_on(kind, question, each)
         step, _ = next_step(agreement, actor_of(request))
-        who, verb = (each.proposed_by, "proposed this") if each.proposed_by else (each.asked_by, "asks for this")
-        detail = format_html("{} {}", "You" if who == actor_of(request) else actor_name(who, names), verb)
+        who = "You" if each.proposed_by == actor_of(request) else actor_name(each.proposed_by, reading.case.names)
+        detail = format_html("{} proposed this", who) if each.proposed_by else "Waiting"
         url = _deletion_url(each.subject) if each.kind == "deletion" else decision_url(each.kind, each.subject)
-        summary = summary_of(each.statement)
         yield Item(
-            title=summary.heading if summary else kind.title,
-            about=names.get(each.subject, ""),
+            title=reading.heading,
+            about="",
             detail=detail,
             since=agreement.proposed_at or each.created_at,
             url=url,
             mine=step is not None,
-            warnings=summary.warnings if summary else (),
+            stakes=reading.stakes,
+            warnings=reading.warnings,
             missing=missing(agreement, actor_of(request)) if question else f"It can only be rejected: {closed}.",
         )
 
@@ -127,11 +129,10 @@ def _old_shares(proposed: Collection[str], may_propose: bool) -> Iterator[Item]:
     """Yield this vertex's old shares whose deletion nobody has proposed yet, although it is possible."""
     ready = Deletion.objects.filter(own=True, state=Deletion.State.PENDING, ready_at__isnull=False)
     deletions = [each for each in ready.order_by("ready_at")[:_SHOWN] if str(each.pk) not in proposed]
-    names = names_of(str(each.key_id) for each in deletions)
-    for each in deletions:
-        about, detail = names.get(str(each.key_id), ""), "All new shares are stored. The old one may be deleted"
-        since = each.ready_at or each.created_at
-        yield Item("Delete the old share?", about, detail, since, _deletion_url(each.pk), may_propose)
+    readings = readings_of([Case(DeleteShare.name, str(each.pk), each.statement) for each in deletions])
+    for each, reading in zip(deletions, readings, strict=True):
+        detail, since, url = "All new shares are stored", each.ready_at or each.created_at, _deletion_url(each.pk)
+        yield Item(reading.heading, "", detail, since, url, may_propose, reading.stakes, reading.warnings)
 
 
 def _suspended_shares(may_propose: bool) -> Iterator[Item]:

@@ -7,9 +7,10 @@ from coincurve import PublicKey
 from django.template.defaultfilters import pluralize
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
+from django.utils.text import capfirst
 
 from console.toolkit.chains import CHAINS, ETHEREUM, amount, chain_name
-from console.toolkit.labels import whole
+from console.toolkit.labels import Fact, Text, whole
 from console.toolkit.summaries import Summary
 from keys.message_digest import digest_of
 from keys.policies.payments import payment_of, transaction_in
@@ -31,15 +32,19 @@ def address_of(public_key: bytes) -> str:
 
 def heading(payment: Mapping[str, Any]) -> SafeString:
     """Return the sentence for a result of `payment_of`. It names each chain except Ethereum."""
+    return SafeString(capfirst(_payment_text(payment)))  # the first letter is not part of any HTML
+
+
+def _payment_text(payment: Mapping[str, Any]) -> SafeString:
     chain = int(payment["chain"]) if payment["chain"] is not None else None
     value, size = amount(int(payment["value"]), [chain]), payment["bytes_of_data"]
     data, where = f"{size} byte{pluralize(size)}", "" if chain == ETHEREUM else f" on {chain_name(chain)}"
     if payment["to"] is None:
-        return format_html("Create a contract with {} and {} of code{}", value, data, where)
+        return format_html("create a contract with {} and {} of code{}", value, data, where)
     to = _address(bytes.fromhex(payment["to"]))
     if size:
-        return format_html("Call {} with {} and {} of data{}", to, value, data, where)
-    return format_html("Send {} to {}{}", value, to, where)
+        return format_html("call {} with {} and {} of data{}", to, value, data, where)
+    return format_html("send {} to {}{}", value, to, where)
 
 
 def transaction_of(statement: Mapping[str, Any]) -> tuple[Transaction, bytes] | None:
@@ -52,22 +57,27 @@ def transaction_of(statement: Mapping[str, Any]) -> tuple[Transaction, bytes] | 
     return (transaction, message) if transaction is not None else None
 
 
-def payment_summary(statement: Mapping[str, Any]) -> Summary | None:
-    """Return the summary of a decision about a transaction. It is read from the message that would be signed."""
+def payment_summary(statement: Mapping[str, Any], key: Text) -> Summary | None:
+    """Return the summary of a decision about a transaction. It is read from the message that would be signed.
+
+    `key` are the words for the key that would sign. Return None if the decision is about anything else.
+    """
     found = transaction_of(statement)
     if found is None:
         return None
     transaction, _ = found
     chain = transaction.chain_id
     extra = ", and the chain's fee for data" if chain in CHAINS and CHAINS[chain].rollup else ""
-    facts: list[tuple[str, SafeString | str]] = [
+    facts: list[Fact] = [
         ("recipient", _address(transaction.to) if transaction.to is not None else "none: this creates a contract"),
         ("amount", _with_wei(transaction.value, chain)),
         ("chain", chain_name(chain)),
         ("highest fee", _with_wei(transaction.max_fee, chain) + extra),
         ("data", whole(f"0x{transaction.data.hex()}") if transaction.data else "none"),
     ]
-    return Summary(heading(payment_of(transaction)), list(_warnings(transaction)), facts, replaces="transaction")
+    wish = format_html("{}, from {}", _payment_text(payment_of(transaction)), key)
+    final = "A signed transaction can't be taken back."
+    return Summary(wish, final, list(_warnings(transaction)), facts, replaces=["transaction"])
 
 
 def _warnings(transaction: Transaction) -> Iterator[SafeString | str]:

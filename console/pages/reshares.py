@@ -20,10 +20,13 @@ from audit.models import Deletion
 from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import links
+from console.summaries.reshares import signed_names, with_signed
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Ring, ring
-from console.toolkit.labels import badge, plain_name
+from console.toolkit.labels import Fact, Text, badge, facts, plain_name, quoted
+from console.toolkit.parties import change_of, party_ids, quorum_text
+from console.toolkit.progress import PartyRow, missing_parties
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
 from reshare import selectors
 from reshare.models import Reshare
@@ -106,7 +109,7 @@ def as_text(bundle: Bundle) -> str:
 
 @admin.register(Reshare)
 class ReshareAdmin(GrowingAdmin):
-    empty_text = "A reshare gives a key new parties or a new threshold. API users begin it at each of the parties."
+    empty_text = "A reshare gives one key a new quorum, or refreshes its shares."
     list_display = ["title", "key", "state_badge", "alarm_badges", "role", "created_at"]
     list_filter = ["state", "role"]
     search_fields = ["id", "old_share", "new_share", "gid", "new_gid"]
@@ -162,8 +165,14 @@ class ReshareAdmin(GrowingAdmin):
         """Return the template's variables for the part of the page that the browser refreshes regularly."""
         deletion = Deletion.objects.filter(attempt=row.attempt, own=True).first() if row.attempt else None
         detail = selectors.reshare_detail(row)
-        names = names_of(party["keygen_id"] for party in detail["parties"])
+        signed = signed_names(Reshare.objects.filter(id=row.id)).get(row.attempt, {}) if row.moved_id else {}
+        names = with_signed(names_of(party["keygen_id"] for party in detail["parties"]), signed)
+        parties = [_party_row(party, deletion) for party in detail["parties"]]
+        runs = row.state in (*Reshare.OPEN, Reshare.State.COMPLETE)
         return {
+            **_headings(row, detail, names),
+            "parties": parties,
+            "waits_for": missing_parties(parties, row.deletions_required or 0, names) if runs else "",
             "row": row,
             "over": row.state in Reshare.OVER,
             "suspended": suspended(row),
@@ -182,9 +191,11 @@ class ReshareAdmin(GrowingAdmin):
             return TemplateResponse(request, "console/parts/live.html", self._live(row))
         form = form or ReceiptsForm()
         choices = links(dict.fromkeys(CHOICES, str(row.id))) if row.rid is not None else []
+        live = self._live(row)
         context = {
             **self.admin_site.each_context(request),
-            **self._live(row),
+            **live,
+            "ids": _ids(live["detail"], live["names"]),
             "title": "Reshare",
             "opts": self.opts,
             "media": self.media + form.media,
@@ -196,6 +207,38 @@ class ReshareAdmin(GrowingAdmin):
             "may_carry": request.user.has_perm(PROPOSE) and row.rid is not None,
         }
         return TemplateResponse(request, "console/reshare.html", context)
+
+
+def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> dict[str, Text]:
+    """Return the sentence about who leaves and who joins, and the quorums as far as they are known."""
+    old, new = detail["old_quorum"], detail["new_quorum"]
+    texts = [quorum_text(each["threshold"], list(map(names.get, each["parties"]))) for each in (old, new)]
+    title = format_html("Reshare of the key {}", quoted(row.key_title))
+    if not (old["threshold"] and old["parties"]):
+        return {"heading": title, "quorums": format_html("New quorum: {}", texts[1]) if new["parties"] else ""}
+    change = change_of(old["parties"], new["parties"], (old["threshold"], new["threshold"]), names)
+    return {"heading": format_html("{}: {}.", title, change), "quorums": format_html("{} → {}", *texts)}
+
+
+def _party_row(party: dict[str, Any], own: Deletion | None) -> PartyRow:
+    """Return the row for a party of `selectors.progress`. This vertex's ledger has its vote before a receipt has."""
+    new = "" if party["stored"] is None else "failed" if party["failed"] else "stored" if party["stored"] else "waiting"
+    undecided = own.state if own is not None and own.keygen_id == party["keygen_id"] else "pending"
+    old = "" if party["deleted"] is None else "erased" if party["deleted"] else party["vote"] or undecided
+    return PartyRow(party["keygen_id"], party["here"], new, old)
+
+
+def _ids(detail: dict[str, Any], names: dict[str, str]) -> list[Fact]:
+    labels = {
+        "rid": "id of the reshare (rid)",
+        "k": "ballot",
+        "gid": "id of the old shares (gid)",
+        "digest": "digest",
+        "old_key_id": "old key id",
+        "key_id": "new key id",
+    }
+    ids = facts({label: detail[name] for name, label in labels.items() if detail[name] is not None})
+    return [*ids, *party_ids((party["keygen_id"] for party in detail["parties"]), names)]
 
 
 def _ring(detail: dict[str, Any], names: dict[str, str], which: str) -> Ring:

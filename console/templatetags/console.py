@@ -10,11 +10,13 @@ from django.http import HttpRequest
 from audit.passkeys import is_at_ip_address
 from console.toolkit.labels import badge, name_and_id, short, whole
 from console.toolkit.menu import TITLES, Section, menu
+from console.toolkit.parties import party_label
 from console.toolkit.sentences import actor_name
 
 register = template.Library()
 register.filter("badge", badge)
 register.filter("party", name_and_id)
+register.filter("vertex", party_label)
 register.filter("short", short)
 register.filter("whole", whole)
 register.filter("actor", actor_name)

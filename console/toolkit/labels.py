@@ -1,6 +1,6 @@
 """HTML for the console's pages: coloured badges for states, identifiers, and lists of facts."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Any
 
@@ -8,6 +8,9 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from audit.names import TypedName
+
+Text = SafeString | str  # HTML, or plain text that templates escape
+Fact = tuple[Text, Text]  # a label and a value
 
 # Each state's colour, as a class of the style sheet (`vx-good`). Other states are grey.
 TONES = {
@@ -33,10 +36,9 @@ TONES = {
     "used": "good",
     "rejected": "bad",
     "waits": "warn",
-    "leaving": "bad",
-    "departing": "bad",
-    "exists": "warn",
-    "joining": "busy",
+    "leaves": "bad",
+    "joins": "busy",
+    "erased": "good",
     "open": "good",
 }
 _HEAD, _TAIL = 10, 6
@@ -46,6 +48,28 @@ _TYPED = "unverified"  # the remark after a name that an operator typed
 def badge(text: str, tone: str = "") -> SafeString:
     """Return a state as a coloured label. Without `tone` the text determines the colour."""
     return format_html('<span class="vx-badge vx-{}">{}</span>', tone or TONES.get(text, "gone"), text)
+
+
+def bold(name: str) -> SafeString:
+    """Return a name as HTML."""
+    return format_html('<b class="vx-name">{}</b>', name)
+
+
+def quoted(name: str) -> SafeString:
+    """Return a name that somebody chose freely, such as a key's. The marks set it apart from the sentence around it."""
+    return format_html("“{}”", bold(name.replace("“", '"').replace("”", '"')))
+
+
+def joined(parts: Iterable[Text], word: str = "and") -> SafeString:
+    """Return texts as HTML in the form "a, b and c"."""
+    *first, last = list(parts) or [""]
+    start = format_html_join(", ", "{}", zip(first))
+    return format_html("{} {} {}", start, word, last) if first else format_html("{}", last)
+
+
+def counted(number: int, noun: str) -> str:
+    """Return a number with a regular noun, such as "1 key" or "3 keys"."""
+    return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def whole(value: str) -> SafeString:
@@ -96,7 +120,7 @@ def _remark(name: str) -> SafeString | str:
 
 def facts(
     statement: Mapping[str, Any], prefix: str = "", names: Mapping[str, str] = MappingProxyType({})
-) -> Iterator[tuple[str, SafeString | str]]:
+) -> Iterator[Fact]:
     """Yield a label and a value for each fact in a statement. A nested fact gets a label like ``old: threshold``.
 
     A value that is an id in `names` is shown with its name. No value is shortened.

@@ -4,29 +4,42 @@ A move stores the names that vertices give themselves, which prove nothing. Such
 imitate the remarks that are added here.
 """
 
-import re
 from collections.abc import Iterable, Mapping
-from typing import Any
-from uuid import UUID
+from typing import NamedTuple
 
-from audit.peer_names import holders_of, peers_by_digits
+from audit.peer_names import peers_by_digits
+from console.toolkit.parties import ClaimedName
 from keys import vertex_identity
 from keys.services.party_lists import digits_of
-from reshare.models import MovedKey
 from reshare.services.move_keys import UNSIGNED, digits_in
 
-_QUORUMS = re.compile(r"(\d+ × \d+ of )(.*)( → \d+ of )(.*)")
+
+class KnownDigits(NamedTuple):
+    """The names of the peers by their digits, and the digits of this vertex if it has an identity key."""
+
+    peers: Mapping[str, str]
+    own: str | None
+
+
+def known_digits() -> KnownDigits:
+    """Return the digits that identify the peers and this vertex."""
+    pem = vertex_identity.public_pem()
+    return KnownDigits(peers_by_digits(), digits_of(pem) if pem is not None else None)
 
 
 class Vertices:
-    """The labels of a move's vertices. `vertices` is the move's field. If this vertex has no peers, nothing changes."""
+    """The labels of a move's vertices. `vertices` is the move's field. Without peers, `label` changes no name.
 
-    def __init__(self, vertices: Mapping[str, str]) -> None:
-        peers, pem = peers_by_digits(), vertex_identity.public_pem()
-        own = digits_of(pem) if pem is not None else None
-        others = {name: digits for name, each in vertices.items() if peers and (digits := digits_in(each)) != own}
+    `known` is the result of `known_digits`, if the caller has it already.
+    """
+
+    def __init__(self, vertices: Mapping[str, str], known: KnownDigits | None = None) -> None:
+        peers, own = known or known_digits()
         self._vertices = vertices
-        self._peers = {name: peers.get(digits) for name, digits in others.items()}
+        self._others = {
+            name: peers.get(digits) for name, each in vertices.items() if (digits := digits_in(each)) != own
+        }
+        self._peers = self._others if peers else {}
 
     def label(self, name: str) -> str:
         """Return the label of the vertex that gives itself this name."""
@@ -42,34 +55,16 @@ class Vertices:
         peer = self._peers.get(name)
         return self.label(name) if peer in (None, name) else f"{peer} (peer, calls itself {name})"
 
-    def in_quorums(self, line: str) -> str:
-        """Return a line of a statement's `quorums` with labels instead of names."""
-        found = _QUORUMS.fullmatch(line)
-        if found is None:
-            return line
-        old, new = (", ".join(map(self.label, names.split(", "))) for names in (found[2], found[4]))
-        return f"{found[1]}{old}{found[3]}{new}"
+    def name_of(self, name: str) -> str | None:
+        """Return the name for `console.toolkit.parties` of the vertex that gives itself this name, or None."""
+        if name == UNSIGNED:
+            return None
+        if name not in self._others:  # this vertex, perhaps with a remark about another user
+            return name
+        return self._others[name] or ClaimedName(name)
 
     def of_parties(
         self, parties: Iterable[str], signed: Mapping[str, str], peers: Mapping[str, str | None]
     ) -> set[str]:
         """Return the labels of these parties' vertices. `signed` has names from party lists, `peers` those of peers."""
         return {f"{peers[each]} (peer)" if peers.get(each) else self.label(signed[each]) for each in parties}
-
-
-def move_statement(statement: Mapping[str, Any], move_id: str) -> dict[str, Any]:
-    """Return a move's statement as its decision's page shows it. The statement and its hash stay the same."""
-    if "vertices" not in statement:
-        return dict(statement)
-    vertices = Vertices(statement["vertices"])
-    shown = {
-        **statement,
-        "vertices": vertices.listed(),
-        "quorums": list(map(vertices.in_quorums, statement["quorums"])),
-    }
-    if any(UNSIGNED in line for line in statement["quorums"]):
-        quorums = MovedKey.objects.filter(move=UUID(move_id), refused="").values_list("facts__old__parties", flat=True)
-        holders = holders_of({party for each in quorums for party, name in each.items() if name == UNSIGNED})
-        if absent := sorted({name for name in holders.values() if name is not None}):
-            shown["peers_without_a_party_list"] = ", ".join(absent)
-    return shown

@@ -1,0 +1,27 @@
+"""The summarisers, which put each kind of decision into words. `console.toolkit.summaries` explains their results."""
+
+from console.pages.cards import card_summary
+from console.summaries import access, calls, moves, policies, reshares, shares
+from console.toolkit.summaries import register
+from keys.policies.approvals import CALLS
+
+
+def register_summarisers() -> None:
+    """Register the summariser of each kind of decision."""
+    for kind in CALLS:
+        register(kind.name, calls.call_summary, load=calls.load_quorums)
+    register("deletion", reshares.deletion_summary, load=reshares.load_deletions)
+    for name in reshares.ORDERS:
+        register(name, reshares.order_summary, load=reshares.load_reshares)
+    register("move", moves.move_summary, load=moves.load_moves)
+    register("policy_of_key", policies.policy_of_key_summary)
+    register("policy_of_user", policies.policy_of_user_summary)
+    register("remove_rule", policies.remove_rule_summary)
+    register("let_act", shares.let_act_summary)
+    register("lift_bans", shares.lift_bans_summary)
+    register("api_key", access.api_key_summary)
+    register("operator_groups", access.operator_groups_summary)
+    register("remove_passkeys", access.remove_passkeys_summary)
+    register("start", access.start_summary)
+    register("peer", card_summary)
+    register("resume_peer", access.resume_peer_summary)

@@ -1,0 +1,52 @@
+"""Summaries of the decisions that let a person, a peer or this vertex act."""
+
+from django.utils.html import format_html
+
+from console.pages.cards import large_digits
+from console.toolkit.labels import Fact, bold, counted, joined
+from console.toolkit.sentences import actor_name
+from console.toolkit.summaries import Case, Summary
+
+
+def api_key_summary(case: Case) -> Summary:
+    """Return the summary of the decision to make another API key for a user that has keys."""
+    user, keys = bold(case.statement["user"]), counted(case.statement["keys"], "key")
+    wish = format_html("make an API key for the API user {}, which owns {}", user, keys)
+    return Summary(wish, "One operator can revoke it, but what it has had signed stays signed.")
+
+
+def operator_groups_summary(case: Case) -> Summary:
+    """Return the summary of the decision to enable an operator, or to change the operator's groups."""
+    statement = case.statement
+    groups = statement["groups_then"]
+    in_groups = format_html("the group{} {}", "s" * (len(groups) > 1), joined(groups)) if groups else "no group"
+    text = "put the operator {} into {}" if statement["enabled"] else "enable the operator {} again, in {}"
+    final = "An operator can be disabled again, but the decisions made until then stay."
+    return Summary(format_html(text, bold(statement["operator"]), in_groups), final)
+
+
+def remove_passkeys_summary(case: Case) -> Summary:
+    """Return the summary of the decision to remove an operator's passkeys."""
+    passkeys = counted(len(case.statement["passkeys"]), "passkey")
+    wish = format_html("remove {} of the operator {}", passkeys, bold(case.statement["operator"]))
+    return Summary(wish, "A removed passkey can't be brought back.")
+
+
+def start_summary(case: Case) -> Summary:
+    """Return the summary of the decision to start this vertex."""
+    facts: list[Fact] = [("stopped by", actor_name(case.statement["stopped_by"], case.names))]
+    final = "One operator can stop it again, but what it signs until then stays signed."
+    return Summary("start this vertex again", final, facts=facts, replaces=["stopped_by"])
+
+
+def resume_peer_summary(case: Case) -> Summary:
+    """Return the summary of the decision to end a peer's suspension."""
+    statement = case.statement
+    facts: list[Fact] = [
+        ("digits", large_digits(statement["digits"])),
+        ("suspended by", actor_name(statement["suspended_by"], case.names)),
+        ("policies that let it ask", ", ".join(statement["policies"]) or "none"),
+    ]
+    wish = format_html("resume the suspended peer {}", bold(statement["peer"]))
+    final = "One operator can suspend it again, but what it has had signed stays signed."
+    return Summary(wish, final, facts=facts, replaces=["peer", "digits", "suspended_by", "policies"])

@@ -1,0 +1,129 @@
+"""Summaries of the decisions about a call of an API user or a peer."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Any
+
+from django.utils import timezone
+from django.utils.html import format_html
+
+from audit.names import uuids_in
+from console.pages.payments import payment_summary
+from console.summaries.words import key_text
+from console.toolkit.labels import Fact, facts
+from console.toolkit.parties import change_of, party_ids, party_label, quorum_text, stranger_warnings, vertex_label
+from console.toolkit.summaries import Case, Summary
+from keys.models import KeyShare
+from mpc.identity import encode_keygen_id
+
+_ABOUT_THE_QUORUM = ("reshare", "delete")
+
+
+def load_quorums(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
+    """Return the quorum of the key of each call whose summary needs it."""
+    wanted = [case for case in cases if case.statement.get("action") in _ABOUT_THE_QUORUM]
+    keys = {case.subject: case.statement.get("key_id", "") for case in wanted}
+    rows = KeyShare.objects.filter(id__in=uuids_in(keys.values())).values_list("id", "threshold", "parties")
+    quorums = {
+        str(key): {"threshold": threshold, "parties": [encode_keygen_id(bytes.fromhex(each)) for each in parties]}
+        for key, threshold, parties in rows
+        if parties
+    }
+    return {subject: quorums[key] for subject, key in keys.items() if key in quorums}
+
+
+def call_summary(case: Case) -> Summary:
+    """Return the summary of a decision about a call. Each field of the request stays on the page."""
+    statement = case.statement
+    summary = _ACTIONS[statement["action"]](case)
+    request = {
+        name: value
+        for name, value in statement["request"].items()
+        if name not in summary.replaces and (name, value) != ("key_id", statement["key_id"])
+    }
+    caller: list[Fact] = [("API key", statement["api_key"])] if "api_key" in statement else []
+    held: list[Fact] = [("held by the rule", statement["rule"])] if statement["rule"] else []
+    return replace(
+        summary,
+        facts=[*summary.facts, *held, ("owner", statement["user"]), *facts(request, "request: ", case.names)],
+        ids=[*summary.ids, *caller],
+        replaces=[*summary.replaces, "action", "request", "rule", "user", "api_key", "peer"],
+        asked_by=f"peer:{statement['peer']}" if "peer" in statement else "",
+        until=_open_until(statement),
+    )
+
+
+def _open_until(statement: Mapping[str, Any]) -> datetime | None:
+    """Return the end of a call that still waits. After that, an approval serves a repeated call."""
+    if "open_until" not in statement:
+        return None
+    end = datetime.fromisoformat(statement["open_until"].removesuffix(" UTC")).replace(tzinfo=UTC)
+    return end if end > timezone.now() else None
+
+
+def _sign(case: Case) -> Summary:
+    key = key_text(case)
+    other = Summary(format_html("sign a message with {}", key), "A signature can't be taken back.")
+    return payment_summary(case.statement, key) or other
+
+
+def _refresh(case: Case) -> Summary:
+    wish = format_html("refresh the shares of {}: no vertex leaves or joins", key_text(case))
+    return Summary(wish, "The old shares are erased once their deletion is confirmed, which can't be undone.")
+
+
+def _reshare(case: Case) -> Summary:
+    request, names = case.statement["request"], case.names
+    new, threshold = request["keygen_ids"], request["new_threshold"]
+    new_quorum = quorum_text(threshold, [names.get(party) for party in new])
+    # The key with which a vertex joins has no old quorum. Its parties, once it has some, are the new ones.
+    old = case.loaded["parties"] if case.loaded is not None and request.get("role") != "joining" else []
+    shown: list[Fact] = [("new quorum", new_quorum)]
+    if old:
+        change = change_of(old, new, (case.loaded["threshold"], threshold), names)
+        shown.insert(0, ("quorum now", quorum_text(case.loaded["threshold"], [names.get(party) for party in old])))
+    else:
+        change = format_html("the new quorum is {}", new_quorum)
+    return Summary(
+        format_html("reshare {}: {}", key_text(case), change),
+        "A share that is dealt can't be taken back.",
+        stranger_warnings([party for party in new if party not in old], names),
+        shown,
+        party_ids([*old, *new], names),
+        replaces=["keygen_ids", "new_threshold", "role"],
+    )
+
+
+def _export(case: Case) -> Summary:
+    party = case.statement["request"]["export_to"]
+    wish = format_html("export the whole private key of {} to {}", key_text(case), vertex_label(case.names.get(party)))
+    final = "This can't be undone: the recipient can then sign alone."
+    shown: list[Fact] = [("recipient", party_label(party, case.names))]
+    return Summary(wish, final, facts=shown, ids=party_ids([party], case.names), replaces=["export_to"])
+
+
+def _backup(case: Case) -> Summary:
+    wish = format_html("make a backup of this vertex's share of {}", key_text(case))
+    return Summary(wish, "This can't be undone: the copy leaves this vertex.")
+
+
+def _delete(case: Case) -> Summary:
+    wish = format_html("delete this vertex's share of {}", key_text(case))
+    final = "An erased share can't be brought back."
+    if case.loaded is None:
+        return Summary(wish, final)
+    threshold, parties = case.loaded["threshold"], case.loaded["parties"]
+    lost = ["The key needs all of its shares. Without this one it can never sign again."]
+    shown: list[Fact] = [("quorum", quorum_text(threshold, [case.names.get(party) for party in parties]))]
+    return Summary(wish, final, lost if threshold == len(parties) else [], shown, party_ids(parties, case.names))
+
+
+_ACTIONS = {
+    "sign": _sign,
+    "refresh": _refresh,
+    "reshare": _reshare,
+    "export": _export,
+    "backup": _backup,
+    "delete": _delete,
+}

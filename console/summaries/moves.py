@@ -1,0 +1,132 @@
+"""The summary of the decision about a move with rooms, whose vertices are known by their party lists."""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from django.utils.html import format_html, format_html_join
+
+from audit.names import uuids_in
+from console.summaries.words import policies_text
+from console.toolkit.labels import Fact, Text, bold, counted, whole
+from console.toolkit.parties import ClaimedName, change_text, is_verified, quorum_text, vertex_label
+from console.toolkit.summaries import Case, Summary
+from console.toolkit.vertices import Vertices, known_digits
+from reshare.models import Move, MovedKey
+from reshare.services.move_keys import UNSIGNED
+
+_QUORUMS = re.compile(r"(\d+) × (\d+) of (.*) → (\d+) of (.*)")
+_COMMA = re.compile(r", (?![^()]*\))")  # not one in a remark such as "(user x, y)"
+_OPEN_KEYS = 20  # a longer list of keys is folded
+_UNUSUAL = {
+    "keys_with_exported_copies": "Copies of this vertex's shares were exported, and are not erased with them",
+    "keys_that_a_policy_refuses_to_move": "A policy refuses the move",
+    "keys_whose_quorum_changes_its_size": "The threshold or the number of shares changes",
+    "keys_that_need_a_leaving_vertex": "A vertex that leaves must take part",
+    "keys_without_rules": "No rule limits what is signed",
+}
+
+
+class _Change(NamedTuple):
+    """A line of a statement's `quorums`. The vertices have the names that they give themselves."""
+
+    keys: int
+    old_threshold: int
+    old: list[str]
+    new_threshold: int
+    new: list[str]
+
+
+def _changes(statement: Mapping[str, Any]) -> Iterator[_Change]:
+    for line in statement["quorums"]:
+        if (found := _QUORUMS.fullmatch(line)) is None:
+            raise ValueError("a line of quorums has an unknown form")
+        yield _Change(int(found[1]), int(found[2]), _COMMA.split(found[3]), int(found[4]), _COMMA.split(found[5]))
+
+
+def load_moves(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
+    """Return whether each move is paused, the digits of the peers, and the old parties without a party list."""
+    ids = uuids_in([case.subject for case in cases])
+    paused = set(map(str, Move.objects.filter(id__in=ids, state=Move.State.PAUSED).values_list("id", flat=True)))
+    incomplete = uuids_in([case.subject for case in cases if UNSIGNED in str(case.statement.get("quorums"))])
+    keys = MovedKey.objects.filter(move__in=incomplete, refused="")
+    unsigned: defaultdict[str, set[str]] = defaultdict(set)
+    for move, parties in keys.values_list("move", "facts__old__parties"):
+        unsigned[str(move)] |= {party for party, name in parties.items() if name == UNSIGNED}
+    known = known_digits()
+    return {each: {"paused": each in paused, "known": known, "unsigned": sorted(unsigned[each])} for each in ids}
+
+
+def move_summary(case: Case) -> Summary:
+    """Return the summary of the decision to move keys, or to continue their paused move."""
+    statement, changes = case.statement, list(_changes(case.statement))
+    vertices = Vertices(statement["vertices"], case.loaded["known"])
+    leaving = {name for each in changes for name in Counter(each.old) - Counter(each.new)}
+    joining = {name for each in changes for name in Counter(each.new) - Counter(each.old)}
+    leavers = [vertices.name_of(name) for name in leaving - {UNSIGNED}]
+    if UNSIGNED in leaving:
+        leavers += [name for name in _absent(case) if name is None or name not in leavers]
+    joiners = [vertices.name_of(name) for name in sorted(joining)]
+    change = change_text(leavers, joiners, [(each.old_threshold, each.new_threshold) for each in changes])
+    verb = "continue the paused move of" if case.is_open and case.loaded["paused"] else "move"
+    return Summary(
+        format_html("{} {}: {}", verb, counted(statement["keys"], "key"), change),
+        "The old shares are then erased, which can't be undone.",
+        list(_warnings(statement, joiners, len(changes))),
+        _facts(case, changes, vertices),
+        replaces=["keys", "quorums", "vertices", "policies", "user", *_UNUSUAL],
+    )
+
+
+def _absent(case: Case) -> list[str | None]:
+    """Return the peers whose parties have no party list, and None if another vertex has such a party."""
+    names = map(case.names.get, case.loaded["unsigned"])
+    return list(dict.fromkeys(name if is_verified(name) else None for name in names)) or [None]
+
+
+def _warnings(statement: Mapping[str, Any], joiners: Iterable[str | None], changes: int) -> Iterator[Text]:
+    for name in joiners:
+        if isinstance(name, ClaimedName):
+            yield format_html("Shares go to {}. Compare its digits with its operators.", vertex_label(name))
+    if changes > 1:
+        yield f"The keys change their quorums in {changes} different ways."
+    for entry, text in _UNUSUAL.items():
+        if entry in statement:
+            yield f"{text}: {counted(int(statement[entry].partition(':')[0]), 'key')}."
+
+
+def _facts(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterator[Fact]:
+    statement = case.statement
+    absent = _absent(case)
+
+    def quorum(threshold: int, names: list[str]) -> Text:
+        only = absent[0] if len(absent) == 1 else None  # with several, the line doesn't show which one it means
+        return quorum_text(threshold, [only if name == UNSIGNED else vertices.name_of(name) for name in names])
+
+    for each in changes:
+        old, new = quorum(each.old_threshold, each.old), quorum(each.new_threshold, each.new)
+        yield f"quorum of {counted(each.keys, 'key')}", format_html("{} → {}", old, new)
+    for name, digits in statement["vertices"].items():
+        known = vertices.name_of(name)
+        remark = f" It calls itself “{name}”." if known != name else ""
+        yield "digits", format_html("{}: {}.{}", vertex_label(known), digits, remark)
+    if peers := [name for name in absent if name is not None]:
+        yield "absent peers", ", ".join(sorted(peers))
+    yield "owner", statement["user"]
+    yield from key_facts(case.subject)
+    yield from ((entry.replace("_", " "), statement[entry]) for entry in _UNUSUAL if entry in statement)
+    yield "policies", policies_text(statement["policies"])
+
+
+def key_facts(move_id: str) -> Iterator[Fact]:
+    """Yield the keys of a move by name, and those that it leaves out, with the reason. Make one query."""
+    columns = ("facts__name", "facts__public_key", "refused")
+    rows = sorted(MovedKey.objects.filter(move=move_id).values_list(*columns), key=str)
+    for label, keys in (("keys", [row for row in rows if not row[2]]), ("left out", [row for row in rows if row[2]])):
+        lines = ((bold(name), whole(key) if key else "", reason) for name, key, reason in keys)
+        listed = format_html('<ul class="vx-keys">{}</ul>', format_html_join("", "<li>{} {} {}</li>", lines))
+        if len(keys) > _OPEN_KEYS:
+            listed = format_html("<details><summary>{}</summary>{}</details>", counted(len(keys), "key"), listed)
+        if keys:
+            yield label, listed

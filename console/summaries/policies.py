@@ -1,0 +1,64 @@
+"""Summaries of the decisions about policies."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from django.utils.html import format_html
+
+from console.summaries.words import key_text, policies_text
+from console.toolkit.labels import Fact, Text, bold, counted, quoted
+from console.toolkit.rule_sentences import rule_sentences, sentences_html
+from console.toolkit.summaries import Case, Summary
+
+_FINAL = "A policy can be changed again, but what is signed under it stays signed."
+_RECEIVED = "policies_of_the_old_quorum"
+
+
+def policy_of_key_summary(case: Case) -> Summary:
+    """Return the summary of the decision to attach, replace or detach a key's policy."""
+    return _change_summary(case, key_text(case), "policy")
+
+
+def policy_of_user_summary(case: Case) -> Summary:
+    """Return the summary of the decision to set, replace or remove an API user's default policy."""
+    user, keys = bold(case.statement["user"]), counted(case.statement["keys"], "key")
+    return _change_summary(case, format_html("the API user {} ({})", user, keys), "default policy")
+
+
+def _change_summary(case: Case, holder: Text, noun: str) -> Summary:
+    statement = case.statement
+    now, then = (statement[name] and quoted(statement[name]["name"]) for name in ("policy_now", "policy_then"))
+    if then:
+        wish = format_html("give {} the {} {}{}", holder, noun, then, format_html(" instead of {}", now) if now else "")
+    elif now:
+        wish = format_html("take the {} {} away from {}", noun, now, holder)
+    else:
+        wish = format_html("let {} sign without a {}", holder, noun)
+    warnings = [f"With the new policy, {statement['waiver']}."] if "waiver" in statement else []
+    if statement.get(_RECEIVED):
+        warnings.append("The key then signs without the old quorum's rules, unless the new policy has them too.")
+    replaces = ["policy_now", "policy_then", "waiver", _RECEIVED]
+    return Summary(wish, _FINAL, warnings, _change_facts(statement), replaces=replaces)
+
+
+def _change_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:
+    yield "policy now", policies_text([statement["policy_now"]])
+    yield "new policy", policies_text([statement["policy_then"]])
+    if statement.get(_RECEIVED):
+        yield "policies of the old quorum", policies_text(statement[_RECEIVED])
+
+
+def remove_rule_summary(case: Case) -> Summary:
+    """Return the summary of the decision to remove a rule from a policy that is in use."""
+    statement = case.statement
+    names = quoted(statement["removed"]), quoted(statement["policy"]["name"])
+    wish = format_html(
+        "remove the rule {} from the policy {}, which covers {}", *names, counted(statement["keys"], "key")
+    )
+    final = "The rule can be added again, but what is signed without it stays signed."
+    return Summary(wish, final, facts=_rule_facts(statement), replaces=["removed", "kind", "parameters", "policy"])
+
+
+def _rule_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:
+    yield "rule to remove", sentences_html(rule_sentences(statement["kind"], statement["parameters"]))
+    yield "policy now", policies_text([statement["policy"]])

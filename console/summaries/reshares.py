@@ -1,0 +1,169 @@
+"""Summaries of the decisions about one reshare: the deletion of an old share, and the orders for one that hangs."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import timedelta
+from typing import Any
+
+from django.db.models import F, QuerySet
+from django.utils.html import format_html
+
+from audit.models import Deletion
+from audit.names import uuids_in
+from audit.statement import DeletionStatement
+from console.summaries.words import key_text
+from console.toolkit.labels import Fact, Text, facts, joined, whole
+from console.toolkit.parties import (
+    change_of,
+    is_verified,
+    parties_text,
+    party_ids,
+    party_label,
+    quorum_text,
+    stranger_warnings,
+)
+from console.toolkit.sentences import actor_name
+from console.toolkit.summaries import Case, Summary
+from console.toolkit.vertices import Vertices, known_digits
+from mpc.identity import encode_keygen_id
+from reshare.models import Reshare
+
+# The wish and the final sentence of each order. The blank is for the key.
+ORDERS = {
+    "supersede": (
+        "let another reshare replace the hung reshare of {}",
+        "Once the other one is complete, the new shares of this one are discarded for good.",
+    ),
+    "carry": ("carry on the hung reshare of {}", "The old shares are then erased, which can't be undone."),
+    "agree": ("go on with the reshare of {} despite its alarm", "Shares are then erased again, which can't be undone."),
+    "discard": (
+        "destroy this vertex's new share from the aborted reshare of {}",
+        "A destroyed share can't be brought back.",
+    ),
+}
+_UNDECIDED = (Reshare.State.RUNNING, Reshare.State.VOTING)
+
+
+def signed_names(reshares: QuerySet[Reshare]) -> dict[str, dict[str, str]]:
+    """Return the names that the party lists of a move prove or claim, by `rid` in hex and by keygen id."""
+    columns = ("moved__move__vertices", "moved__facts__old__parties", "moved__facts__new__parties")
+    rows = list(reshares.filter(moved__isnull=False, rid__isnull=False).values_list("rid", *columns))
+    known, found = known_digits() if rows else None, {}
+    for rid, listed, old, new in rows:
+        vertices = Vertices(listed, known)
+        names = {party: vertices.name_of(name) for party, name in {**(old or {}), **(new or {})}.items()}
+        found[bytes(rid).hex()] = {party: name for party, name in names.items() if name is not None}
+    return found
+
+
+def with_signed(names: Mapping[str, str], signed: Mapping[str, str]) -> dict[str, str]:
+    """Return `names` with those of `signed_names`. A verified name stays."""
+    return {**names, **{party: name for party, name in signed.items() if not is_verified(names.get(party))}}
+
+
+def load_deletions(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
+    """Return who asked for each deletion, its key, and the time at which its reshare aborts without enough votes."""
+    deletions = Deletion.objects.filter(id__in=uuids_in([case.subject for case in cases]))
+    rows = list(deletions.values("id", "attempt", "key_id", "requested_by"))
+    reshares = Reshare.objects.filter(rid__in=[bytes.fromhex(row["attempt"]) for row in rows])
+    ends, keys = {}, {}
+    for each in reshares.only("rid", "state", "began_at", "vote_by", "old_share_id", "new_share_id"):
+        keys[each.attempt] = each.old_share_id or each.new_share_id
+        if each.state in _UNDECIDED and each.began_at is not None and each.vote_by is not None:
+            ends[each.attempt] = each.began_at + timedelta(seconds=each.vote_by)
+    signed = signed_names(reshares)
+    return {
+        str(row["id"]): {
+            "key_id": str(row["key_id"] or keys.get(row["attempt"])),
+            "asked_by": row["requested_by"],
+            "until": ends.get(row["attempt"]),
+            "signed": signed.get(row["attempt"], {}),
+        }
+        for row in rows
+    }
+
+
+def deletion_summary(case: Case) -> Summary:
+    """Return the summary of the decision to delete this vertex's old share."""
+    statement, loaded = DeletionStatement.parse(case.statement), case.loaded or {}
+    old, new, names = statement.old, statement.new, with_signed(case.names, loaded.get("signed", {}))
+    change = change_of(old.parties, new.parties, (old.threshold, new.threshold), names)
+    key = key_text(case, loaded.get("key_id", statement.key.key_id))
+    warnings = stranger_warnings([party for party in new.parties if party not in old.parties], names)
+    if statement.exports:
+        warnings.append("This share was exported. Its copies are not erased with it.")
+    return Summary(
+        format_html("delete this vertex's old share of {}: {}", key, change),
+        "An erased share can't be brought back.",
+        warnings,
+        _deletion_facts(statement, names),
+        _deletion_ids(statement, names),
+        replaces=list(case.statement),
+        asked_by=loaded.get("asked_by", ""),
+        until=loaded.get("until"),
+    )
+
+
+def _deletion_facts(statement: DeletionStatement, names: Mapping[str, str]) -> Iterator[Fact]:
+    for label, quorum in (("old quorum", statement.old), ("new quorum", statement.new)):
+        yield label, quorum_text(quorum.threshold, [names.get(party) for party in quorum.parties])
+    yield "public key", whole(statement.key.public_key)
+    yield "new shares stored by", parties_text(statement.stored, names) or "none"
+    yield "deletions needed", str(statement.deletions_required)
+    for each in statement.exports:
+        yield "exported copy", format_html("{}, by {}, {}", each.time, actor_name(each.caller, names), each.kind)
+
+
+def _deletion_ids(statement: DeletionStatement, names: Mapping[str, str]) -> list[Fact]:
+    """Return the ids and hashes of a deletion, as facts to fold away."""
+    ids = {
+        "scheme": statement.key.scheme,
+        "old key id": statement.key.key_id,
+        "new key id": statement.new.key_id,
+        "generation": f"{statement.key.generation} → {statement.new.generation}",
+        "id of the old shares (gid)": statement.key.gid,
+        "id of the reshare (rid)": statement.rid,
+        "digest": statement.digest,
+    }
+    parties = party_ids([*statement.old.parties, *statement.new.parties], names)
+    return [*facts({label: value for label, value in ids.items() if value}), *parties]
+
+
+def load_reshares(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
+    """Return the key and the quorums of the reshare of each order."""
+    reshares = Reshare.objects.filter(id__in=uuids_in([case.subject for case in cases]))
+    signed = signed_names(reshares)
+    columns = ("id", "rid", "old_parties", "new_parties", "old_threshold", "new_threshold")
+    return {
+        str(row["id"]): {
+            "key_id": str(row["old_key"] or row["new_key"]),
+            "old": _keygen_ids(row["old_parties"]),
+            "new": _keygen_ids(row["new_parties"]),
+            "thresholds": (row["old_threshold"], row["new_threshold"]),
+            "signed": signed.get(bytes(row["rid"] or b"").hex(), {}),
+        }
+        for row in reshares.values(*columns, old_key=F("old_share"), new_key=F("new_share"))
+    }
+
+
+def _keygen_ids(parties: Iterable[str]) -> list[str]:
+    return [encode_keygen_id(bytes.fromhex(party)) for party in parties]
+
+
+def order_summary(case: Case) -> Summary:
+    """Return the summary of a decision to supersede, carry on, agree to or discard a reshare."""
+    text, final = ORDERS[case.kind]
+    loaded, statement = case.loaded, case.statement
+    old, new, names = loaded["old"], loaded["new"], with_signed(case.names, loaded["signed"])
+    change = change_of(old, new, loaded["thresholds"], names)
+    wish = format_html("{}, in which {}", format_html(text, key_text(case, loaded["key_id"])), change)
+    warnings: list[Text] = []
+    if statement["two_faces"]:
+        liars = joined(party_label(party, names) for party in statement["two_faces"])
+        warnings.append(format_html("Receipts that contradict each other were signed by {}.", liars))
+    if statement["restored"]:
+        warnings.append("This vertex's keystore is older than receipts that it has signed.")
+    quorums = zip(("old quorum", "new quorum"), loaded["thresholds"], (old, new), strict=True)
+    shown: list[Fact] = [
+        (label, quorum_text(threshold, list(map(names.get, parties)))) for label, threshold, parties in quorums
+    ]
+    return Summary(wish, final, warnings, shown, party_ids([*old, *new], names), ["two_faces", "restored"])

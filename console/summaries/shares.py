@@ -1,0 +1,34 @@
+"""Summaries of the decisions about a share that is restored, or that has banned a party."""
+
+from collections.abc import Iterator
+
+from django.utils.html import format_html
+
+from console.summaries.words import key_text, policies_text
+from console.toolkit.labels import Fact, joined
+from console.toolkit.parties import parties_text, party_ids, party_label
+from console.toolkit.summaries import Case, Summary
+
+
+def let_act_summary(case: Case) -> Summary:
+    """Return the summary of the decision that a restored share may sign again."""
+    wish = format_html("let this vertex's restored share of {} sign again", key_text(case))
+    final = "What it signs or deals can't be taken back."
+    ids = party_ids(case.statement["banned"], case.names)
+    return Summary(wish, final, facts=_restored_facts(case), ids=ids, replaces=["policy", "banned"])
+
+
+def _restored_facts(case: Case) -> Iterator[Fact]:
+    yield "policy", policies_text([case.statement["policy"]])
+    yield "banned", joined(party_label(party, case.names) for party in case.statement["banned"]) or "none"
+
+
+def lift_bans_summary(case: Case) -> Summary:
+    """Return the summary of the decision to lift a share's bans."""
+    since = {each["keygen_id"]: each["at"] for each in case.statement["banned"]}
+    wish = format_html("lift the ban on {} for {}", parties_text(since, case.names), key_text(case))
+    final = "A party that cheated gets another guess at this vertex's secrets, which can't be taken back."
+    facts: list[Fact] = [
+        ("banned", format_html("{} since {}", party_label(party, case.names), time)) for party, time in since.items()
+    ]
+    return Summary(wish, final, facts=facts, ids=party_ids(since, case.names), replaces=["banned"])
