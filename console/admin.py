@@ -9,8 +9,9 @@ from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
 from console.pages.moves import MoveAdmin
 from console.pages.peers import PeerAdmin
 from console.pages.people import ApiKeyAdmin, ApiUserAdmin, OperatorAdmin
-from console.pages.policies import PolicyAdmin, RuleAdmin
+from console.pages.policies import PolicyAdmin
 from console.pages.reshares import ReshareAdmin
+from console.pages.rules import RuleAdmin
 from console.pages.sessions import ProtocolSessionAdmin
 from console.pages.shares import KeyShareAdmin
 from console.pages.stopping import StopAdmin

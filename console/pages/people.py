@@ -14,7 +14,9 @@ from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit.services.people import PROPOSE
+from console.pages.attaching import default_policy_html
 from console.pages.decisions import decision_url
+from console.pages.policy_pages import may_write
 from console.toolkit.admins import ReadOnlyAdmin
 from console.toolkit.labels import badge
 from keys.accounts.operators import OperatorGroups, RemovePasskeys, operator_disable
@@ -58,6 +60,7 @@ class OperatorAdmin(ReadOnlyAdmin):
     list_display = ["username", "group_names", "state", "last_login"]
     fields = ["username", "group_names", "state", "last_login", "date_joined"]
     search_fields = ["username"]
+    who_adds = "No role can add an operator in the console. Run “vertex ensure_operators” on the host."
     actions = ["disable", "enable", "remove_passkeys"]
 
     @display(description="groups")
@@ -122,7 +125,8 @@ class ApiUserAdmin(ReadOnlyAdmin):
 
     list_display = ["name", "id_short", "owner", "default_policy", "share_count", "created_at"]
     fields = ["name"]
-    search_fields = ["name", "id"]
+    search_fields = ["name", "id", "default_policy__id"]
+    who_adds = "Only the group “operator” can add API users."
     actions = ["make_key", "delete_users"]
 
     def has_add_permission(self, request: HttpRequest) -> bool:
@@ -138,7 +142,17 @@ class ApiUserAdmin(ReadOnlyAdmin):
         return users_with_counts().select_related("owner", "default_policy")
 
     def get_fields(self, request: HttpRequest, obj: Model | None = None) -> Any:
-        return self.fields if obj is None else ["name", "id_short", "owner", "default_policy", "created_at"]
+        return self.fields if obj is None else ["name", "id_short", "owner", "created_at", "policy_shown"]
+
+    def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
+        user = super().get_object(request, object_id, from_field)
+        if user is not None:
+            user.policy_changeable = may_write(request)  # a field's method gets no request
+        return user
+
+    @display(description="default policy")
+    def policy_shown(self, user: ApiUser) -> SafeString:
+        return default_policy_html(user, changeable=user.policy_changeable)  # type: ignore[attr-defined]
 
     def get_readonly_fields(self, request: HttpRequest, obj: Model | None = None) -> Any:
         return [] if obj is None else self.get_fields(request, obj)

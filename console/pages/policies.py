@@ -1,39 +1,51 @@
-"""The console's pages of policies and rules, which are read-only."""
+"""The console's pages of policies: the list, a policy as sentences with its keys, and the forms that change it."""
 
-import json
+from functools import partial
 from typing import Any
 
-from django.contrib import admin
-from django.db.models import QuerySet
-from django.http import HttpRequest
-from django.urls import reverse
-from django.utils.html import format_html, format_html_join
+from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
+from django.db.models import Q, QuerySet
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import URLPattern, path, reverse
+from django.utils.html import format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
+from audit.names import uuids_in
+from audit.searching import stored_id
+from console.pages import attaching
 from console.pages.callers import callers_of_policy
-from console.toolkit.admins import ReadOnlyAdmin
-from keys.models import Policy, Rule
+from console.pages.policy_pages import SHOWN, change, check_may_write, may_write, page_url, render, row_or_404, search
+from console.pages.rules import RuleAdmin
+from console.toolkit.admins import FirstRows, ReadOnlyAdmin
+from console.toolkit.decision_form import actor_of
+from console.toolkit.policy_form import PolicyForm
+from console.toolkit.rule_sentences import policy_sentences, rule_sentences, sentences_html
+from keys.models import ApiUser, KeyShare, Policy, Rule
+from keys.policies import editing
+from keys.policies.content import content_of
+from vertex.errors import ApiError
 
-
-def as_json(value: Any) -> SafeString:
-    """Return a value as indented JSON in HTML."""
-    return format_html('<pre class="vx-pre">{}</pre>', json.dumps(value, indent=2, sort_keys=True))
+_GONE = (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED, KeyShare.State.DISCARDED)
 
 
 @admin.register(Policy)
 class PolicyAdmin(ReadOnlyAdmin):
-    empty_text = "A policy is a set of rules for keys. Create it with POST /admin/policies/create-policy."
+    empty_text = "A policy is a set of rules for keys. Write its rules first, under “Rules”."
     list_display = ["name", "rule_names", "peers", "grants", "created_at"]
-    fields = ["name", "rule_names", "peers", "grants", "id", "created_at"]
     search_fields = ["name", "id"]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Policy]:
         return super().get_queryset(request).prefetch_related("rules")
 
+    def matches(self, text: str) -> Q:
+        """Return the condition for policies with this name or id, or with the rule that has this id."""
+        return super().matches(text) | Q(pk__in=Policy.objects.filter(rules__in=uuids_in([stored_id(text) or ""])))
+
     @display(description="rules")
     def rule_names(self, policy: Policy) -> SafeString | str:
-        rules = sorted((rule.name, reverse("admin:keys_rule_change", args=[rule.pk])) for rule in policy.rules.all())
+        rules = sorted((rule.name, page_url(rule)) for rule in policy.rules.all())
         return format_html_join("\n", '<div><a class="vx-link" href="{1}">{0}</a></div>', rules) or "none"
 
     @display(description="peers that may ask")
@@ -46,15 +58,96 @@ class PolicyAdmin(ReadOnlyAdmin):
         deletion = ["deletion of old shares without an operator"] if policy.confirms_deletion else []
         return ", ".join([*deletion, *policy.allows]) or "nothing"
 
+    def has_add_permission(self, request: HttpRequest) -> bool:
+        return may_write(request)
 
-@admin.register(Rule)
-class RuleAdmin(ReadOnlyAdmin):
-    empty_text = "A rule refuses calls. Create it with POST /admin/policies/add-built-in-rule."
-    list_display = ["name", "kind", "created_at"]
-    list_filter = ["kind"]
-    fields = ["name", "kind", "parameters_shown", "id", "created_at"]
-    search_fields = ["name", "id"]
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view
+        return [
+            path("of-key/<uuid:key_id>/", view(partial(attaching.of_key, self)), name="keys_policy_of_key"),
+            path("of-user/<uuid:user_id>/", view(partial(attaching.of_user, self)), name="keys_policy_of_user"),
+            path("<str:object_id>/add-rule/", view(self.add_rule_view), name="keys_policy_add_rule"),
+            *super().get_urls(),
+        ]
 
-    @display(description="parameters")
-    def parameters_shown(self, rule: Rule) -> SafeString:
-        return as_json(rule.parameters)
+    def add_view(
+        self, request: HttpRequest, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """Show the form of a new policy, in which the query's `rules` are ticked."""
+        check_may_write(request)
+        posted = request.method == "POST"
+        form = PolicyForm(request.POST if posted else None, (request.POST if posted else request.GET).getlist("rules"))
+        if form.is_valid():
+            try:
+                policy = form.save(actor_of(request))
+            except ApiError as error:
+                form.refuse(error)
+            else:
+                messages.success(request, "The policy is stored. Attach it on the page of a key or of an API user.")
+                return HttpResponseRedirect(page_url(policy))
+        return render(request, self, "policy_new", title="New policy", add=True, form=form)
+
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        policy = row_or_404(self.get_queryset(request), object_id)
+        if request.method == "POST":
+            return _change(request, policy) or HttpResponseRedirect(request.path)
+        rules = {rule.name: rule for rule in policy.rules.all()}
+        of_rules, overall = policy_sentences(content_of(policy))
+        context = {
+            "rules": [(rules[name], sentences_html(sentences)) for name, sentences in of_rules],
+            "overall": sentences_html(overall),
+            "has_grants": bool(policy.allows or policy.confirms_deletion or policy.callers),
+            "may_write": may_write(request),
+            **_holders(policy),
+        }
+        return render(request, self, "policy", title=policy.name, original=policy, policy=policy, **context)
+
+    def add_rule_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
+        """Offer the rules that a policy lacks. Show the query's `rule` as sentences, with the button that adds it."""
+        check_may_write(request)
+        policy = row_or_404(Policy.objects.all(), object_id)
+        page = partial(render, request, self, "policy_add_rule", title="Add a rule", original=policy, policy=policy)
+        if "rule" not in request.GET:
+            lacking = Rule.objects.exclude(policies=policy).only("name")
+            return page(**search(request, RuleAdmin(Rule, self.admin_site), lacking))
+        rule = row_or_404(Rule.objects.all(), request.GET["rule"])
+        if request.method == "POST":
+            add = partial(editing.policy_rule_add, policy_id=policy.pk, rule_id=rule.pk, actor=actor_of(request))
+            if added := change(request, add, done="The policy has the rule now.", then=page_url(policy)):
+                return added
+        return page(rule=rule, sentences=sentences_html(rule_sentences(rule.kind, rule.parameters)))
+
+
+def _change(request: HttpRequest, policy: Policy) -> HttpResponse | None:
+    """Make the change of the button that the operator pressed. Return None if it is refused."""
+    asked, given = request.POST.get("change"), {"policy_id": policy.pk, "actor": actor_of(request)}
+    if asked not in ("delete", "remove_grants", "remove_rule"):
+        raise PermissionDenied("No role can edit a policy in this way. Its page has the changes that are possible.")
+    check_may_write(request)
+    if asked == "delete":
+        listed = reverse("admin:keys_policy_changelist")
+        return change(request, partial(editing.policy_delete, **given), done="The policy is deleted.", then=listed)
+    if asked == "remove_grants":
+        done = "The policy has no grants and no callers now."
+        return change(request, partial(editing.grants_remove, **given), done=done, then=request.path)
+    rule = row_or_404(Rule.objects.all(), request.POST.get("rule", ""))
+    remove, kind = partial(editing.policy_rule_remove, **given, rule_id=rule.pk), editing.RemoveRule
+    return change(request, remove, done=kind.done, then=request.path, about=(kind.name, f"{policy.pk}:{rule.pk}"))
+
+
+def _holders(policy: Policy) -> dict[str, Any]:
+    """Return some of the shares and users that have a policy. The queries don't sort, so they read only a few rows."""
+    shares = KeyShare.objects.filter(policy=policy).only("name", "scheme", "state", "created_at")
+    keys = sorted(shares[: FirstRows.MOST + 1], key=lambda key: (key.state not in _GONE, key.created_at), reverse=True)
+    users = list(ApiUser.objects.filter(default_policy=policy)[: SHOWN + 1])
+    return {
+        "keys": keys[:SHOWN],
+        "key_count": f"more than {FirstRows.MOST:,}" if len(keys) > FirstRows.MOST else f"{len(keys):,}",
+        "more_keys": len(keys) > SHOWN,
+        "users": sorted(users[:SHOWN], key=lambda user: user.name),
+        "more_users": len(users) > SHOWN,
+    }

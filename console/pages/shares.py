@@ -25,12 +25,12 @@ from audit.peer_names import keygen_ids_in
 from audit.searching import bytes_of, pattern, stored_id, whole_pattern
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
-from console.pages import callers, spending
+from console.pages import attaching, callers, spending
 from console.pages.decisions import links
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import ring
-from console.toolkit.labels import badge, facts, plain_name, short
+from console.toolkit.labels import badge, plain_name, short
 from console.toolkit.sentences import names_for, sentence
 from keys import selectors
 from keys.models import ApiUser, KeyShare, PartyName
@@ -82,13 +82,13 @@ class KeyShareAdmin(GrowingAdmin):
     empty_text = "API users create and generate keys: make a user under “API users”, and give its key to your software."
     list_display = ["title", "state_badge", "quorum", "user", "policy", "generation", "public", "created_at"]
     list_filter = ["state", "scheme"]
-    search_fields = ["id", "user"]
+    search_fields = ["id", "user", "policy"]
     search_help_text = "Name, id, public key or user"
     list_select_related = ["user", "policy"]
     ordering = ["-created_at"]
 
     def matches(self, text: str) -> Q:
-        """Return the condition for keys with this id, public key or user, or with all words of `text` in their name."""
+        """Return the condition for keys with this id, public key, user or policy, or with `text` in their name."""
         users = ApiUser.objects.filter(name__regex=whole_pattern(text)).values_list("pk", flat=True)
         found = super().matches(text) | Q(user__in=list(users))
         public = bytes_of(text) or b""
@@ -138,14 +138,13 @@ class KeyShareAdmin(GrowingAdmin):
             "ring": ring(share.threshold, [(x.number, x.tone, plain_name(x.keygen_id, names)) for x in parties]),
             "lineage": self.lineage(shares) if len(shares) > 1 else "",
             "exports": share.exports.order_by("created_at"),
-            "policies": [(share.policy, "this key"), (share.user.default_policy, "all keys of the user")],
+            **attaching.policies_of_key(request, share),
             "callers": callers.callers_of_key(share),
             "waiver": callers.waiver_of_key(share),
             "daily_limits": spending.daily_limits(share),
             "address": spending.ethereum_address(share),
             "signed": spending.with_payments(signed),
             "history": [(event.time, sentence(event, names)) for event in history],
-            "received": [(policy, list(facts(policy, names=names))) for policy in share.received_policies],
             "may_propose": request.user.has_perm(PROPOSE),
             "bans": banned,
             "restored": reactivation.pending_reactivation(share),

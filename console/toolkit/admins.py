@@ -10,7 +10,7 @@ from django.contrib.admin.exceptions import DisallowedModelAdminLookup
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
 from django.contrib.admin.options import IncorrectLookupParameters
 from django.contrib.admin.views.main import ChangeList
-from django.core.exceptions import ValidationError
+from django.core.exceptions import PermissionDenied, ValidationError
 from django.core.paginator import Paginator
 from django.db.models import BinaryField, Model, Q, QuerySet
 from django.http import HttpRequest, HttpResponse
@@ -74,6 +74,7 @@ class ReadOnlyAdmin(ModelAdmin):
     known_values: ClassVar[Mapping[str, Collection[str]]] = {}  # the choices of each `KnownValuesFilter`
 
     empty_text = "Rows appear here by themselves."
+    who_adds = "No role can add this in the console."  # the text for an operator who may not add a row
 
     def ids_in(self, row: Any) -> Iterable[str]:
         """Return the row's ids for which the list page needs names. Subclasses override this and use `names_on`."""
@@ -85,6 +86,18 @@ class ReadOnlyAdmin(ModelAdmin):
             return super().changelist_view(request, extra_context)
         except BadList as error:
             return TemplateResponse(request, "bad_list.html", {"problem": str(error)}, status=400)
+
+    def add_view(
+        self, request: HttpRequest, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        if not self.has_add_permission(request):
+            raise PermissionDenied(self.who_adds)
+        return super().add_view(request, form_url, extra_context)
+
+    def delete_view(
+        self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        raise PermissionDenied("No role can delete at this address. Look for a button on the row's page or list.")
 
     def lookup_allowed(self, lookup: str, value: str, request: HttpRequest | None = None) -> bool:
         """Allow only the list's own filters. Django would filter by any column, also by the hash of a password."""

@@ -31,26 +31,28 @@ def rule_sentences(kind: str, parameters: Mapping[str, Any]) -> list[str]:
 
 
 def policy_html(
-    content: Mapping[str, Any], repeated: RepeatedRules | None = None, *, links: Mapping[str, str] | None = None
+    content: Mapping[str, Any],
+    repeated: RepeatedRules | None = None,
+    *,
+    url: str = "",
+    links: Mapping[str, str] | None = None,
 ) -> SafeString:
     """Return a policy's name, rules and grants as HTML. `content` is a result of `content_of`, or a received policy.
 
-    `repeated` has the parameters of rules with `same_as`, if another policy writes them out. `links` has the addresses
-    of the rules' pages, by the rules' names.
+    `repeated` has the parameters of rules with `same_as`, if another policy writes them out. `url` is the address of
+    the policy's page, and `links` has those of the rules' pages, by the rules' names.
     """
     try:
         rules, overall = policy_sentences(content, repeated)
-        name = _printable(content["name"])
+        name = _name_html(content["name"], url)
     except _MALFORMED:
         return sentences_html([Listing("This vertex can't read this policy:", [_raw(content)])])
     shown = format_html_join(
         "",
         '<div class="vx-rule"><p>Rule {}</p>{}</div>',
-        ((_name_html(rule, links or {}), sentences_html(sentences)) for rule, sentences in rules),
+        ((_name_html(rule, (links or {}).get(rule, "")), sentences_html(sentences)) for rule, sentences in rules),
     )
-    return format_html(
-        '<div class="vx-policy"><p>Policy <b class="vx-name">{}</b></p>{}{}</div>', name, shown, sentences_html(overall)
-    )
+    return format_html('<div class="vx-policy"><p>Policy {}</p>{}{}</div>', name, shown, sentences_html(overall))
 
 
 def policy_sentences(
@@ -127,15 +129,16 @@ def _without_rules(content: Mapping[str, Any]) -> Iterator[str]:
 
 def _grant_sentences(content: Mapping[str, Any], *, judged: bool) -> Iterator[str]:
     if allows := content.get("allows"):
-        yield f"It allows {actions_text(allows)}, although the key's next holder can sign without its rules."
+        bypass = "although the key's next holder can sign without them"
+        yield f"Its rules about signatures don't hold back {actions_text(allows)}, {bypass}."
     if content.get("confirms_deletion"):
-        yield "It lets old shares be deleted without an operator."
+        yield "As a key's own policy, it lets old shares be deleted without an operator."
     elif "confirms_deletion" in content:
-        yield "It doesn't let old shares be deleted without an operator."
+        yield "As a key's own policy, it makes operators confirm each deletion of an old share."
     if callers := content.get("callers"):
         peers = f"The peer{'s' * (len(callers) > 1)} {joined(callers)} may ask for signatures"
         if content.get("callers_sign_anything"):
-            yield f"{peers} of anything: no rule has to judge what is signed."
+            yield f"{peers} of anything that no rule refuses. No rule has to judge what is signed."
         else:
             yield f"{peers}." if judged else f"{peers}, once a rule of this policy judges what is signed."
 
@@ -151,9 +154,9 @@ def _written_out(
     return written
 
 
-def _name_html(name: str, links: Mapping[str, str]) -> SafeString:
-    if name in links:
-        return format_html('<a class="vx-link vx-name" href="{}">{}</a>', links[name], _printable(name))
+def _name_html(name: str, url: str) -> SafeString:
+    if url:
+        return format_html('<a class="vx-link vx-name" href="{}">{}</a>', url, _printable(name))
     return format_html('<b class="vx-name">{}</b>', _printable(name))
 
 

@@ -32,7 +32,7 @@ def test_pages_of_key_and_policy_name_the_callers_and_the_waiver(key: KeyShare) 
     text = visible(client.get(page))
     assert "Who may ask its API user and the peers <b>, c" in text
     assert "The peer c can have anything signed with this key, unless one of its rules refuses it." in text
-    assert "Peers that may ask <b>" in visible(client.get(url(Policy, "change", judged.pk)), "body")
+    assert "The peer <b> may ask for signatures." in visible(client.get(url(Policy, "change", judged.pk)), "body")
     policy_for("d", name="unjudged")
     listed = visible(client.get(url(Policy)), "table")
     assert [each for each in ("c, for anything", "d, once a rule of this policy") if each not in listed] == []

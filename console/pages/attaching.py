@@ -1,0 +1,119 @@
+"""The page on which an operator chooses, reads and attaches the policy of a key, or a user's default policy."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+from uuid import UUID
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import get_object_or_404
+from django.urls import reverse
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+
+from audit.models import Decision
+from console.pages.policy_pages import (
+    change,
+    check_may_write,
+    linked_policy,
+    may_write,
+    page_url,
+    render,
+    row_or_404,
+    search,
+    waiting_url,
+)
+from console.toolkit.admins import ReadOnlyAdmin
+from console.toolkit.decision_form import actor_of
+from console.toolkit.rule_sentences import policy_html
+from keys.models import ApiUser, KeyShare, Policy
+from keys.policies.attaching import PolicyOfKey, PolicyOfUser, key_policy_set, user_policy_set
+from keys.policies.callers import waiver_sentence
+
+_NO_POLICY = "none"  # the query's `policy` for detaching
+
+
+@dataclass(frozen=True)
+class _Holder:
+    """A key or a user whose policy changes. `keys` names the keys concerned, and `kind` the decision of operators."""
+
+    row: KeyShare | ApiUser
+    heading: str
+    present: Policy | None
+    keys: str
+    kind: str
+    service: Callable[..., Decision | None]
+    has_received_rules: bool = False
+
+
+class _WaiverForm(forms.Form):
+    """The confirmation of a policy's waiver. It has no field for a policy without one."""
+
+    def __init__(self, data: Any, waiver: str) -> None:
+        super().__init__(data)
+        if waiver:
+            unticked = {"required": "Tick this to confirm the waiver, or choose another policy."}
+            self.fields["waiver"] = forms.BooleanField(label=f"I confirm that {waiver}", error_messages=unticked)
+
+
+def of_key(policies: ReadOnlyAdmin, request: HttpRequest, key_id: UUID) -> HttpResponse:
+    """Show the page that changes a key's policy."""
+    check_may_write(request)
+    key = get_object_or_404(KeyShare.objects.defer("sealed_share"), pk=key_id)
+    heading, service = f"Policy of the key {key.title}", partial(key_policy_set, key_id=key.pk)
+    holder = _Holder(key, heading, key.policy, "this key", PolicyOfKey.name, service, bool(key.received_policies))
+    return _page(policies, request, holder)
+
+
+def of_user(policies: ReadOnlyAdmin, request: HttpRequest, user_id: UUID) -> HttpResponse:
+    """Show the page that changes a user's default policy."""
+    check_may_write(request)
+    user = get_object_or_404(ApiUser, pk=user_id)
+    heading, service = f"Default policy of the API user {user.name}", partial(user_policy_set, user_id=user.pk)
+    holder = _Holder(user, heading, user.default_policy, "every key of this user", PolicyOfUser.name, service)
+    return _page(policies, request, holder)
+
+
+def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> HttpResponse:
+    """Offer the policies. If the query names one, show it beside the present one, with the button that attaches it."""
+    about, back = (holder.kind, str(holder.row.pk)), page_url(holder.row)
+    context = {"holder": holder, "back": back, "waiting": waiting_url(*about)}
+    page = partial(render, request, policies, "attach", title=holder.heading, **context)
+    if "policy" not in request.GET:
+        others = Policy.objects.exclude(pk=holder.present.pk) if holder.present else Policy.objects.all()
+        return page(**search(request, policies, others))
+    chosen = None if request.GET["policy"] == _NO_POLICY else row_or_404(Policy.objects.all(), request.GET["policy"])
+    form = _WaiverForm(request.POST if request.method == "POST" else None, waiver_sentence(chosen, holder.keys))
+    if form.is_valid():
+        policy_id, confirmed = chosen.pk if chosen else None, form.cleaned_data.get("waiver", False)
+        attach = partial(holder.service, policy_id=policy_id, callers_sign_anything=confirmed, actor=actor_of(request))
+        done = "The policy is attached." if chosen else "The policy is detached."
+        if changed := change(request, attach, done=done, then=back, about=about):
+            return changed
+    present, then = (linked_policy(each) if each else "" for each in (holder.present, chosen))
+    return page(form=form, present=present, chosen=then)
+
+
+def policies_of_key(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
+    """Return the variables with which a key's page shows its policies, and those that its old quorum sent."""
+    own, default = (linked_policy(each) if each else "" for each in (share.policy, share.user.default_policy))
+    return {
+        "own_policy": own,
+        "default_policy": default,
+        "policy_waits": waiting_url(PolicyOfKey.name, str(share.pk)),
+        "received": [(policy.get("from", ""), policy_html(policy)) for policy in share.received_policies],
+        "may_write": may_write(request),
+    }
+
+
+def default_policy_html(user: ApiUser, *, changeable: bool) -> SafeString:
+    """Return a user's default policy as sentences, with links to a waiting change and to the page that changes it."""
+    shown = linked_policy(user.default_policy) if user.default_policy else format_html("<p>{}</p>", "none")
+    if waiting := waiting_url(PolicyOfUser.name, str(user.pk)):
+        shown += format_html('<p class="vx-hint"><a href="{}">A change waits for a second operator.</a></p>', waiting)
+    if changeable:
+        url = reverse("admin:keys_policy_of_user", args=[user.pk])
+        shown += format_html('<p class="vx-row"><a class="vx-button" href="{}">Change the default policy</a></p>', url)
+    return shown
