@@ -2,7 +2,7 @@
 
 import pytest
 from typer.testing import CliRunner
-from vertex_client import Vertex
+from vertex_client import Vertex, waiting
 from vertex_client.cli import session
 from vertex_client.cli.app import app
 
@@ -19,3 +19,9 @@ def run(monkeypatch):
         return CliRunner().invoke(app, list(words), catch_exceptions=False, **how)
 
     return run
+
+
+@pytest.fixture
+def no_pauses(monkeypatch):
+    """Let the client read operations and moves without pauses."""
+    monkeypatch.setattr(waiting, "FIRST_POLL", 0)

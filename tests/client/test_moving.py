@@ -4,11 +4,11 @@ from typing import Any
 
 import httpx
 import pytest
-from vertex_client import AsyncQuorum, Key, Share
+from vertex_client import AsyncQuorum, Key, QuorumError, Share
 from vertex_client.answers import MovedKey
 from vertex_client.quorum.moving import MoveProgress, _why_not, has_moved
 
-from tests.client.vertices import Cluster
+from tests.client.vertices import DECISION, Cluster, planned_move, refusal
 
 FROM_ABC = {"old": {"parties": {"id-a": "a", "id-b": "b", "id-c": "c"}}}
 
@@ -78,3 +78,26 @@ def test_reason_is_shown_while_a_key_waits_for_a_vertex_that_has_left_it_out() -
     *_, waiting, ended = cluster.run(move)
     assert waiting == MoveProgress([], {"stored": 1}, {}, {"02": "b: it has changed"})
     assert ended == MoveProgress([], {"moved": 1}, {}, {})
+
+
+def vertex_with(*moves: dict[str, Any]) -> dict[str, Any]:
+    return {"/moves": {"results": list(moves), "next": None}} | {f"/moves/{each['move_id']}": each for each in moves}
+
+
+def test_move_with_rooms_does_not_adopt_a_key_that_a_vertex_moves() -> None:
+    async def move(quorum: AsyncQuorum) -> MoveProgress:
+        return await anext(quorum.move([key("abc", "id-a", "id-b", "id-c")], "c", "d"))
+
+    joiner = vertex_with(planned_move("running", "stored")) | {"/ecdsa/create": refusal(400, "vertex_stopped")}
+    with pytest.raises(QuorumError, match="create ecdsa"):  # it has begun a request of its own
+        Cluster(a=vertex_with(), b=vertex_with(), c=vertex_with(), d=joiner).run(move)
+
+
+def test_proof_has_only_those_moves_through_one_vertex_that_were_approved() -> None:
+    async def proof(quorum: AsyncQuorum) -> list[dict[str, object]]:
+        return [each async for each in quorum.proof("a")]
+
+    unasked = planned_move("checking", "waiting", here="waiting") | {"move_id": "early"}
+    routes = {"/decisions/own": DECISION, "/reshares/ab/receipts": {"receipts": [], "preimage": None}}
+    entries = Cluster(a=vertex_with(unasked, planned_move("done", "moved")) | routes).run(proof)
+    assert [each["move_id"] for each in entries] == ["m", "m"]

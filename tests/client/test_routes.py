@@ -142,6 +142,21 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "move": (Vertex.move("I"), "GET /moves/I", None),
     "approve_move": (Vertex.approve_move("I", reason="known"), "POST /moves/I/approve", {"reason": "known"}),
     "pause_move": (Vertex.pause_move("I"), "POST /moves/I/pause", {}),
+    "generate_key": (
+        Vertex.generate_key("ecdsa", ("a", "b"), 2, name="Cold"),
+        "POST /ecdsa/keygen",
+        {"parties": ["a", "b"], "threshold": 2, "name": "Cold"},
+    ),
+    "refresh_key": (Vertex.refresh_key("ecdsa", "K"), "POST /ecdsa/refresh", {"key_id": "K"}),
+    "change_quorum": (
+        Vertex.change_quorum("ecdsa", "K", ["a", "b"], 2, absent=["c"]),
+        "POST /ecdsa/reshare",
+        {"key_id": "K", "parties": ["a", "b"], "new_threshold": 2, "absent": ["c"]},
+    ),
+    "move_keys": (Vertex.move_keys("c", "d", key_ids=["K"]), "POST /moves", {"from": "c", "to": "d", "key_ids": ["K"]}),
+    "continue_move": (Vertex.continue_move("I", absent=["c"]), "POST /moves/I/continue", {"absent": ["c"]}),
+    "standing_approvals": (Vertex.standing_approvals(), "GET /standing-approvals", None),
+    "end_standing_approval": (Vertex.end_standing_approval("I"), "DELETE /standing-approvals/I", None),
     "import_key": (
         Vertex.import_key("ecdsa", "K", private_key="01", **MADE),
         "POST /ecdsa/import/key-importer",

@@ -13,6 +13,21 @@ URL = "https://vertex.example"
 API_KEY = "the-api-key"
 ADMIN_TOKEN = "the-admin-token"
 
+DECISION = {
+    "decision_id": "own",
+    "kind": "move",
+    "subject": "m",
+    "statement": {"keys": 2, "new_parties": ["vtx1d"], "name": "[bold]Cold\x1b\nkeys: 1"},
+    "statement_hash": "ab12",
+    "party_names": {"vtx1d": "d"},
+    "state": "proposed",
+    "asked_by": "peer:a",
+    "proposed_by": None,
+    "decided_by": None,
+    "decided_at": None,
+    "created_at": "2026-11-25T12:00:00Z",
+}
+
 Answer = httpx.Response | Exception
 
 
@@ -146,6 +161,36 @@ def key_share(**fields: Any) -> dict[str, Any]:
         "activated_at": None,
         "erased_at": None,
         **fields,
+    }
+
+
+def outcomes(**by_name: str) -> list[dict[str, str]]:
+    """Return the `peers` of an operation or an error, or the `vertices` of a plan."""
+    return [{"name": name, "outcome": outcome} for name, outcome in by_name.items()]
+
+
+def planned_move(state: str, *stages: str, here: str = "approved", **plan: Any) -> dict[str, Any]:
+    """Return a vertex's answer about a move through one vertex, with a key in each of these stages."""
+    time = "2026-11-25T12:00:00Z"
+    keys = [
+        {"key_id": f"k{number}", "public_key": f"0{number}", "keygen_ids": [], "facts": {"policies": []}}
+        | {"stage": stage, "rid": None if stage in ("waiting", "refused") else "ab"}
+        | {"waits_for": ["c"], "reason": "it has changed" if stage in ("refused", "failed") else None}
+        for number, stage in enumerate(stages, 2)
+    ]
+    blank = {"initiator": "a", "driver": "a", "staying": ["a", "b"], "leaving": ["c"], "joining": ["d"], "absent": []}
+    blank |= {"old_threshold": 2, "new_threshold": 2, "until": time, "reason": None, "operation_id": None}
+    return {
+        "move_id": "m",
+        "state": here,
+        "decision_id": None if state == "checking" else "own",
+        "vertices": {"a": "1", "gamma": "2"},
+        "peer_names": {"gamma": "c"},
+        "created_at": time,
+        "approved_at": time if here == "approved" else None,
+        "stages": {stage: stages.count(stage) for stage in stages},
+        "keys": keys,
+        "plan": blank | {"state": state, "vertices": []} | plan,
     }
 
 

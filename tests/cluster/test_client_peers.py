@@ -57,11 +57,11 @@ def admin(trio: Cluster, name: str) -> Vertex:
     return Vertex(trio.vertex(name).url, admin_token=trio.vertex(name).admin_token)
 
 
-def command(vertex: Vertex, *words: str) -> Result:
+def command(vertex: Vertex, *words: str, typed: str | None = None) -> Result:
     """Run `vertex-client` with only this client's URL and tokens, in the environment."""
     variables = {"URL": vertex.url, "TOKEN": vertex.access.api_key, "ADMIN_TOKEN": vertex.access.admin_token}
     environment = {f"VERTEX_CLIENT_{name}": value for name, value in variables.items()}
-    return CliRunner().invoke(app, words, env=environment, catch_exceptions=False)
+    return CliRunner().invoke(app, words, input=typed, env=environment, catch_exceptions=False)
 
 
 def verify(scheme: str, public_key: str, message: bytes, signature: Signature | Problem | dict[str, str]) -> None:
@@ -137,7 +137,7 @@ def test_operation_and_batch_name_a_peer_that_refuses(keys: Keys, a: Vertex) -> 
 
 def test_examples_of_the_readme_work(keys: Keys, a: Vertex, capsys: pytest.CaptureFixture[str]) -> None:
     public_key = keys["ed25519"][0].public_key
-    [program], [line] = (re.findall(rf"^```{kind}\n(.*?)^```$", README, re.S | re.M) for kind in ("py", "shell"))
+    [program, _], [line, _] = (re.findall(rf"^```{kind}\n(.*?)^```$", README, re.S | re.M) for kind in ("py", "shell"))
     exec(program, {"url": a.url, "api_key": a.access.api_key, "public_key": public_key})
     printed = capsys.readouterr().out
     printed += command(a, *line.partition("#")[0].replace("$PUBLIC_KEY", public_key).split()[1:]).stdout

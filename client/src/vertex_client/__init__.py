@@ -6,6 +6,7 @@ from vertex_client.quorum import AsyncQuorum, Key, Progress, Quorum, Reshared, S
 from vertex_client.routes.signing import ToSign
 from vertex_client.vertex import AsyncVertex, Vertex
 from vertex_client.wallets import WalletKey, read_wallet_key
+from vertex_client.watching import OperationProgress
 
 __all__ = [
     "AsyncQuorum",
@@ -13,6 +14,7 @@ __all__ = [
     "BadAnswer",
     "Key",
     "MoveRejected",
+    "OperationProgress",
     "Progress",
     "Quorum",
     "QuorumError",

@@ -5,7 +5,7 @@ The TOML file has a table for each vertex. It says where the tokens are, but doe
 [vertices.a]
 url = "https://a.example.org"
 token_env = "VERTEX_A_TOKEN"          # or token_file = "a.token", relative to this file
-admin_token_env = "VERTEX_A_ADMIN"    # or admin_token_file; for the commands users, peers, confirm and abort
+admin_token_env = "VERTEX_A_ADMIN"    # or admin_token_file; for users, peers, decisions, confirm and abort
 ca_file = "a.pem"                     # the vertex's certificate, if no public authority has signed it
 """
 

@@ -19,7 +19,7 @@ class VertexError(Exception):
     * `decision_id`: the id of the decision that operators must take first.
     * `digests`: hashes (hex) of messages for which another party may already have a signature. Repeat the call with
       exactly these messages, and sign no others in their place.
-    * `peers`: what each peer did, if a call without a room gave no signature.
+    * `peers`: what each peer did, if a call through one vertex has failed.
     * `idempotency_key`: the call's Idempotency-Key. If the answer was lost, repeat the call with it to get the outcome.
     """
 

@@ -11,12 +11,13 @@ import httpx
 
 from vertex_client import arguments
 from vertex_client.access import TIMEOUT, Access
-from vertex_client.answers import Begun, Operation, Page
+from vertex_client.answers import Begun, Move, Operation, Page
 from vertex_client.calls import Asynchronous, Blocking, Call
 from vertex_client.decoding import read
 from vertex_client.exchange import Exchange, Pause, exchange
 from vertex_client.routes import Routes
 from vertex_client.waiting import has_ended, start_and_wait
+from vertex_client.watching import MoveWatch, OperationProgress, OperationWatch
 
 T = TypeVar("T")
 
@@ -131,6 +132,24 @@ class Vertex(_Client, Blocking):
             time.sleep(POLL)
         return operation
 
+    def watch(self, operation_id: str, *, timeout: float | None = None) -> Iterator[OperationProgress]:
+        """Yield the progress of an operation, and again at each change. The last progress has the result.
+
+        Raises VertexError if the operation fails, and StillPending after `timeout` seconds. The operation then goes on.
+        """
+        watch = OperationWatch(self.access, operation_id, timeout)
+        while (progress := self._run(watch.next_change())) is not None:
+            yield progress
+
+    def watch_move(self, move_id: str, *, timeout: float | None = None) -> Iterator[Move]:
+        """Yield a move, and again at each change, until it is done or has failed. Any of its vertices can be asked.
+
+        Raises StillPending after `timeout` seconds. The move then goes on.
+        """
+        watch = MoveWatch(self.access, move_id, timeout)
+        while (move := self._run(watch.next_change())) is not None:
+            yield move
+
     def asynchronous(self) -> "AsyncVertex":
         """Return an asynchronous client of the same vertex."""
         return AsyncVertex(**vars(self.access))
@@ -218,6 +237,24 @@ class AsyncVertex(_Client, Asynchronous):
                 raise TimeoutError(f"operation {operation_id} is not done after {timeout:.0f} s; wait for it again")
             await asyncio.sleep(POLL)
         return operation
+
+    async def watch(self, operation_id: str, *, timeout: float | None = None) -> AsyncIterator[OperationProgress]:
+        """Yield the progress of an operation, and again at each change. The last progress has the result.
+
+        Raises VertexError if the operation fails, and StillPending after `timeout` seconds. The operation then goes on.
+        """
+        watch = OperationWatch(self.access, operation_id, timeout)
+        while (progress := await self._run(watch.next_change())) is not None:
+            yield progress
+
+    async def watch_move(self, move_id: str, *, timeout: float | None = None) -> AsyncIterator[Move]:
+        """Yield a move, and again at each change, until it is done or has failed. Any of its vertices can be asked.
+
+        Raises StillPending after `timeout` seconds. The move then goes on.
+        """
+        watch = MoveWatch(self.access, move_id, timeout)
+        while (move := await self._run(watch.next_change())) is not None:
+            yield move
 
     async def close(self) -> None:
         """Close the connections."""

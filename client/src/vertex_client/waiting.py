@@ -37,6 +37,11 @@ def has_ended(operation: Operation) -> bool:
     return operation.finished_at is not None
 
 
+def is_passing(error: VertexError) -> bool:
+    """Return whether a wait goes on after this error. A call survives a restart of the vertex, so the wait must too."""
+    return isinstance(error, Unreachable) or error.status in PASSING
+
+
 def start_and_wait(access: Access, call: Call[T], seconds: float, timeout: float | None) -> Exchange[T]:
     """Yield the steps that start a call asynchronously and wait for its end, as `exchange` does. Return its answer."""
     if not (seconds := arguments.seconds("seconds", seconds)):
@@ -68,8 +73,7 @@ def _poll(access: Access, operation_id: str, key: str | None, deadline: float) -
             operation = yield from exchange(access, KeyRoutes.operation(operation_id))
         except VertexError as error:
             state = f"can't be read ({error})"
-            # The call survives a restart of the vertex, so the wait for it must survive one too.
-            if not isinstance(error, Unreachable) and error.status not in PASSING:
+            if not is_passing(error):
                 break
         else:
             if has_ended(operation):

@@ -9,7 +9,8 @@ Scheme = Literal["ecdsa", "ed25519", "bip340"]
 SCHEMES: tuple[Scheme, ...] = ("ecdsa", "ed25519", "bip340")
 
 _OUTCOMES = {
-    "ready": "was ready to sign",
+    "ready": "was ready",
+    "checked": "has checked the request",
     "approval": "waits for the approval of its operators",
     "refused": "refused",
     "silent": "did not answer",
@@ -19,6 +20,9 @@ _OUTCOMES = {
     "suspended": "is suspended",
     "unknown": "may not have got its letter",
     "not_asked": "was not asked",
+    "paused": "has paused the move",
+    "rejected": "has rejected the request",
+    "absent": "is absent",
 }
 
 
@@ -32,10 +36,10 @@ class Page(Generic[T]):
 
 @dataclass(frozen=True)
 class PeerOutcome:
-    """One peer's part in a call that gave no signature. `decision_id` names a decision at that peer.
+    """One peer's part in a call through one vertex. `decision_id` names a decision at that peer.
 
     `outcome` is `ready`, `approval`, `refused`, `silent`, `failed`, `unreachable`, `clock`, `suspended`, `not_asked`
-    or `unknown`.
+    or `unknown`. For a new key or a move it can also be `checked`, `paused`, `rejected` or `absent`.
     """
 
     name: str

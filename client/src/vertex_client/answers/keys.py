@@ -30,6 +30,14 @@ class KeyId:
 
 
 @dataclass(frozen=True)
+class GeneratedKey:
+    """A key that was generated through one vertex. `key_id` is the id of its share there."""
+
+    key_id: str
+    public_key: str
+
+
+@dataclass(frozen=True)
 class Restored:
     """A share that was restored from a backup.
 
@@ -160,7 +168,8 @@ class Begun:
 class Operation:
     """A call that runs a protocol. `state` is `pending`, `done` (with a `result`) or `failed` (with an `error`).
 
-    A pending signature without a room waits for its `peers`, and for this vertex's `decision_id`. Lists have neither.
+    A pending call without a room waits for its `peers`, and for this vertex's `decision_id`. `move_ids` are the moves
+    that it has begun. Lists have none of these three.
     """
 
     operation_id: str
@@ -174,3 +183,4 @@ class Operation:
     deadline: datetime | None = None
     decision_id: str | None = None
     peers: tuple[PeerOutcome, ...] = ()
+    move_ids: tuple[str, ...] = ()

@@ -58,3 +58,28 @@ class PeerChange:
 
     peer: Peer | None = None
     decision_id: str | None = None
+
+
+@dataclass(frozen=True)
+class StandingApproval:
+    """The operators' approval of up to `keys_a_day` new keys of one kind, which `peer` may ask for.
+
+    `user_id` and `policy_id` are the owner and the policy that each key gets at this vertex."""
+
+    standing_approval_id: str
+    peer: str
+    scheme: str
+    parties: tuple[str, ...]
+    threshold: int
+    user_id: str | None
+    policy_id: str | None
+    keys_a_day: int
+    keys_today: int
+    created_at: datetime
+
+
+@dataclass(frozen=True)
+class StandingApprovals:
+    """All standing approvals of a vertex."""
+
+    results: tuple[StandingApproval, ...]

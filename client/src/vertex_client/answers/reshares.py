@@ -4,6 +4,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
 
+from vertex_client.answers.common import PeerOutcome
+
 
 @dataclass(frozen=True)
 class PartyView:
@@ -131,9 +133,62 @@ class MovedKey:
 
 
 @dataclass(frozen=True)
+class Plan:
+    """The request of a move through one vertex, and each vertex's answer. All names are those at the called vertex.
+
+    * `driver`: the vertex that runs the reshares. It is the `initiator`, until another vertex continues the move.
+    * `until`: the time at which the request ends.
+    * `reason`: the reason why the move has failed.
+    """
+
+    initiator: str
+    driver: str
+    staying: tuple[str, ...]
+    leaving: tuple[str, ...]
+    joining: tuple[str, ...]
+    absent: tuple[str, ...]
+    old_threshold: int
+    new_threshold: int
+    until: datetime
+    state: Literal["checking", "deciding", "running", "done", "failed"] | str
+    reason: str | None
+    operation_id: str | None
+    vertices: tuple[PeerOutcome, ...]
+
+
+@dataclass(frozen=True)
 class Move(MoveLine):
-    """A move with the progress of each key. `stages` counts the keys in each stage."""
+    """A move with the progress of each key. `stages` counts the keys in each stage. A move with rooms has no `plan`."""
 
     stages: dict[str, int]
     keys: tuple[MovedKey, ...]
     party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
+    plan: Plan | None = field(default=None, kw_only=True)
+
+
+@dataclass(frozen=True)
+class QuorumChange:
+    """A reshare through one vertex, which is a move of one key.
+
+    The answer to the call has an `operation_id`. The result of `wait_for` has `key_id`, `public_key` and `rid` instead.
+    """
+
+    move_id: str
+    operation_id: str | None = None
+    key_id: str | None = None
+    public_key: str | None = None
+    rid: str | None = None
+
+
+@dataclass(frozen=True)
+class Replacement:
+    """The moves that replace one vertex by another. There is one move for each old quorum and each 250 keys.
+
+    The answer to the call has an `operation_id`. The result of `wait_for` has instead the public keys that have
+    `moved`, and the reasons why others have `failed`, by public key.
+    """
+
+    move_ids: tuple[str, ...]
+    operation_id: str | None = None
+    moved: tuple[str, ...] = ()
+    failed: dict[str, str] = field(default_factory=dict)

@@ -1,7 +1,7 @@
 """The commands of `vertex-client` and their common options.
 
 Exit codes: 0 done, 1 a vertex refused or could not be reached, 2 wrong usage or configuration, 3 a reshare failed or
-was aborted, 4 time-out, 5 operators rejected or paused a move.
+was aborted, 4 time-out, 5 operators rejected a request or paused a move.
 """
 
 from collections.abc import Callable
@@ -10,7 +10,7 @@ from typing import Annotated
 
 import typer
 
-from vertex_client.cli import keys, peers, reshares, signing
+from vertex_client.cli import decisions, keys, peers, reshares, signing, watching
 from vertex_client.cli.cancelling import cancel
 from vertex_client.cli.importing import import_key
 from vertex_client.cli.session import NameLists, session_of
@@ -26,6 +26,8 @@ app = typer.Typer(
 users = typer.Typer(help="Manage API users at the vertices (admin).", no_args_is_help=True)
 app.add_typer(users, name="users")
 app.add_typer(peers.app, name="peers")
+app.add_typer(decisions.app, name="decisions")
+app.add_typer(decisions.standing, name="standing-approvals")
 COMMANDS: tuple[Callable[..., None], ...] = (
     keys.keys,
     keys.keygen,
@@ -35,6 +37,8 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     reshares.refresh,
     reshares.reshare,
     reshares.move,
+    watching.moves,
+    watching.watch,
     reshares.proof,
     reshares.status,
     reshares.confirm,
@@ -45,6 +49,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
 for command in COMMANDS:
     app.command(cls=NameLists)(command)
 app.command("import", cls=NameLists)(import_key)
+app.command("continue", cls=NameLists)(watching.continue_move)
 users.command("create", cls=NameLists)(users_create)
 
 

@@ -1,4 +1,4 @@
-"""The command `cancel`, for a signature through one vertex that still waits."""
+"""The command `cancel`, for a call through one vertex that still waits."""
 
 from dataclasses import replace
 from typing import Annotated
@@ -18,16 +18,16 @@ from vertex_client.vertex import Vertex
 
 def cancel(
     context: typer.Context,
-    operation: Annotated[str, typer.Argument(help="The operation's id, which `sign --wait` prints")],
+    operation: Annotated[str, typer.Argument(help="The operation's id, which the waiting command prints")],
     at: Annotated[str | None, typer.Option(help="The vertex that has the call, if there are several")] = None,
     admin: Annotated[bool, typer.Option("--admin", help="Use the admin token, for a call of any user")] = False,
     reason: Reason = None,
 ) -> None:
-    """Cancel a signature through one vertex. Exit with 1 if it is signed already, and with 4 if it may still be."""
+    """Cancel a call through one vertex. Exit with 1 if it has succeeded already, and with 4 if it may still succeed."""
     session: Session = context.obj
     with session.quorum() as quorum:
         if not (operation_id := arguments.digits(operation)):
-            raise ValueError("the operation's id is empty: `sign --wait` prints it")
+            raise ValueError("the operation's id is empty: the waiting command prints it")
         call = replace(Vertex.cancel_operation(operation_id, reason=reason), as_admin=admin)
         try:
             answer = _send(session, quorum.vertices[one_vertex(quorum, "--at", at)], call)
@@ -53,10 +53,12 @@ def _send(session: Session, vertex: Vertex, call: Call[Operation]) -> Operation:
 
 
 def _outcome(operation: Operation) -> tuple[str, int]:
-    """Return the line and the exit code for an operation. The code is 0 only if nothing was or will be signed."""
+    """Return the line and the exit code for an operation. The code is 0 only if the call has ended without effect."""
     if operation.error is not None:
         error = operation.error
         return f"the call has ended: {error.err_msg}", FAILED if error.err_type == "may_be_signed" else 0
+    if operation.finished_at is None and not operation.action.endswith("sign"):
+        return "a part of the call has begun, and goes on: `vertex-client watch` shows its end", TIMEOUT
     if operation.finished_at is None:
         return "the call is being signed, which may succeed within seconds: repeat the command to see its end", TIMEOUT
     if not operation.action.endswith("batch-sign"):

@@ -87,14 +87,15 @@ def print_failure(
     *,
     peer_steps: Mapping[str, str] = PEER_STEPS,
     operation_id: str | None = None,
+    at: str | None = None,
 ) -> None:
-    """Print the failure of a call to one vertex: the error, each peer with advice, and the next steps."""
+    """Print the failure of a call to the vertex `at`: the error, each peer with advice, and the next steps."""
     console = error_console()
     if as_json:
         data = failure_data(error) | without_none(idempotency_key=error.idempotency_key, operation_id=operation_id)
         console.print(json.dumps({"failures": {"": data}}))
         return
-    console.print(printable(str(error)))
+    console.print(printable(str(error) if at is None else f"{at}: {error}"))
     for peer in error.peers:
         step = peer_steps.get(peer.outcome)
         console.print(printable(f"  {peer}: {step}" if step else f"  {peer}"))

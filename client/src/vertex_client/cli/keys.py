@@ -5,8 +5,23 @@ from typing import Annotated, cast
 import typer
 
 from vertex_client.answers import SCHEMES, Scheme
-from vertex_client.cli.session import At, KeyName, PublicKey, Session, Threshold, one_of, split_names
+from vertex_client.cli import plans
+from vertex_client.cli.session import (
+    At,
+    IdempotencyKey,
+    KeyName,
+    PublicKey,
+    Seconds,
+    Session,
+    Threshold,
+    Through,
+    Watch,
+    one_of,
+    refuse_without_through,
+    split_names,
+)
 from vertex_client.cli.show import as_json, keys_table
+from vertex_client.cli.through import chosen_vertex, goes_through_one
 from vertex_client.quorum import Key
 
 
@@ -27,11 +42,24 @@ def keygen(
     at: At = None,
     scheme: Annotated[str, typer.Option(help=" | ".join(SCHEMES))] = "ecdsa",
     name: KeyName = None,
+    *,
+    through: Through = None,
+    idempotency_key: IdempotencyKey = None,
+    watch: Watch = True,
+    timeout: Seconds = None,
 ) -> None:
-    """Generate a key with a share at each named vertex, by default at all vertices."""
+    """Generate a key with a share at each named vertex. A single vertex asks its peers. Of several, all are called."""
     session: Session = context.obj
     with session.quorum() as quorum:
         chosen = cast("Scheme", one_of("scheme", scheme, SCHEMES))
+        if goes_through_one(quorum, through):
+            request = plans.Request(
+                session, chosen_vertex(quorum, "--through", through), idempotency_key, watch, timeout
+            )
+            plans.keygen(request, chosen, at or (), threshold, name)
+            return
+        options = {"--idempotency-key": idempotency_key, "--no-watch": None if watch else True, "--timeout": timeout}
+        refuse_without_through("a key generation", options)
         print_key(session, quorum.keygen(chosen, threshold, split_names(quorum, at) if at else None, name=name))
 
 

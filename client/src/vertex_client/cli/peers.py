@@ -12,14 +12,13 @@ from rich.text import Text
 from vertex_client.answers import Counts, Peer, PeerChange
 from vertex_client.arguments import printable
 from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
-from vertex_client.cli.session import NameLists, Reason, Session, one_vertex
+from vertex_client.cli.session import AtOne, NameLists, Reason, Session, Yes, one_vertex
 from vertex_client.cli.show import as_json
 from vertex_client.errors import VertexError
 from vertex_client.vertex import Vertex
 
 app = typer.Typer(help="List and change the peers of a vertex.", no_args_is_help=True)
 
-AtOne = Annotated[str | None, typer.Option(help="The vertex to call, if there are several")]
 Name = Annotated[str, typer.Argument(help="The peer's name at this vertex")]
 STEPS = NEXT_STEPS | {
     "not_found": "check the name with `vertex-client peers list`. If that fails too, the vertex is too old for peers",
@@ -102,7 +101,7 @@ def remove(
     context: typer.Context,
     name: Name,
     at: AtOne = None,
-    yes: Annotated[bool, typer.Option("--yes", help="Don't ask")] = False,
+    yes: Yes = False,
 ) -> None:
     """Remove a peer, and end its open requests (admin). Keys stay."""
     session: Session = context.obj

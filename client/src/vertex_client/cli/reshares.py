@@ -7,9 +7,25 @@ from typing import Annotated
 import typer
 
 from vertex_client.answers import Reshare
+from vertex_client.cli import plans
 from vertex_client.cli.failures import ENDED, FAILED, error_console, print_failures
-from vertex_client.cli.session import NAMES, AnyRid, PublicKey, Reason, Rid, Seconds, Session, Watch, split_names
+from vertex_client.cli.session import (
+    NAMES,
+    AnyRid,
+    IdempotencyKey,
+    PublicKey,
+    Reason,
+    Rid,
+    Seconds,
+    Session,
+    Through,
+    Watch,
+    Yes,
+    refuse_without_through,
+    split_names,
+)
 from vertex_client.cli.show import as_json, follow_progress, move_text, progress_data, progress_table
+from vertex_client.cli.through import chosen_key, chosen_keys
 from vertex_client.quorum import MoveProgress, Progress, Quorum, Reshared
 from vertex_client.quorum.together import Answers
 
@@ -17,10 +33,22 @@ POLL = 0.2  # seconds between two requests for the progress
 CAST_WITHIN = 5.0  # seconds to wait until an accepted vote appears in the progress
 
 
-def refresh(context: typer.Context, public_key: PublicKey, watch: Watch = True, timeout: Seconds = None) -> None:
+def refresh(
+    context: typer.Context,
+    public_key: PublicKey,
+    *,
+    through: Through = None,
+    idempotency_key: IdempotencyKey = None,
+    watch: Watch = True,
+    timeout: Seconds = None,
+) -> None:
     """Make new shares for the same quorum. Every party takes part, and the old shares are erased."""
     session: Session = context.obj
-    with session.quorum() as quorum:
+    with session.quorum() as quorum, chosen_key(session, quorum, public_key, through) as one:
+        if one is not None:
+            plans.refresh(plans.Request(session, one, idempotency_key, watch, timeout), one)
+            return
+        refuse_without_through("a refresh", {"--idempotency-key": idempotency_key})
         _follow(session, quorum, quorum.refresh(quorum.find(public_key)), watch, timeout, refresh=True)
 
 
@@ -29,18 +57,27 @@ def reshare(
     public_key: PublicKey,
     to: Annotated[str, typer.Option(help="The vertices of the new quorum: a b d, or a,b,d", metavar=NAMES)],
     threshold: Annotated[int, typer.Option("--threshold", "-t", help="How many vertices must sign afterwards")],
+    *,
     absent: Annotated[
         str | None, typer.Option(help="Leaving vertices that take no part: b c, or b,c", metavar=NAMES)
     ] = None,
     deletions: Annotated[
         int | None, typer.Option(help="How many old shares must be erased, by default n − t + 1")
     ] = None,
+    through: Through = None,
+    idempotency_key: IdempotencyKey = None,
     watch: Watch = True,
     timeout: Seconds = None,
 ) -> None:
     """Move a key to other vertices. The new shares can sign once enough old ones are erased."""
     session: Session = context.obj
-    with session.quorum() as quorum:
+    with session.quorum() as quorum, chosen_key(session, quorum, public_key, through) as one:
+        if one is not None:
+            if deletions is not None:
+                raise ValueError("--deletions needs a room, but this reshare goes through one vertex: leave it out")
+            plans.reshare(plans.Request(session, one, idempotency_key, watch, timeout), one, to, threshold, absent)
+            return
+        refuse_without_through("a reshare", {"--idempotency-key": idempotency_key})
         key = quorum.find(public_key)
         moved = quorum.reshare(
             key,
@@ -59,12 +96,24 @@ def move(
     leaving: Annotated[str, typer.Option("--from", help="The vertex that the keys leave")],
     joining: Annotated[str, typer.Option("--to", help="The vertex that gets new shares")],
     public_keys: Annotated[list[str] | None, typer.Argument(help="Public keys, by default all at --from")] = None,
+    *,
     absent: Annotated[bool, typer.Option(help="The vertex --from is gone, or refuses to take part")] = False,
+    through: Through = None,
+    idempotency_key: IdempotencyKey = None,
+    watch: Watch = True,
     timeout: Seconds = None,
 ) -> None:
-    """Move many keys from one vertex to another. Operators decide once at each vertex. Repeat it to continue."""
+    """Move many keys from one vertex to another. Operators decide once at each vertex.
+
+    A single vertex asks its peers, and goes on without this command. With several, repeat the command to continue.
+    """
     session: Session = context.obj
-    with session.quorum() as quorum:
+    with session.quorum() as quorum, chosen_keys(session, quorum, public_keys or (), through) as found:
+        if found is not None:
+            request = plans.Request(session, found, idempotency_key, watch, timeout)
+            plans.move(request, leaving, joining, found.key_ids, absent=absent)
+            return
+        refuse_without_through("a move", {"--idempotency-key": idempotency_key, "--no-watch": None if watch else True})
         leaving, joining = _one_name(quorum, "--from", leaving), _one_name(quorum, "--to", joining)
         keys = quorum.keys_at(leaving, public_keys or (), absent=absent)
         if not keys:
@@ -116,7 +165,7 @@ def confirm(
     exports_destroyed: Annotated[
         bool, typer.Option(help="All exported copies of the shares are destroyed too")
     ] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="Don't ask")] = False,
+    yes: Yes = False,
 ) -> None:
     """Confirm the deletion of old shares (admin). This can't be undone."""
     session: Session = context.obj
@@ -132,7 +181,7 @@ def abort(
     rid: Rid,
     at: Annotated[list[str], typer.Argument(help="The vertices that vote against the reshare")],
     reason: Reason = None,
-    yes: Annotated[bool, typer.Option("--yes", help="Don't ask")] = False,
+    yes: Yes = False,
 ) -> None:
     """Vote against a reshare (admin). If it is aborted, the old shares stay."""
     session: Session = context.obj

@@ -2,7 +2,8 @@
 
 import os
 import re
-from collections.abc import Collection, Iterator, Sequence
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import islice
@@ -75,6 +76,13 @@ class Session:
         """Print one line to standard output, without wrapping or colours."""
         self.console.print(text, soft_wrap=True, markup=False, highlight=False)
 
+    def command(self, *words: str, at: str | None = None) -> str:
+        """Return a command line with this session's configuration, for advice. `at` is the value of `--at`."""
+        paths = {"--config": self.config, "--cluster": self.cluster}
+        options = [word for option, path in paths.items() if path is not None for word in (option, str(path))]
+        words += () if at is None else ("--at", at)
+        return arguments.printable(shlex.join(["vertex-client", *options, *words]))
+
     def warn_of_missing_parties(self, key: Key) -> None:
         """Print the vertices that did not answer, if one of them may be a party of the key."""
         if len(key.shares) < len(key.parties) and not self.json:
@@ -105,8 +113,14 @@ AnyRid = Annotated[
 Threshold = Annotated[int, typer.Option("--threshold", "-t", help="How many vertices must sign")]
 KeyName = Annotated[str | None, typer.Option(help="A name for the key, shown in lists and consoles")]
 By = Annotated[str | None, typer.Option(help="The vertices that sign: a b, or a,b", metavar=NAMES)]
+AtOne = Annotated[str | None, typer.Option(help="The vertex to call, if there are several")]
+Through = Annotated[str | None, typer.Option(help="Call only this vertex, which asks its peers")]
+IdempotencyKey = Annotated[
+    str | None, typer.Option(help="A name for this call. A repetition with it gets the same outcome")
+]
+Yes = Annotated[bool, typer.Option("--yes", help="Don't ask")]
 Reason = Annotated[str | None, typer.Option(help="The reason, for the event log")]
-Watch = Annotated[bool, typer.Option(help="Show the progress until the reshare is complete")]
+Watch = Annotated[bool, typer.Option(help="Show the progress until the end")]
 Seconds = Annotated[
     float | None, typer.Option(help="Stop watching after this time: 90, or 2min", parser=parse_seconds, metavar="TIME")
 ]
@@ -136,6 +150,20 @@ def one_vertex(quorum: Quorum, option: str, typed: str | None) -> str:
     if name not in quorum.vertices:
         raise ValueError(f"there is no vertex {arguments.shown(name)}; there are {known}")
     return name
+
+
+def refuse_without_through(what: str, options: Mapping[str, object]) -> None:
+    """Raise ValueError if one of these options has a value, because `what` calls several vertices."""
+    for option, value in options.items():
+        if value is not None:
+            raise ValueError(f"{option} is only for {what} through one vertex: add --through VERTEX")
+
+
+def typed_id(what: str, typed: str) -> str:
+    """Return the id of an operation, a move or a decision. Raises ValueError, so that no other route is called."""
+    if not re.fullmatch(r"[\w-]+", found := arguments.digits(typed), re.ASCII):
+        raise ValueError(f"{arguments.shown(typed)!r} is not the id of {what}: copy it again")
+    return found
 
 
 def one_of(what: str, typed: str, names: Collection[str]) -> str:

@@ -9,7 +9,17 @@ import typer
 from vertex_client import arguments
 from vertex_client.answers import Signature
 from vertex_client.cli import through as one
-from vertex_client.cli.session import NAMES, By, Session, one_of, parse_seconds, split_names
+from vertex_client.cli.session import (
+    NAMES,
+    By,
+    IdempotencyKey,
+    Session,
+    Through,
+    one_of,
+    parse_seconds,
+    refuse_without_through,
+    split_names,
+)
 from vertex_client.cli.show import as_json
 from vertex_client.quorum import Quorum
 from vertex_client.routes.signing import HASH_ALGOS, HashAlgo
@@ -34,16 +44,14 @@ def sign(
     hash: Annotated[str | None, typer.Option(help=f"For ECDSA: {' | '.join(HASH_ALGOS)}. By default sha256")] = None,
     path: Annotated[str | None, typer.Option(help="The path of a derived key, such as m/0/1")] = None,
     tweak: Annotated[str | None, typer.Option(help="For BIP340: the taproot tweak, 32 bytes in hex or empty")] = None,
-    through: Annotated[str | None, typer.Option(help="Call only this vertex, which asks its peers")] = None,
+    through: Through = None,
     signer: Annotated[
         list[str] | None, typer.Option(help="The peers that sign, by default any: b c, or b,c", metavar=NAMES)
     ] = None,
     wait: Annotated[
         float | None, typer.Option(help="Wait this long for approvals: 90, or 2h", parser=parse_seconds, metavar="TIME")
     ] = None,
-    idempotency_key: Annotated[
-        str | None, typer.Option(help="A name for this call. A repetition with it gets the same outcome")
-    ] = None,
+    idempotency_key: IdempotencyKey = None,
 ) -> None:
     """Sign a message. A single vertex asks its peers. Of several, as many are called as the key needs."""
     session: Session = context.obj
@@ -60,9 +68,8 @@ def sign(
         if key is not None:
             signature = one.sign(session, key, fields(key.scheme), signer, wait, idempotency_key)
         else:
-            for option, value in {"--signer": signer, "--wait": wait, "--idempotency-key": idempotency_key}.items():
-                if value is not None:
-                    raise ValueError(f"{option} is only for a signature through one vertex: add --through VERTEX")
+            options = {"--signer": signer, "--wait": wait, "--idempotency-key": idempotency_key}
+            refuse_without_through("a signature", options)
             signature = _sign_in_a_room(quorum, public_key, by, fields)
         session.line(as_json(signature) if session.json else _signature_text(signature))
 

@@ -1,10 +1,11 @@
-"""Signatures through one vertex on the command line: finding the key, waiting for approvals, and advice."""
+"""Calls through one vertex on the command line: the choice of the vertex and the key, and signatures."""
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from functools import cache, partial
 from typing import Any, cast
 
 import typer
@@ -16,7 +17,7 @@ from vertex_client.cli.failures import FAILED, NEXT_STEPS, PEER_STEPS, TIMEOUT, 
 from vertex_client.cli.session import SHORTEST_KEY, Session, one_of, one_vertex
 from vertex_client.config import example_of
 from vertex_client.errors import BadAnswer, StillPending, Unreachable, VertexError
-from vertex_client.quorum import Quorum
+from vertex_client.quorum import Key, Quorum
 from vertex_client.quorum.finding import NoSuchKey, current_generations, only_import
 from vertex_client.quorum.keys import group_by_generation
 from vertex_client.routes.signing import ToSign
@@ -32,29 +33,76 @@ EXAMPLES = ", ".join(f"example:{each}" for each in SCHEMES)
 
 
 @dataclass(frozen=True)
-class ChosenKey:
-    """A key, and the vertex that is asked for its signature. `key_id` is the value of that field in the request."""
+class ChosenVertex:
+    """The one vertex that a command calls. `at` is its name, if the configuration has several."""
 
     vertex: Vertex
+    at: str | None = field(default=None, kw_only=True)
+
+
+@dataclass(frozen=True)
+class ChosenKey(ChosenVertex):
+    """A key, and the vertex that is called about it. `key_id` is the value of that field in the request."""
+
     scheme: Scheme
     key_id: str
-    at: str | None = None  # the name of the vertex, if the configuration has several
+
+
+@dataclass(frozen=True)
+class ChosenKeys(ChosenVertex):
+    """Keys of one user, and the vertex that is called about them. None stands for all keys."""
+
+    key_ids: list[str] | None
+
+
+def goes_through_one(quorum: Quorum, through: str | None) -> bool:
+    """Return whether a command calls one vertex, which asks its peers. Otherwise it calls several, with a room."""
+    return through is not None or len(quorum.vertices) == 1
+
+
+def chosen_vertex(quorum: Quorum, option: str, typed: str | None) -> ChosenVertex:
+    """Return the vertex that an option names, by default the only one. Raises ValueError."""
+    name = one_vertex(quorum, option, typed)
+    return ChosenVertex(quorum.vertices[name], at=name if len(quorum.vertices) > 1 else None)
+
+
+@contextmanager
+def chosen_keys(
+    session: Session, quorum: Quorum, words: Sequence[str], through: str | None
+) -> Iterator[ChosenKeys | None]:
+    """Yield the keys that the words name, like `chosen_key`. No words stand for all keys."""
+    if not words:
+        chosen = chosen_vertex(quorum, "--through", through) if goes_through_one(quorum, through) else None
+        yield None if chosen is None else ChosenKeys(chosen.vertex, None, at=chosen.at)
+        return
+    typed, *others = [each for word in words for each in items(word)] or [""]
+    with chosen_key(session, quorum, typed, through) as first:
+        if first is None:
+            yield None
+            return
+        keys, listed = [first], cache(partial(_listed, first.vertex))
+        for each in others:
+            with _example(session, each) as example:
+                if example is not None and example.vertex.access != first.vertex.access:
+                    raise ValueError("the example keys have another owner than your keys: use one command for each")
+                keys.append(example or _find(first.vertex, each, listed))
+        yield ChosenKeys(first.vertex, list(dict.fromkeys(key.key_id for key in keys)), at=first.at)
 
 
 @contextmanager
 def chosen_key(
-    session: Session, quorum: Quorum, typed: str, through: str | None, by: str | None
+    session: Session, quorum: Quorum, typed: str, through: str | None, by: str | None = None
 ) -> Iterator[ChosenKey | None]:
-    """Yield the key if the signature goes through one vertex, and None if it needs a room."""
+    """Yield the key if the call goes through one vertex, and None if it needs a room."""
     with _example(session, typed) as example:
-        if example is None and through is None and len(quorum.vertices) != 1:
+        if example is None and not goes_through_one(quorum, through):
             yield None
             return
         if by is not None:
             raise ValueError("--by calls several vertices, but this signature goes through one: use --signer PEER")
         if example is None:
-            name = one_vertex(quorum, "--through", through)
-            yield replace(_find(quorum.vertices[name], typed), at=name if len(quorum.vertices) > 1 else None)
+            chosen = chosen_vertex(quorum, "--through", through)
+            yield replace(_find(chosen.vertex, typed, partial(_listed, chosen.vertex)), at=chosen.at)
             return
         if through is not None and one_vertex(quorum, "--through", through) != (first := next(iter(quorum.vertices))):
             raise ValueError(f"the owner of the example keys has an API key only at {first}: use --through {first}")
@@ -86,8 +134,12 @@ def _example(session: Session, typed: str) -> Iterator[ChosenKey | None]:
             raise NoSuchKey(f"{error}. This cluster also has example keys: {EXAMPLES}") from None
 
 
-def _find(vertex: Vertex, typed: str) -> ChosenKey:
-    """Find a key by its id, its public key, or the first digits of that.
+def _listed(vertex: Vertex) -> list[Key]:
+    return group_by_generation({"this vertex": vertex.each(Vertex.keys(limit=1000))})
+
+
+def _find(vertex: Vertex, typed: str, listed: Callable[[], list[Key]]) -> ChosenKey:
+    """Find a key by its id, its public key, or the first digits of that. `listed` returns all keys of the vertex.
 
     The request names the public key wherever it can, so that a repetition after a reshare is the same request.
     """
@@ -100,8 +152,7 @@ def _find(vertex: Vertex, typed: str) -> ChosenKey:
         except VertexError as error:
             if error.err_type != "key_id_not_exists":  # 64 digits can also be the beginning of an ECDSA key
                 raise
-    listed = group_by_generation({"this vertex": vertex.each(Vertex.keys(limit=1000))})
-    key = only_import(current_generations(listed, typed))
+    key = only_import(current_generations(listed(), typed))
     return ChosenKey(vertex, key.scheme, key.shares[0].key_id if ":" in name else key.public_key)
 
 
@@ -160,10 +211,7 @@ def _cancelling(session: Session, key: ChosenKey, operation_id: str | None) -> l
     """Return the advice with the command that cancels an operation, or no advice if its id is unknown."""
     if operation_id is None:
         return []
-    options = {"--config": session.config, "--cluster": session.cluster}
-    words = [word for option, path in options.items() if path is not None for word in (option, str(path))]
-    words += ["cancel", operation_id, *(() if key.at is None else ("--at", key.at))]
-    return [arguments.printable(f"to cancel the call: vertex-client {shlex.join(words)}")]
+    return [f"to cancel the call: {session.command('cancel', operation_id, at=key.at)}"]
 
 
 def _steps(error: VertexError, idempotency_key: str | None, *, waited: bool) -> list[str]:

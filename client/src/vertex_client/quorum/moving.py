@@ -170,7 +170,9 @@ class Moving(Changing):
         `vertex verify_moves` checks it without a network.
         """
         vertex = self.vertex(at)
-        async for move in self._moves(at):
+        async for move in self._moves(at, with_plans=True):
+            if move.plan is not None and move.approved_at is None:
+                continue  # it has moved no key, and may have no decision
             decision = await vertex.decision(move.decision_id or "")
             yield {"format": PROOF_FORMAT, "move_id": move.move_id, "vertex": at, "decision": decision}
             for key in move.keys:
@@ -194,11 +196,16 @@ class Moving(Changing):
             if key.stage == "refused" and key.public_key in stored
         }
 
-    async def _moves(self, name: str) -> AsyncIterator[Move]:
-        """Yield the moves that a vertex's operators have not rejected, the oldest first."""
+    async def _moves(self, name: str, *, with_plans: bool = False) -> AsyncIterator[Move]:
+        """Yield the moves that a vertex's operators have not rejected, the oldest first.
+
+        A move with a plan is left out by default, because a vertex runs its reshares, and the client must not.
+        """
         async for line in self.vertex(name).each(AsyncVertex.moves(limit=1000)):
             if line.state != "rejected":
-                yield await self.vertex(name).move(line.move_id)
+                move = await self.vertex(name).move(line.move_id)
+                if with_plans or move.plan is None:
+                    yield move
 
     async def _plan(self, key: Key, leaving: str, joining: str) -> _Plan:
         to = key.names if leaving == joining else [*(name for name in key.names if name != leaving), joining]

@@ -4,6 +4,7 @@ from vertex_client.routes.admin import AdminRoutes
 from vertex_client.routes.keys import KeyRoutes
 from vertex_client.routes.moving import MovingRoutes
 from vertex_client.routes.peers import PeerRoutes
+from vertex_client.routes.plans import PlanRoutes
 from vertex_client.routes.policies import PolicyRoutes
 from vertex_client.routes.reshares import ReshareRoutes
 from vertex_client.routes.signing import SigningRoutes
@@ -11,6 +12,14 @@ from vertex_client.routes.webhooks import WebhookRoutes
 
 
 class Routes(
-    KeyRoutes, SigningRoutes, ReshareRoutes, MovingRoutes, AdminRoutes, PeerRoutes, PolicyRoutes, WebhookRoutes
+    KeyRoutes,
+    SigningRoutes,
+    ReshareRoutes,
+    MovingRoutes,
+    AdminRoutes,
+    PeerRoutes,
+    PlanRoutes,
+    PolicyRoutes,
+    WebhookRoutes,
 ):
     """All routes of a vertex, as methods."""

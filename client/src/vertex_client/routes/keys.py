@@ -99,7 +99,7 @@ class KeyRoutes:
 
     @Route
     def cancel_operation(self, operation_id: str, *, reason: str | None = None) -> Call[Operation]:
-        """Cancel a signature without a room. If the answer is still `pending`, it may be signed within seconds."""
+        """Cancel a call without a room. If the answer is still `pending`, a part has begun, and may succeed."""
         body = without_none(reason=reason)
         return Call("POST", path("operations", operation_id, "cancel"), read(Operation), body, idempotent=True)
 

@@ -1,8 +1,9 @@
 """Routes about policies, their rules, the decisions of operators, and the emergency stop."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any, TypedDict, TypeVar, Unpack
 
+from vertex_client import arguments
 from vertex_client.answers import (
     Decision,
     Evaluation,
@@ -19,6 +20,33 @@ from vertex_client.compat.approvals import read_approved
 from vertex_client.decoding import read, read_nothing
 
 T = TypeVar("T")
+
+
+class Terms(TypedDict, total=False):
+    """The terms on which a vertex takes a share of a new key, or of a key whose quorum it joins. None is the default.
+
+    * `user_id`: the key's owner at this vertex. By default a user that is named after the initiator.
+    * `policy_id`: a policy of this vertex for the key.
+    * `take_rules`: take the rules that the other parties pass on. By default True, unless there is a `policy_id`.
+    * `callers`: the peers that may ask for signatures, or `[]` for none. By default the key's other parties, if a rule
+      judges what is signed or `callers_sign_anything` is True.
+    * `callers_sign_anything`: let the callers ask for signatures although no rule judges what is signed.
+    * `keys_a_day`: for a new key only. Also approve this many keys of the same kind a day, in a standing approval.
+    """
+
+    user_id: str | None
+    policy_id: str | None
+    take_rules: bool | None
+    callers: Sequence[str] | None
+    callers_sign_anything: bool | None
+    keys_a_day: int | None
+
+
+def _terms(terms: Terms) -> dict[str, Any]:
+    if unknown := sorted(terms.keys() - Terms.__optional_keys__):
+        raise TypeError(f"approve() got an unexpected keyword argument {unknown[0]!r}")
+    callers = terms.get("callers")
+    return without_none(**{**terms, "callers": None if callers is None else arguments.listed("callers", callers)})
 
 
 def _post(route: str, read_answer: Callable[[Any], T], **fields: Any) -> Call[T]:
@@ -180,12 +208,14 @@ class PolicyRoutes:
         reason: str | None = None,
         statement_hash: str | None = None,
         approval_id: str | None = None,
+        **terms: Unpack[Terms],
     ) -> Call[Decision]:
         """Approve a decision (admin). If the vertex requires two people, another operator must approve it too.
 
+        `terms` are for a decision by which this vertex gets a share.
         With `approval_id` instead of `decision_id`, approve a call from `approvals`. The answer is then a plain dict.
         """
-        body = without_none(reason=reason, statement_hash=statement_hash)
+        body = without_none(reason=reason, statement_hash=statement_hash) | _terms(terms)
         if decision_id is not None and approval_id is None:
             return Call("POST", path("decisions", decision_id, "approve"), read_approved, body, as_admin=True)
         if approval_id is not None and decision_id is None:

@@ -1,0 +1,213 @@
+"""The commands with which an operator reads and answers the decisions of one vertex, and ends standing approvals."""
+
+import json
+import re
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Annotated
+
+import typer
+from rich.table import Table
+
+from vertex_client.answers import Decision, StandingApproval
+from vertex_client.arguments import printable
+from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
+from vertex_client.cli.plans import names
+from vertex_client.cli.session import NAMES, AtOne, NameLists, Reason, Session, Yes, typed_id
+from vertex_client.cli.show import as_json, text_table, utc
+from vertex_client.cli.through import chosen_vertex
+from vertex_client.errors import VertexError
+from vertex_client.vertex import Vertex
+
+app = typer.Typer(help="Read, approve and reject the decisions of a vertex (admin).", no_args_is_help=True)
+standing = typer.Typer(help="List and end the standing approvals of new keys (admin).", no_args_is_help=True)
+
+DecisionId = Annotated[str, typer.Argument(help="The decision's id, which `decisions list` shows")]
+STEPS = {name: NEXT_STEPS[name] for name in ("bad_answer", "access_denied", "you_have_to_be_admin")} | {
+    "unreachable": "start the vertex or correct its url, then see `vertex-client decisions list`",
+    "not_found": "check the id and the vertex, because each vertex has its own decisions and standing approvals",
+    "already_voted": "see its state: vertex-client decisions show ID",
+}
+
+
+@contextmanager
+def _vertex(session: Session, at: str | None) -> Iterator[Vertex]:
+    """Yield the client of the chosen vertex. If the `with` block fails, print the error and exit."""
+    with session.quorum() as quorum:
+        chosen = chosen_vertex(quorum, "--at", at)
+        try:
+            yield chosen.vertex
+        except VertexError as error:
+            print_failure(error, [STEPS[error.err_type]] if error.err_type in STEPS else [], session.json, at=chosen.at)
+            raise typer.Exit(FAILED) from error
+
+
+@app.command("list", cls=NameLists)
+def list_decisions(
+    context: typer.Context,
+    at: AtOne = None,
+    all: Annotated[bool, typer.Option("--all", help="Also list the decisions that have ended")] = False,
+) -> None:
+    """List the decisions that wait, the oldest first. Without an admin token, list those about the user's keys."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        listed = vertex.each(replace(Vertex.decisions(limit=1000), as_admin=True))
+        found = [each for each in listed if all or each.state == "proposed"]
+        if session.json:
+            session.line(as_json(found))
+        elif found:
+            session.console.print(_decisions_table(found))
+        else:
+            session.line("no decisions" if all else "no decision waits")
+
+
+@app.command(cls=NameLists)
+def show(context: typer.Context, decision: DecisionId, at: AtOne = None) -> None:
+    """Show the statement of a decision: the facts that operators approve."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        found = _read(vertex, decision)
+        session.line(as_json(found) if session.json else _statement_text(found))
+
+
+@app.command(cls=NameLists)
+def approve(
+    context: typer.Context,
+    decision: DecisionId,
+    *,
+    user: Annotated[
+        str | None, typer.Option(help="The id of the key's owner. By default a user named after the initiator")
+    ] = None,
+    policy: Annotated[str | None, typer.Option(help="The id of this vertex's policy for the key")] = None,
+    take_rules: Annotated[
+        bool | None, typer.Option(help="Take the rules that the others pass on. The default, unless there is --policy")
+    ] = None,
+    callers: Annotated[
+        str | None,
+        typer.Option(help="The peers that may ask for signatures: a b, or a,b. By default the parties", metavar=NAMES),
+    ] = None,
+    no_callers: Annotated[bool, typer.Option("--no-callers", help="Let no peer ask for signatures")] = False,
+    callers_sign_anything: Annotated[
+        bool, typer.Option("--callers-sign-anything", help="Allow callers although no rule judges what is signed")
+    ] = False,
+    keys_a_day: Annotated[
+        int | None, typer.Option(help="Also approve this many such new keys a day, in a standing approval")
+    ] = None,
+    statement_hash: Annotated[
+        str | None, typer.Option(help="Approve only the statement with this hash, which `decisions show` prints")
+    ] = None,
+    reason: Reason = None,
+    at: AtOne = None,
+    yes: Yes = False,
+) -> None:
+    """Approve a decision. This can't be undone. The options up to --keys-a-day are the terms of a new share."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        if no_callers and (callers is not None or callers_sign_anything):
+            raise ValueError("--no-callers contradicts --callers and --callers-sign-anything: leave one out")
+        call = Vertex.approve(
+            typed_id("a decision", decision),
+            reason=reason,
+            statement_hash=None if statement_hash is None else typed_id("a statement", statement_hash),
+            user_id=None if user is None else typed_id("a user", user),
+            policy_id=None if policy is None else typed_id("a policy", policy),
+            take_rules=take_rules,
+            callers=[] if no_callers else None if callers is None else names("--callers", [callers]),
+            callers_sign_anything=callers_sign_anything or None,
+            keys_a_day=keys_a_day,
+        )
+        if not yes:  # the vertex then approves only the statement that was shown
+            shown = _ask(vertex, decision, "Approve it?")
+            call = replace(call, body={"statement_hash": shown.statement_hash, **(call.body or {})})
+        _print_answer(session, vertex.send(call))
+
+
+@app.command(cls=NameLists)
+def reject(
+    context: typer.Context, decision: DecisionId, reason: Reason = None, at: AtOne = None, yes: Yes = False
+) -> None:
+    """Reject a decision. One operator is enough."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        if not yes:
+            _ask(vertex, decision, "Reject it?")
+        _print_answer(session, vertex.reject(typed_id("a decision", decision), reason=reason))
+
+
+@standing.command("list", cls=NameLists)
+def list_standing(context: typer.Context, at: AtOne = None) -> None:
+    """List the standing approvals, with the number of keys that each has allowed today."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        found = vertex.standing_approvals().results
+        if session.json:
+            session.line(as_json(found))
+        elif found:
+            session.console.print(_standing_table(found))
+        else:
+            session.line("no standing approvals: `vertex-client decisions approve --keys-a-day N` makes one")
+
+
+@standing.command(cls=NameLists)
+def end(
+    context: typer.Context, id: Annotated[str, typer.Argument(help="The standing approval's id")], at: AtOne = None
+) -> None:
+    """End a standing approval. Keys stay, and operators decide about each further key."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        vertex.end_standing_approval(typed_id("a standing approval", id))
+        session.line("{}" if session.json else "the standing approval has ended")
+
+
+def _read(vertex: Vertex, typed: str) -> Decision:
+    return vertex.send(replace(Vertex.decision(typed_id("a decision", typed)), as_admin=True))
+
+
+def _ask(vertex: Vertex, typed: str, question: str) -> Decision:
+    """Show a decision on standard error, and return it. Abort unless the answer to the question is yes."""
+    decision = _read(vertex, typed)
+    if decision.state != "proposed":
+        raise VertexError("already_voted", f"this decision is {decision.state} already")
+    typer.echo(_statement_text(decision), err=True)
+    typer.confirm(question, abort=True, err=True)
+    return decision
+
+
+def _print_answer(session: Session, decision: Decision) -> None:
+    if session.json:
+        session.line(as_json(vars(decision)))
+    elif decision.state == "proposed":
+        session.line(printable(f"another operator must approve decision {decision.decision_id} in the console"))
+    else:
+        state = "approved" if decision.state in ("taken", "used") else decision.state
+        session.line(printable(f"decision {decision.decision_id} is {state}"))
+
+
+def _statement_text(decision: Decision) -> str:
+    """Return all facts of a decision, one a line. The name of a party's vertex follows its keygen id."""
+    lines = [f"decision {decision.decision_id} ({decision.kind}) is {decision.state}; {decision.asked_by} has asked"]
+    for name, fact in decision.statement.items():
+        text = fact if isinstance(fact, str) else json.dumps(fact, ensure_ascii=False)
+        named = re.sub(r"\w+", lambda word: _with_vertex(decision, word[0]), text)
+        lines.append(f"  {name.replace('_', ' ')}: {named}")
+    return "\n".join(map(printable, [*lines, f"statement hash {decision.statement_hash}"]))
+
+
+def _with_vertex(decision: Decision, word: str) -> str:
+    return f"{word} ({decision.party_names[word]})" if word in decision.party_names else word
+
+
+def _decisions_table(decisions: Iterable[Decision]) -> Table:
+    def row(each: Decision) -> tuple[str, ...]:
+        return each.decision_id, each.kind, each.state, utc(each.created_at), each.asked_by, each.proposed_by or ""
+
+    return text_table(("decision", "kind", "state", "asked (UTC)", "asked by", "proposed by"), map(row, decisions))
+
+
+def _standing_table(approvals: Iterable[StandingApproval]) -> Table:
+    def row(each: StandingApproval) -> tuple[str, ...]:
+        quorum = f"{each.threshold} of {', '.join(each.parties)}"
+        return each.standing_approval_id, each.peer, each.scheme, quorum, f"{each.keys_today} of {each.keys_a_day}"
+
+    return text_table(("standing approval", "peer", "scheme", "quorum", "keys today"), map(row, approvals))

@@ -1,0 +1,186 @@
+"""The output about a request through one vertex: whose step is missing, the result, and the exit code."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NoReturn
+
+import typer
+
+from vertex_client.answers import Move, PeerOutcome
+from vertex_client.arguments import printable
+from vertex_client.calls import without_none
+from vertex_client.cli.failures import ENDED, FAILED, PEER_STEPS, REJECTED, TIMEOUT, error_console, print_failure
+from vertex_client.cli.session import Session
+from vertex_client.cli.show import as_json
+from vertex_client.cli.through import INTERRUPTED, ChosenVertex
+from vertex_client.errors import StillPending, VertexError
+from vertex_client.watching import OperationProgress, is_over, missing_steps
+
+# What to do about a vertex with this outcome, once the request has failed.
+PLAN_PEER_STEPS = {
+    "refused": "ask its operators for the reason, and whether all these vertices are peers there",
+    "rejected": "ask its operators for the reason",
+    "silent": "ask its operators whether it runs. If it leaves the quorum, --absent goes on without it",
+} | {outcome: PEER_STEPS[outcome] for outcome in ("unreachable", "clock", "suspended")}
+
+
+@dataclass
+class Follower:
+    """A printer of progress. Text goes to standard error, so that standard output has only the result.
+
+    With `--json`, each change is a line on standard output, unless `only_result` is set. `admin`: the advice needs
+    `--admin`.
+    """
+
+    session: Session
+    chosen: ChosenVertex
+    timeout: float | None
+    only_result: bool = False
+    admin: bool = False
+    _shown: str = field(default="", init=False)
+
+    def operation(self, operation_id: str) -> None:
+        """Print an operation's progress until its end, then its result. Exit unless all has succeeded."""
+        last, advice = None, self.ways_on(operation_id)
+        try:
+            for last in self.chosen.vertex.watch(operation_id, timeout=self.timeout):
+                if last.operation.finished_at is None:
+                    if not self._shown and not self.session.json:
+                        self._say(f"operation {operation_id} goes on, also if you end this command", *advice)
+                    self._show(_operation_data(last))
+        except VertexError as error:
+            steps = ["check the id and the vertex"] if last is None else _steps(error)
+            self._fail(error, steps, FAILED if last is None else _code(error.peers, last.moves), operation_id)
+        except (StillPending, KeyboardInterrupt) as stopped:
+            self._leave(stopped, advice, operation_id)
+        if last is not None:
+            self.print_result(last.operation.result, _operation_data(last))
+
+    def print_result(self, result: Any, data: Mapping[str, Any] | None = None) -> None:
+        """Print an operation's result. `data` is its last progress. Exit if the result names keys that have failed."""
+        fields = result if isinstance(result, dict) else {}
+        if self.session.json:
+            self.session.line(as_json(result if self.only_result else data or {"state": "done", "result": result}))
+        else:
+            for line in _result_lines(fields) if fields else ["the operation is done"]:
+                self.session.line(printable(line))
+        if fields.get("failed") or (data is not None and data["failures"]):
+            raise typer.Exit(FAILED)
+
+    def move(self, move_id: str) -> None:
+        """Print a move's progress until its end. Exit unless all its keys have moved."""
+        last, watch = None, f"to watch it again: {self._command('watch', move_id)}"
+        try:
+            for last in self.chosen.vertex.watch_move(move_id, timeout=self.timeout):
+                self._show(_move_data(last))
+        except (StillPending, KeyboardInterrupt) as stopped:
+            operation_id = last.plan.operation_id if last is not None and last.plan is not None else None
+            self._leave(stopped, [watch, *(self.ways_on(operation_id)[1:] if operation_id else [])], operation_id)
+        if last is None:
+            return
+        plan, failures = last.plan, _failures([last])
+        if not self.session.json:
+            for line in [_counts(last.stages), *(f"{key}: {reason}" for key, reason in failures.items())]:
+                self.session.line(printable(line))
+        if plan is not None and plan.state == "failed":
+            error = VertexError("failed", plan.reason or "the move has failed", peers=plan.vertices)
+            self._fail(error, [], _code(plan.vertices, [last]), plan.operation_id)
+        if last.state == "rejected" or failures:
+            raise typer.Exit(REJECTED if last.state == "rejected" else FAILED)
+
+    def ways_on(self, operation_id: str) -> list[str]:
+        """Return the advice with the commands that watch and cancel an operation."""
+        return [f"to {verb} it: {self._command(verb, operation_id)}" for verb in ("watch", "cancel")]
+
+    def _command(self, *words: str) -> str:
+        return self.session.command(*words, *(["--admin"] if self.admin else []), at=self.chosen.at)
+
+    def _show(self, data: Mapping[str, Any]) -> None:
+        """Print the progress, if it differs from that printed before."""
+        text = as_json(data) if self.session.json else _progress_text(data)
+        if text != self._shown:
+            self._shown = text
+            if not self.session.json:
+                self._say(text)
+            elif not self.only_result:
+                self.session.line(text)
+
+    def _say(self, *lines: str) -> None:
+        for line in lines:
+            error_console().print(printable(line))
+
+    def _leave(self, stopped: BaseException, advice: Sequence[str], operation_id: str | None) -> NoReturn:
+        """Exit after a timeout or Ctrl-C. The request goes on."""
+        error = VertexError("pending", str(stopped) or "the command was interrupted, and the request goes on")
+        self._fail(error, advice, TIMEOUT if isinstance(stopped, StillPending) else INTERRUPTED, operation_id)
+
+    def _fail(self, error: VertexError, steps: Sequence[str], code: int, operation_id: str | None) -> NoReturn:
+        json, at = self.session.json, self.chosen.at
+        print_failure(error, steps, json, peer_steps=PLAN_PEER_STEPS, operation_id=operation_id, at=at)
+        raise typer.Exit(code)
+
+
+def _steps(error: VertexError) -> list[str]:
+    """Return what to do after an operation has failed. The same Idempotency-Key would get the same failure."""
+    condition = "if you still want it" if error.err_msg.startswith("cancelled by") else "once the cause is removed"
+    return [f"the request has ended: {condition}, ask again, without its --idempotency-key"]
+
+
+def _code(vertices: Iterable[PeerOutcome], moves: Sequence[Move]) -> int:
+    """Return the exit code for a request that has failed."""
+    if any(each.outcome == "rejected" for each in vertices):
+        return REJECTED
+    return ENDED if any(key.rid for move in moves for key in move.keys) else FAILED
+
+
+def _failures(moves: Iterable[Move]) -> dict[str, str]:
+    """Return the reasons why keys were refused or have failed, by public key."""
+    keys = (key for move in moves for key in move.keys if key.stage in ("refused", "failed"))
+    return {key.public_key: key.reason or key.stage for key in keys}
+
+
+def _operation_data(progress: OperationProgress) -> dict[str, Any]:
+    operation = progress.operation
+    return {
+        "operation_id": operation.operation_id,
+        "state": operation.state,
+        "waits": progress.waiting_for,
+        "peers": [without_none(**vars(each)) for each in operation.peers],
+        "decision_id": operation.decision_id,
+        "move_ids": [move.move_id for move in progress.moves],
+        "stages": progress.stages,
+        "failures": _failures(progress.moves),
+        "result": operation.result,
+    }
+
+
+def _move_data(move: Move) -> dict[str, Any]:
+    own = move.decision_id if move.state in ("waiting", "paused") and not is_over(move) else None
+    return {
+        "move_id": move.move_id,
+        "state": move.state if move.plan is None else move.plan.state,
+        "waits": missing_steps([move], decision_id=own),
+        "peers": [without_none(**vars(each)) for each in move.plan.vertices] if move.plan is not None else [],
+        "decision_id": own,
+        "stages": move.stages,
+        "failures": _failures([move]),
+    }
+
+
+def _counts(stages: Mapping[str, int]) -> str:
+    return "keys: " + (", ".join(f"{number} {stage}" for stage, number in sorted(stages.items())) or "none")
+
+
+def _progress_text(data: Mapping[str, Any]) -> str:
+    counts = [_counts(data["stages"])] if data["stages"].keys() - {"waiting"} else []
+    waits = [f"waits for {data['waits']}"] if data["waits"] else []
+    return "; ".join([*counts, *waits]) or str(data["state"])
+
+
+def _result_lines(result: Mapping[str, Any]) -> Iterator[str]:
+    if "moved" not in result:
+        yield from (f"{name} {value}" for name, value in result.items() if isinstance(value, str))
+        return
+    failed = result.get("failed") or {}
+    yield _counts({"moved": len(result["moved"])} | ({"failed": len(failed)} if failed else {}))
+    yield from (f"{key}: {reason}" for key, reason in failed.items())

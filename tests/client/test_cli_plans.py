@@ -1,0 +1,244 @@
+"""Tests of the commands that generate a key or change a quorum through one vertex, and that follow such a request."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+from vertex_client import Vertex, config
+from vertex_client.cli import failures, through
+
+from tests.client.test_cli_peers import EXAMPLE, KEY_ID, PEER, PUBLIC, error, posts
+from tests.client.test_cli_peers import vertex as with_a_key
+from tests.client.vertices import (
+    ADMIN_TOKEN,
+    API_KEY,
+    Cluster,
+    accepted,
+    ok,
+    operation,
+    outcomes,
+    planned_move,
+    refusal,
+)
+
+pytestmark = pytest.mark.usefixtures("no_pauses")
+
+KEYGEN, RESHARE, MOVE = "keygen -t 2 a b", "reshare 0211 --to a b d -t 2", "move --from c --to d"
+MADE = {"key_id": "k", "public_key": "02"}
+DONE = operation(state="done", result=MADE)
+WAITING = operation(peers=outcomes(b="approval", c="ready"))
+NO_SUCH = refusal(404, "not_found")
+
+
+def vertex(*states: Any, answer: Any = None, **more: Any) -> dict[str, Any]:
+    """Return the answers of a vertex that accepts every request. Its operation goes through these states."""
+    routes = dict.fromkeys(("/ecdsa/keygen", "/ecdsa/refresh", "/ecdsa/reshare", "/moves"), answer or accepted())
+    routes |= {"/card": {"card": "", "name": "alpha", "digits": ""}, "/peers": {"results": [PEER]}}
+    return with_a_key() | routes | {"/operations/O": list(states or [DONE])} | more
+
+
+# For each case: the command, its route, and the body.
+REQUESTS = {
+    "keygen": ("keygen -t 2 a,b c --name Cold", "/ecdsa/keygen", {"parties": [*"abc"], "threshold": 2, "name": "Cold"}),
+    "refresh": ("refresh 0211", "/ecdsa/refresh", {"key_id": PUBLIC}),
+    "reshare": (
+        f"{RESHARE} --absent c",
+        "/ecdsa/reshare",
+        {"key_id": PUBLIC, "parties": [*"abd"], "new_threshold": 2, "absent": ["c"]},
+    ),
+    "move of all keys": (MOVE, "/moves", {"from": "c", "to": "d"}),
+    "move of some keys": (
+        f"{MOVE} 0211,{KEY_ID} {PUBLIC} --absent",
+        "/moves",
+        {"from": "c", "to": "d", "key_ids": [PUBLIC, KEY_ID], "absent": ["c"]},
+    ),
+}
+
+
+@pytest.mark.parametrize(("command", "route", "body"), REQUESTS.values(), ids=REQUESTS)
+@pytest.mark.parametrize("others", [{}, {"b": {}}], ids=["the only vertex", "one of two"])
+def test_command_sends_one_request_to_one_vertex(command: str, route: str, body: Any, others: Any, run: Any) -> None:
+    cluster = Cluster(**others, a=vertex())
+    ran = run(cluster, *command.split(), "--idempotency-key", "k", *(["--through", "a"] if others else []))
+    assert (ran.exit_code, ran.stdout, ran.stderr) == (0, "key_id k\npublic_key 02\n", "")
+    [request] = posts(cluster)
+    assert (request.url.path, json.loads(request.content)) == (route, body)
+    headers = [request.headers[name] for name in ("Prefer", "Idempotency-Key", "Authorization")]
+    assert headers == ["respond-async", "k", API_KEY]
+
+
+# For each case: the vertices, the command, and a part of the error.
+CLUMSY = {
+    "no parties": ("a", "keygen -t 2", "this one among them; this vertex is named alpha, and its peers are b"),
+    "an empty list": ("a", "reshare 0211 --to , -t 2", "--to names no vertex"),
+    "two leavers": ("a", "move --from b,c --to d", "--from takes one vertex"),
+    "an empty key, which is not all keys": ("a", f"{MOVE} ,", "the public key is empty"),
+    "an unknown second key": ("a", f"{MOVE} 0211 03", "no public keys begin with 03"),
+    "--deletions": ("a", f"{RESHARE} --deletions 3", "--deletions needs a room"),
+    "an unknown vertex": ("ab", f"{MOVE} --through x", "there is no vertex x"),
+    "--timeout with rooms": ("ab", f"{KEYGEN} --timeout 5", "add --through"),
+    "--no-watch with rooms": ("ab", f"{MOVE} --no-watch", "add --through"),
+    "--idempotency-key with rooms": ("ab", "refresh 0211 --idempotency-key k", "add --through"),
+    "a path as an id": ("a", "continue ..", "is not the id of a move"),
+    "no vertex to watch": ("ab", "watch m", "with --at"),
+}
+
+
+@pytest.mark.parametrize(("names", "command", "message"), CLUMSY.values(), ids=CLUMSY)
+def test_clumsy_command_sends_no_request(names: str, command: str, message: str, run: Any) -> None:
+    cluster = Cluster(**{name: vertex() for name in names})
+    ran = run(cluster, *command.split())
+    assert (ran.exit_code, [request for name in names for request in posts(cluster, name)]) == (failures.USAGE, [])
+    assert message in ran.stderr
+
+
+LOST = "the vertex may have the request: repeat the command with --idempotency-key k"
+# For each case: the answer to the request, and the advice.
+REFUSALS = {
+    "an unknown peer": (error("bad_request_params"), "this vertex is named alpha, and its peers are b"),
+    "a reshare in flight": (error("reshare_conflict"), "`vertex-client moves`"),
+    "an older vertex": (NO_SUCH, "this vertex is too old"),
+    "a broken connection": (httpx.ReadError("reset"), LOST),
+    "a proxy's page": (httpx.Response(504, text="late"), LOST),
+}
+
+
+@pytest.mark.parametrize(("answer", "advice"), REFUSALS.values(), ids=REFUSALS)
+def test_refusal_names_the_vertex_and_the_next_step(answer: Any, advice: str, run: Any) -> None:
+    ran = run(Cluster(a={}, b=vertex(answer=answer)), *RESHARE.split(), "--through", "b", "--idempotency-key", "k")
+    first, last = ran.stderr.splitlines()
+    assert (ran.exit_code, first[:3], last.startswith(f"→ {advice}")) == (failures.FAILED, "b: ", True)
+
+
+def moving() -> Cluster:
+    result = {"move_ids": ["m"], "moved": ["02"], "failed": {"03": "it has changed"}}
+    states = [operation(move_ids=["m"])] * 3 + [operation(state="done", result=result)]
+    deciding = planned_move("deciding", "waiting", "waiting", vertices=outcomes(b="approval", d="approval"))
+    moves = [deciding, deciding, planned_move("running", "stored", "refused"), planned_move("done", "moved", "refused")]
+    return Cluster(a=vertex(*states, **{"/moves/m": moves}))
+
+
+def test_move_prints_whose_step_is_missing_and_fails_if_a_key_stays(run: Any) -> None:
+    ran = run(moving(), *MOVE.split())
+    assert (ran.exit_code, ran.stdout) == (failures.FAILED, "keys: 1 failed, 1 moved\n03: it has changed\n")
+    assert ran.stderr.splitlines() == [
+        "operation O goes on, also if you end this command",
+        "to watch it: vertex-client watch O",
+        "to cancel it: vertex-client cancel O",
+        "waits for the approval of the operators of b, d",
+        "keys: 1 refused, 1 stored; waits for the deletion of old shares at c",
+    ]
+
+
+def test_json_has_a_line_for_each_change_but_only_the_result_of_a_key_generation(run: Any) -> None:
+    ran = run(moving(), "--json", *MOVE.split())
+    first, _, last = map(json.loads, ran.stdout.splitlines())
+    assert (first["waits"], first["move_ids"]) == ("the approval of the operators of b, d", ["m"])
+    assert (last["state"], last["result"]["moved"], ran.stderr) == ("done", ["02"], "")
+    assert json.loads(run(Cluster(a=vertex(WAITING, DONE)), "--json", *KEYGEN.split()).stdout) == MADE
+
+
+def test_repetition_of_a_finished_request_prints_its_result(run: Any) -> None:
+    assert run(Cluster(a=vertex(answer=ok(MADE))), *KEYGEN.split()).stdout == "key_id k\npublic_key 02\n"
+
+
+def test_request_without_a_watch_prints_its_operation(run: Any) -> None:
+    ran = run(Cluster(a=vertex(NO_SUCH)), *RESHARE.split(), "--no-watch")
+    assert (ran.exit_code, ran.stdout, "vertex-client watch O" in ran.stderr) == (0, "O\n", True)
+
+
+class Interrupted(httpx.Response):
+    """An answer during which the user presses Ctrl-C."""
+
+    @property
+    def content(self) -> bytes:
+        raise KeyboardInterrupt
+
+
+# For each case: the operation's states, more words, and the exit code.
+LEFT = {
+    "a timeout": ([WAITING], ["--timeout", "0"], failures.TIMEOUT),
+    "Ctrl-C": ([WAITING, Interrupted(200)], [], through.INTERRUPTED),
+    "a vertex that is down": ([httpx.ConnectError("down")], [], failures.TIMEOUT),
+}
+
+
+@pytest.mark.parametrize(("states", "words", "code"), LEFT.values(), ids=LEFT)
+def test_command_that_ends_early_leaves_the_request_going(states: Any, words: Any, code: int, run: Any) -> None:
+    cluster, command = Cluster(a={}, b=vertex(*states)), [*KEYGEN.split(), "--through", "b", *words]
+    ran = run(cluster, "--config", "my file", *command)
+    assert (ran.exit_code, ran.stdout, len(posts(cluster, "b"))) == (code, "", 1)
+    assert ran.stderr.splitlines()[-2:] == [
+        f"→ to {verb} it: vertex-client --config 'my file' {verb} O --at b" for verb in ("watch", "cancel")
+    ]
+    [failure] = json.loads(run(Cluster(b=vertex(*states)), "--json", *command).stderr)["failures"].values()
+    assert (failure["err_type"], failure["operation_id"]) == ("pending", "O")
+
+
+def test_interrupted_request_prints_its_idempotency_key(run: Any) -> None:
+    ran = run(Cluster(a=vertex(answer=Interrupted(202))), *MOVE.split(), "--idempotency-key", "k")
+    assert (ran.exit_code, ran.stderr.splitlines()[-1]) == (through.INTERRUPTED, f"→ {LOST}")
+
+
+# For each case: the outcome of b, the stage of the key, the exit code, and a line of the error.
+ENDS = {
+    "rejected": ("rejected", "waiting", failures.REJECTED, "  b has rejected the request: ask its operators"),
+    "refused": ("refused", "waiting", failures.FAILED, "  b refused: ask its operators"),
+    "the reshare failed": ("ready", "failed", failures.ENDED, "it went wrong"),
+}
+
+
+@pytest.mark.parametrize(("outcome", "stage", "code", "line"), ENDS.values(), ids=ENDS)
+@pytest.mark.parametrize("command", [RESHARE, "watch m"])
+def test_failed_request_names_the_vertex(
+    command: str, outcome: str, stage: str, code: int, line: str, run: Any
+) -> None:
+    problem = {"err_type": "executor_result", "err_msg": "it went wrong", "peers": outcomes(b=outcome)}
+    move = planned_move("failed", stage, vertices=outcomes(b=outcome), reason="it went wrong")
+    failed = operation(state="failed", error=problem, move_ids=["m"])
+    ran = run(Cluster(a=vertex(failed, **{"/moves/m": move, "/operations/m": NO_SUCH})), *command.split())
+    assert (ran.exit_code, line in ran.stderr) == (code, True)
+
+
+@pytest.mark.parametrize(("words", "token"), [([], API_KEY), (["--admin"], ADMIN_TOKEN)])
+def test_move_is_continued_and_watched_with_one_token(words: list[str], token: str, run: Any) -> None:
+    waiting = planned_move("deciding", "waiting", here="waiting", vertices=outcomes(d="paused"))
+    routes = {"/moves/m": [waiting, waiting, planned_move("done", "moved")], "/moves/m/continue": waiting}
+    cluster = Cluster(a={}, b=routes)
+    ran = run(cluster, "continue", "M", "--absent", "a", "c", "--at", "b", *words)
+    assert (ran.exit_code, ran.stdout, cluster.memories["b"].bodies) == (0, "keys: 1 moved\n", [{"absent": ["a", "c"]}])
+    assert ran.stderr.startswith("waits for the operators of d to end their pause; this vertex's decision own\n")
+    assert {request.headers["Authorization"] for request in cluster.memories["b"].requests} == {token}
+
+
+def test_watch_takes_an_operation_and_explains_an_unknown_id(run: Any) -> None:
+    cluster = Cluster(a={"/operations/0a": DONE, "/operations/0b": NO_SUCH, "/moves/0b": NO_SUCH})
+    assert run(cluster, "watch", "0a").stdout == "key_id k\npublic_key 02\n"
+    ran = run(cluster, "watch", "0b")
+    assert (ran.exit_code, "needs --admin" in ran.stderr) == (failures.FAILED, True)
+
+
+def test_moves_are_listed_with_the_names_of_peers(run: Any) -> None:
+    cluster = Cluster(a={"/moves": {"results": [planned_move("done")], "next": None}})
+    assert run(cluster, "moves").stdout.splitlines()[1].split() == ["m", "2026-11-25", "12:00", "approved", "a,", "c"]
+    assert json.loads(run(cluster, "--json", "moves").stdout)[0]["move_id"] == "m"
+
+
+def test_cancel_of_a_move_that_has_begun_speaks_of_no_signature(run: Any) -> None:
+    ran = run(Cluster(a={"/operations/0a/cancel": operation(action="move")}), "cancel", "0a")
+    assert (ran.exit_code, "sign" in ran.stdout) == (failures.TIMEOUT, False)
+
+
+@pytest.mark.parametrize("command", ["refresh example:ecdsa", f"{MOVE} example:ecdsa example:bip340", "watch 0a"])
+def test_example_key_of_a_cluster_is_changed_as_its_owner(
+    command: str, run: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    described = {"vertices": [{"url": "https://vertex.example"}], "example": EXAMPLE}
+    (tmp_path / "cluster.json").write_text(json.dumps(described))
+    owner = Cluster(a=vertex(**{"/operations/0a": DONE})).memories["a"]
+    monkeypatch.setattr(config, "Vertex", lambda *given: Vertex(*given, transport=httpx.MockTransport(owner)))
+    cluster = Cluster(a={"/operations/0a": NO_SUCH, "/moves/0a": NO_SUCH})
+    assert run(cluster, "--cluster", str(tmp_path), *command.split()).exit_code == 0
+    assert {request.headers["Authorization"] for request in owner.requests} == {"the-owner"}
