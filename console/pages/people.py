@@ -185,7 +185,7 @@ class ApiUserAdmin(ReadOnlyAdmin):
             users.api_key_propose(user_id=user.pk, actor=actor(request))
             _, token = users.api_key_create(user_id=user.pk, actor=actor(request))
         except ApiError as error:
-            messages.error(request, f"No key was made: {error}.")
+            messages.error(request, f"No API key was made: {error}.")
             return None
         return token_page(request, token, user.name, reverse("admin:keys_apiuser_changelist"))
 

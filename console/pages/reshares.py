@@ -1,10 +1,12 @@
 """Console pages about reshares: progress, open decisions, and a form for receipts of other vertices."""
 
+from collections.abc import Iterable
 from typing import Any
 from uuid import UUID
 
 from django import forms
 from django.contrib import admin, messages
+from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
@@ -21,11 +23,11 @@ from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import links
 from console.summaries.reshares import signed_names, with_signed
-from console.toolkit.admins import GrowingAdmin
+from console.toolkit.admins import GrowingAdmin, names_on
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Ring, ring
 from console.toolkit.labels import Fact, Text, badge, facts, plain_name, quoted
-from console.toolkit.parties import change_of, party_ids, quorum_text
+from console.toolkit.parties import change_of, keygen_ids, party_ids, quorum_text
 from console.toolkit.progress import PartyRow, missing_parties
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
 from reshare import selectors
@@ -110,7 +112,7 @@ def as_text(bundle: Bundle) -> str:
 @admin.register(Reshare)
 class ReshareAdmin(GrowingAdmin):
     empty_text = "A reshare gives one key a new quorum, or refreshes its shares."
-    list_display = ["title", "key", "state_badge", "alarm_badges", "role", "created_at"]
+    list_display = ["key", "title", "state_badge", "alarm_badges", "part", "created_at"]
     list_filter = ["state", "role"]
     search_fields = ["id", "old_share", "new_share", "gid", "new_gid"]
     search_help_text = "Id or rid of a reshare, or id of a key"
@@ -121,11 +123,27 @@ class ReshareAdmin(GrowingAdmin):
         rows = super().get_queryset(request).select_related("identity", "session", "old_share", "new_share")
         return rows.defer("old_share__sealed_share", "new_share__sealed_share", "identity__sealed_secret", "hellos")
 
-    @display(description="reshare")
-    def title(self, row: Reshare) -> SafeString:
-        old = f"{row.old_threshold} of {len(row.old_parties)}" if row.old_threshold else "?"
-        new = f"{row.new_threshold} of {len(row.new_parties)}"
-        return format_html('<span class="vx-one-line">{} → {}</span>', old, new)
+    def ids_in(self, row: Reshare) -> Iterable[str]:
+        return keygen_ids([*row.old_parties, *row.new_parties])
+
+    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
+        found = super().get_changelist_instance(request)
+        signed = signed_names(Reshare.objects.filter(id__in=[row.id for row in found.result_list if row.moved_id]))
+        for row in found.result_list:
+            row.names = with_signed(names_on(row), signed.get(row.attempt, {}))
+        return found
+
+    @display(description="change")
+    def title(self, row: Reshare) -> SafeString | str:
+        if not (row.old_threshold and row.old_parties):
+            return f"to {row.new_threshold} of {len(row.new_parties)}"
+        old, new = keygen_ids(row.old_parties), keygen_ids(row.new_parties)
+        change = change_of(old, new, (row.old_threshold, row.new_threshold), names_on(row))
+        return format_html('<span class="vx-summary">{}</span>', change)
+
+    @display(description="this vertex")
+    def part(self, row: Reshare) -> SafeString:
+        return badge(_PARTS[row.role])
 
     @display(description="state")
     def state_badge(self, row: Reshare) -> SafeString:

@@ -12,10 +12,17 @@ from audit.names import uuids_in
 from console.pages.payments import payment_summary
 from console.summaries.words import key_text
 from console.toolkit.labels import Fact, facts
-from console.toolkit.parties import change_of, party_ids, party_label, quorum_text, stranger_warnings, vertex_label
+from console.toolkit.parties import (
+    change_of,
+    keygen_ids,
+    party_ids,
+    party_label,
+    quorum_text,
+    stranger_warnings,
+    vertex_label,
+)
 from console.toolkit.summaries import Case, Summary
 from keys.models import KeyShare
-from mpc.identity import encode_keygen_id
 
 _ABOUT_THE_QUORUM = ("reshare", "delete")
 
@@ -26,7 +33,7 @@ def load_quorums(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     keys = {case.subject: case.statement.get("key_id", "") for case in wanted}
     rows = KeyShare.objects.filter(id__in=uuids_in(keys.values())).values_list("id", "threshold", "parties")
     quorums = {
-        str(key): {"threshold": threshold, "parties": [encode_keygen_id(bytes.fromhex(each)) for each in parties]}
+        str(key): {"threshold": threshold, "parties": keygen_ids(parties)}
         for key, threshold, parties in rows
         if parties
     }

@@ -1,6 +1,6 @@
 """Summaries of the decisions about one reshare: the deletion of an old share, and the orders for one that hangs."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Any
 
@@ -15,6 +15,7 @@ from console.toolkit.labels import Fact, Text, facts, joined, whole
 from console.toolkit.parties import (
     change_of,
     is_verified,
+    keygen_ids,
     parties_text,
     party_ids,
     party_label,
@@ -24,7 +25,6 @@ from console.toolkit.parties import (
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, Summary
 from console.toolkit.vertices import Vertices, known_digits
-from mpc.identity import encode_keygen_id
 from reshare.models import Reshare
 
 # The wish and the final sentence of each order. The blank is for the key.
@@ -34,7 +34,10 @@ ORDERS = {
         "Once the other one is complete, the new shares of this one are discarded for good.",
     ),
     "carry": ("carry on the hung reshare of {}", "The old shares are then erased, which can't be undone."),
-    "agree": ("go on with the reshare of {} despite its alarm", "Shares are then erased again, which can't be undone."),
+    "agree": (
+        "ignore the alarm of the reshare of {}",
+        "The reshare then goes on and may erase shares, which can't be undone.",
+    ),
     "discard": (
         "destroy this vertex's new share from the aborted reshare of {}",
         "A destroyed share can't be brought back.",
@@ -136,17 +139,13 @@ def load_reshares(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     return {
         str(row["id"]): {
             "key_id": str(row["old_key"] or row["new_key"]),
-            "old": _keygen_ids(row["old_parties"]),
-            "new": _keygen_ids(row["new_parties"]),
+            "old": keygen_ids(row["old_parties"]),
+            "new": keygen_ids(row["new_parties"]),
             "thresholds": (row["old_threshold"], row["new_threshold"]),
             "signed": signed.get(bytes(row["rid"] or b"").hex(), {}),
         }
         for row in reshares.values(*columns, old_key=F("old_share"), new_key=F("new_share"))
     }
-
-
-def _keygen_ids(parties: Iterable[str]) -> list[str]:
-    return [encode_keygen_id(bytes.fromhex(party)) for party in parties]
 
 
 def order_summary(case: Case) -> Summary:

@@ -9,12 +9,18 @@ from django.utils.safestring import SafeString
 
 from audit.names import TypedName
 from console.toolkit.labels import Fact, Text, bold, joined, whole
+from mpc.identity import encode_keygen_id
 
 NO_PEER = "a vertex that is no peer"
 
 
 class ClaimedName(TypedName):
     """The name that a vertex which is no peer gives itself."""
+
+
+def keygen_ids(parties: Iterable[str]) -> list[str]:
+    """Return the keygen ids of parties in hex, as rows store them."""
+    return [encode_keygen_id(bytes.fromhex(party)) for party in parties]
 
 
 def is_verified(name: str | None) -> bool:
@@ -73,7 +79,7 @@ def change_text(
     if changed:
         steps = " or ".join(f"from {old} to {new}" for old, new in changed)
         parts.append(f"the threshold goes {steps}")
-    simple = len(parts) == 2 and len(leaving) < 2 and len(joining) < 2
+    simple = len(leaving) == len(joining) == 1 and not changed
     return joined(parts) if simple else format_html_join("; ", "{}", zip(parts))
 
 
@@ -85,7 +91,7 @@ def change_of(old: Sequence[str], new: Sequence[str], thresholds: tuple[int, int
 
 def stranger_warnings(joining: Iterable[str], names: Mapping[str, str]) -> list[Text]:
     """Return a warning for each of these parties whose vertex is not verified."""
-    text = "A share goes to {}. Ask its operators whether this is their party: {}"
+    text = "A share goes to {}. No peer has proved that it holds this party, so compare the id with its operators: {}"
     strangers = [party for party in joining if not is_verified(names.get(party))]
     return [format_html(text, vertex_label(names.get(party)), whole(party)) for party in strangers]
 

@@ -83,7 +83,7 @@ class BackUpShare(_Call):
 
 class ReshareKey(_Call):
     name = "reshare"
-    title = "Move this key to another quorum"
+    title = "Reshare this key"
     meaning = (
         "The new parties get shares before any old one is deleted, and this vertex's rules about signatures don't bind "
         "them. Approve only if you know each party."

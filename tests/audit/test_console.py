@@ -57,8 +57,8 @@ def test_page_shows_the_old_and_the_new_quorum() -> None:
         f'data-copy="{KEY_ID}"',
         'data-copy="' + "cc" * 32,
         'data-copy="02' + "ab" * 32,
-        "<strong>2 of 3</strong>",
-        "<strong>3 of 5</strong>",
+        'Old quorum</dt><dd>2 of <span class="vx-stranger">3 vertices that are no peers',
+        'New quorum</dt><dd>3 of <span class="vx-stranger">5 vertices that are no peers',
         "Deletions needed</dt><dd>2 <small>of 3</small>",
         "Confirmed</dt><dd>1<",
         "Erased</dt><dd>0<",
@@ -67,12 +67,12 @@ def test_page_shows_the_old_and_the_new_quorum() -> None:
         assert expected in page
     rows = re.findall(r"<tr(?: class=\"vx-here\")?> <td>.*?</tr>", page)
     assert [re.findall(r'data-copy="(\w+)"', row)[0] for row in rows] == [keygen_id_of(party) for party in PARTIES]
-    states = [re.sub(r"<[^>]+>|this vertex", " ", row).split()[1:] for row in rows]
+    states = [re.sub(r"<[^>]+>", " ", row).split()[-3:] for row in rows]
     assert states == [
-        ["remaining", "stored", "pending"],
-        ["remaining", "stored", "confirmed"],
-        ["leaving", "none", "pending"],
-        *[["joining", "stored", "none"]] * 3,
+        ["stays", "stored", "pending"],
+        ["stays", "stored", "confirmed"],
+        ["leaves", "none", "pending"],
+        *[["joins", "stored", "none"]] * 3,
     ]
 
 

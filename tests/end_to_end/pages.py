@@ -131,7 +131,7 @@ class Walk:
         self._look(page, "peer")
         page.click("a:has-text('Resume this peer')")
         self._look(page, "peer-resume")
-        for name, heading in {"bank": "Accept bank as a new peer", PEER: "Replace the card"}.items():
+        for name, heading in {"bank": "accept bank as a new peer", PEER: "replace the card"}.items():
             page.click("nav#menu >> text=Peers")
             page.fill("textarea[name=card]", new_keys().card("A Company Ltd"))
             page.fill("input[name=name]", name)
@@ -154,7 +154,7 @@ class Walk:
                 if page.locator(selector).count():
                     yield f"{name}-{part}", str(page.locator(selector).first.evaluate("a => a.href"))
         page.goto(f"{self.vertex.url}/console/audit/decision/?kind=call")
-        payments = page.locator("#result_list a:has(.vx-summary)").evaluate_all("links => links.map(a => a.href)")
+        payments = page.locator("#result_list a", has_text=" ETH ").evaluate_all("links => links.map(a => a.href)")
         assert len(payments) == 2
         yield from ((f"payment-{number}", url) for number, url in enumerate(payments))
 

@@ -1,5 +1,6 @@
 """Tests that answers, errors, the event log and the console name the peer wherever one of its parties appears."""
 
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -319,7 +320,7 @@ def test_page_shows_the_name_as_text_beside_the_id(key: KeyShare, page: Callable
     learn_beta("<i>beta")
     html = page(key)
     assert "<i>beta" not in html
-    assert f"&lt;i&gt;beta {BETA}" in strip_tags(html)
+    assert re.search(f"&lt;i&gt;beta ?{BETA}", strip_tags(html))
     assert bans.statement_of(key) == statement
 
 
@@ -340,9 +341,11 @@ def test_move_shows_vertices_under_the_names_of_peers(
     assert (answer["peer_names"], answer["party_names"]) == ({"c": "gamma"}, NAMES)
 
     html = html_of("audit_decision_about", "move", move.id)
-    assert "→ 2 of alpha, gamma (peer), gamma (not a peer)" in strip_tags(html)
-    assert "<dt>Peers without a party list</dt><dd>beta</dd>" in html
-    assert "gamma (peer, calls itself c)" in html
+    stranger = "a vertex that is no peer (it calls itself “gamma”)"
+    assert f"move 1 key: beta leaves and {stranger} joins." in strip_tags(html)
+    assert f"2 of alpha (this vertex), beta, gamma → 2 of alpha (this vertex), gamma, {stranger}" in strip_tags(html)
+    assert "<dt>Absent peers</dt><dd>beta</dd>" in html
+    assert f"gamma: {lists['c'].digits}, user u. It calls itself “c”." in strip_tags(html)
     stored = Decision.objects.get(kind="move")
     assert stored.statement == statement_of(Move.objects.get(), list(move.keys.all()))
     assert bytes(stored.statement_hash).hex() in html

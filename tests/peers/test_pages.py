@@ -68,11 +68,11 @@ def test_two_operators_accept_a_card_after_comparing_its_digits() -> None:
     pasted = f' "{card.text[:70]}\r\n{card.text[70:]}" '
     url = first.post(LIST, {"name": "beta", "card": pasted})["Location"]
     text = visible(first.get(url))
-    assert "Accept beta as a new peer" in text
+    assert "asks to accept beta as a new peer" in text
     assert f"Digits {card.digits} Name here beta It calls itself <i>Beta</i> Ltd" in text
     assert "Nothing was decided: confirm that you have compared" in confirm(first, url)
     assert "Proposed" in confirm(first, url, acknowledged="on")
-    assert "Accept beta as a new peer" in visible(second.get("/console/"))
+    assert "asks to accept beta as a new peer" in visible(second.get("/console/"))
     assert "Nothing was decided: confirm that you have compared" in confirm(second, url)
     assert not Peer.objects.exists()
     assert "The card is accepted" in confirm(second, url, acknowledged="on")
@@ -84,7 +84,7 @@ def test_decision_to_replace_a_card_shows_what_the_new_card_inherits() -> None:
     old, new = read_card(new_peer("Beta").card), read_card(new_keys().card("Beta 2"))
     Policy.objects.create(name="<b>Payments</b>", callers=["Beta"])
     text = visible(client_of("operator").post(LIST, {"name": "beta", "card": new.text}, follow=True))
-    assert "Replace the card of the peer Beta" in text
+    assert "asks to replace the card of the peer Beta" in text
     assert "The holder of the new card takes the place of Beta" in text
     assert f"New digits {new.digits}" in text
     assert f"Old digits {old.digits} It called itself Beta Policies that let it ask <b>Payments</b>" in text

@@ -29,20 +29,20 @@ TRANSFER = bytes.fromhex("a9059cbb") + TO.rjust(32, b"\0") + (1_500_000).to_byte
 GENERATOR = bytes.fromhex("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798")
 ADDRESS = "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf"
 
-# A transaction, its heading, and other texts of its page.
+# A transaction, the words for it, and other texts of its page.
 PAYMENTS = [
-    (dynamic(**PAY), f"Send 0.3 ETH to {SHOWN}", ["Chain Ethereum (chain 1)", "Highest fee 0.000042 ETH", "Data none"]),
-    (dynamic(to=TO, value=10**24 + 1), f"Send 1000000.000000000000000001 ETH to {SHOWN}", []),
-    (dynamic(**PAY, chain=137), f"Send 0.3 POL to {SHOWN} on Polygon (chain 137)", ["Highest fee 0.000042 POL"]),
-    (dynamic(**PAY, chain=777), f"Send 0.3 × 10¹⁸ wei to {SHOWN} on chain 777", ["300000000000000000 wei"]),
-    (legacy(**PAY), f"Send 0.3 × 10¹⁸ wei to {SHOWN} on any chain", ["names no chain"]),
+    (dynamic(**PAY), f"send 0.3 ETH to {SHOWN}", ["Chain Ethereum (chain 1)", "Highest fee 0.000042 ETH", "Data none"]),
+    (dynamic(to=TO, value=10**24 + 1), f"send 1000000.000000000000000001 ETH to {SHOWN}", []),
+    (dynamic(**PAY, chain=137), f"send 0.3 POL to {SHOWN} on Polygon (chain 137)", ["Highest fee 0.000042 POL"]),
+    (dynamic(**PAY, chain=777), f"send 0.3 × 10¹⁸ wei to {SHOWN} on chain 777", ["300000000000000000 wei"]),
+    (legacy(**PAY), f"send 0.3 × 10¹⁸ wei to {SHOWN} on any chain", ["names no chain"]),
     (
         dynamic(value=0, data=TRANSFER),
-        f"Call {TOKEN} with 0 ETH and 68 bytes of data",
+        f"call {TOKEN} with 0 ETH and 68 bytes of data",
         [f"sends 1500000 of its smallest units to {SHOWN}", f"Data 0x{TRANSFER.hex()}"],
     ),
-    (dynamic(**PAY, data=b"\1"), f"Call {SHOWN} with 0.3 ETH and 1 byte of data", ["can move tokens"]),
-    (dynamic(to=b"", data=b"\x60" * 40), "Create a contract with 1 ETH and 40 bytes of code", ["0x" + "60" * 40]),
+    (dynamic(**PAY, data=b"\1"), f"call {SHOWN} with 0.3 ETH and 1 byte of data", ["can move tokens"]),
+    (dynamic(to=b"", data=b"\x60" * 40), "create a contract with 1 ETH and 40 bytes of code", ["0x" + "60" * 40]),
 ]
 
 
@@ -69,7 +69,7 @@ def test_payment_is_the_heading_of_its_page_and_of_its_line_in_lists(key: KeySha
     client = client_of("approver")
     for message, heading, texts in PAYMENTS:
         answer = client.get(page_of(held(key, message)), follow=True)
-        assert visible(answer, "h1") == heading
+        assert visible(answer, "h1") == f"The API user treasury asks to {heading}, from the key “Hot wallet”."
         page = visible(answer)
         assert [text for text in (*texts, message.hex()) if text not in page] == []
         assert ("ETH" in page) == ("ETH" in heading)
@@ -96,12 +96,12 @@ def test_decision_of_a_release_keeps_its_statement_and_is_shown_whole(key: KeySh
     }
     assert bytes(decision.statement_hash) == audit.statement_hash(statement)
     Decision.objects.update(state="used", decided_by="admin", decided_at=decision.created_at)
-    assert visible(client_of("viewer").get(page_of(decision)), "h1").startswith(f"Send 0.3 POL to {SHOWN}")
+    assert f"asked to send 0.3 POL to {SHOWN}" in visible(client_of("viewer").get(page_of(decision)), "h1")
 
 
 def test_other_message_is_shown_whole_and_not_as_a_payment(key: KeyShare) -> None:
     answer = client_of("approver").get(page_of(held(key, dynamic(**PAY), "sha256")), follow=True)
-    assert visible(answer, "h1") == "Approve this call: Hot wallet"
+    assert visible(answer, "h1") == "The API user treasury asks to sign a message with the key “Hot wallet”."
     assert dynamic(**PAY).hex() in visible(answer)
 
 
@@ -160,5 +160,5 @@ def test_key_and_user_without_names_are_shown_once(key: KeyShare) -> None:
     key.user.save()
     with pytest.raises(ApiError):
         policy_check(key=key, action="sign", fields={"key_id": str(key.id), "msg": b"hello", "hash_algo": "sha256"})
-    facts = visible(client_of("approver").get(page_of(Decision.objects.get()), follow=True), "dl")
+    facts = visible(client_of("approver").get(page_of(Decision.objects.get()), follow=True)).partition(" Facts ")[2]
     assert [facts.count(str(each)[:8]) for each in (key.id, key.user_id)] == [1, 1], facts

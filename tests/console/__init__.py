@@ -1,0 +1,1 @@
+"""Tests of the words on the console's pages."""

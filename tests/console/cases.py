@@ -1,0 +1,173 @@
+"""One open decision of each kind, made by the product's own code, at the vertex alpha with the peers beta and delta."""
+
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any
+from unittest.mock import patch
+
+from django.utils import timezone
+
+from audit import services as audit
+from audit.models import Decision, Deletion
+from keys import stopping, vertex_identity
+from keys.models import ApiUser, KeyShare, Operator, PairState, PartyIdentity, Passkey, Policy
+from keys.policies.approvals import arguments_of, subject_of
+from keys.policies.builtin import KINDS
+from keys.policies.request import GuardedCall
+from keys.services.party_lists import PartyList, digits_of
+from mpc.identity import encode_keygen_id
+from peers.models import Peer, PeerParty
+from reshare.engine.deletion_ledger import open_row
+from reshare.models import Reshare
+from reshare.services import move_keys
+from tests.peers.made import new_keys, new_own_card, new_peer
+
+# The parties of alpha, beta, gamma and delta, and of a vertex that is no peer.
+PARTIES = {name: bytes([number] * 32) for number, name in enumerate("abgdx", 7)}
+IDS = {name: encode_keygen_id(party) for name, party in PARTIES.items()}
+PUBLIC_KEY, RID, GID = b"\2" + b"\xab" * 32, b"\x11" * 32, b"\x22" * 32
+OPERATOR = "operator:operator"
+
+
+def hexes(names: str) -> list[str]:
+    return [PARTIES[name].hex() for name in names]
+
+
+def new_key(name: str = "Hot wallet", **fields: Any) -> KeyShare:
+    """Return a key of the API user treasury with the quorum 2 of alpha, beta, gamma."""
+    user, _ = ApiUser.objects.get_or_create(name="treasury")
+    identity, _ = PartyIdentity.objects.get_or_create(public=PARTIES["a"], defaults={"sealed_secret": b"s"})
+    public = {"gid": GID, "threshold": 2, "public_key": PUBLIC_KEY, "parties": hexes("abg"), "state": "active"}
+    secret = {"sealed_share": b"s", "data_key": "k", "chain_code": bytes(32)}
+    return KeyShare.objects.create(user=user, identity=identity, scheme="ecdsa", name=name, **public | secret | fields)
+
+
+def learn_peers() -> None:
+    for name in ("beta", "gamma", "delta"):
+        PeerParty.objects.create(party=PARTIES[name[0]], peer=new_peer(name))
+
+
+def asked(kind: str, subject: Any, by: str = OPERATOR, **arguments: Any) -> Decision:
+    return audit.request_decision(kind=kind, subject=str(subject), arguments=arguments, asked_by=by)
+
+
+def call(key: KeyShare, kind: str, action: Any = None, *, peer: str = "", **request: Any) -> Decision:
+    rule = policy("By hand", kind="operator_approval", parameters={"actions": [action]}).rules.get() if action else None
+    made = GuardedCall(key, action or kind, {"key_id": str(key.id), **request}, peer=peer)
+    return asked(kind, subject_of(made, rule), made.actor, **arguments_of(made, rule))
+
+
+def reshare_call(key: KeyShare, new: str, threshold: int = 2, role: str = "existing") -> Decision:
+    return call(key, "reshare", role=role, keygen_ids=[IDS[each] for each in new], new_threshold=threshold)
+
+
+def policy(name: str, **rule: Any) -> Policy:
+    made = Policy.objects.create(name=name)
+    parameters = KINDS["ethereum"].validated({"max_value_per_day": str(66 * 10**16), "chain_ids": [1]})
+    limit = {"kind": "ethereum", "parameters": parameters}
+    made.rules.create(name=f"{name} rule", **rule or limit)
+    return made
+
+
+def reshare(key: KeyShare, new: str = "abd", **fields: Any) -> Reshare:
+    """Return a reshare whose old parties have one day to vote."""
+    attempt = {"rid": RID, "k": 1, "gid": GID, "public_key": PUBLIC_KEY, "began_at": timezone.now(), "vote_by": 86_400}
+    quorums = {"old_parties": hexes("abg"), "old_threshold": 2, "new_parties": hexes(new), "new_threshold": 2}
+    own = {"user": key.user, "identity": key.identity, "old_share": key, "role": "existing", "scheme": "ecdsa"}
+    return Reshare.objects.create(**own, **attempt | quorums | {"state": "voting", "deletions_required": 2} | fields)
+
+
+def ready_deletion(row: Reshare) -> Deletion:
+    deletion = open_row(row, PARTIES["a"], row.old_share, map(bytes.fromhex, row.new_parties))
+    Deletion.objects.filter(pk=deletion.pk).update(ready_at=timezone.now())
+    return Deletion.objects.get(pk=deletion.pk)
+
+
+def deletion(key: KeyShare, new: str = "abd", **fields: Any) -> Decision:
+    return asked("deletion", ready_deletion(reshare(key, new, **fields)).pk)
+
+
+def move(keys: list[KeyShare], new: str = "abd", listed: str = "bgd", **claimed: str) -> Decision:
+    """Ask to move keys. The vertices in `listed` send party lists, under their letters unless `claimed` has a name."""
+    vertex_identity.ensure_node()
+    digits = {peer.name[0]: digits_of(peer.identity_key) for peer in Peer.objects.all()}
+    lists = {
+        each: PartyList(claimed.get(each, each), "u", digits.get(each, "00000"), frozenset({IDS[each]}))
+        for each in listed
+    }
+    wanted: Any = [{"key_id": key.id, "keygen_ids": [IDS[each] for each in new], "new_threshold": 2} for key in keys]
+    with patch.object(move_keys, "read_list", lists.get):
+        made = move_keys.move_request(user=keys[0].user, keys=wanted, party_lists=list(lists))
+    return Decision.objects.get(subject=str(made.id))
+
+
+def changed(key: KeyShare, **fields: Any) -> KeyShare:
+    KeyShare.objects.filter(id=key.id).update(**fields)
+    return KeyShare.objects.get(id=key.id)
+
+
+def _remove_rule(key: KeyShare) -> Decision:
+    changed(key, policy=(limits := policy("Limits")))
+    return asked("remove_rule", f"{limits.id}:{limits.rules.get().id}")
+
+
+def _lift_bans(key: KeyShare) -> Decision:
+    PairState.objects.create(share=key, peer=PARTIES["b"], sealed=b"s", banned_at=timezone.now())
+    return asked("lift_bans", key.id)
+
+
+def _discard(key: KeyShare) -> Decision:
+    parked = new_key(gid=b"\x33" * 32, state="parked")
+    return asked("discard", reshare(key, state="aborted", new_share=parked).id)
+
+
+def _remove_passkeys(key: KeyShare) -> Decision:
+    viewer = Operator.objects.get(username="viewer")
+    Passkey.objects.create(operator=viewer, name="laptop", credential=b"c")
+    return asked("remove_passkeys", viewer.pk)
+
+
+def _start(key: KeyShare) -> Decision:
+    stopping.stop(actor="admin", reason="to be safe")
+    return asked("start", stopping.SUBJECT)
+
+
+def _peer(key: KeyShare) -> Decision:
+    new_own_card()
+    return asked("peer", "peer:bank", card=new_keys().card("A Bank"))
+
+
+def _resume_peer(key: KeyShare) -> Decision:
+    Peer.objects.filter(name="beta").update(suspended_at=timezone.now() - timedelta(hours=1), suspended_by="admin")
+    return asked("resume_peer", "peer:beta")
+
+
+# For each kind, a function that asks for such a decision about this key.
+MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
+    "call": lambda key: call(key, "call", "sign", peer="beta", msg="616263", hash_algo="sha256"),
+    "export": lambda key: call(key, "export", export_to=IDS["b"]),
+    "backup": lambda key: call(key, "backup"),
+    "delete": lambda key: call(key, "delete"),
+    "reshare": lambda key: reshare_call(key, "abd"),
+    "deletion": deletion,
+    "move": lambda key: move([changed(key, policy=policy("Limits"))]),
+    "supersede": lambda key: asked("supersede", reshare(key).id),
+    "carry": lambda key: asked("carry", reshare(key, state="committed").id),
+    "agree": lambda key: asked("agree", reshare(key, conflicts=[[IDS["b"], "A", "B"]]).id),
+    "discard": _discard,
+    "policy_of_key": lambda key: asked(
+        "policy_of_key", changed(key, policy=policy("Old")).id, policy_id=str(policy("Limits").id)
+    ),
+    "policy_of_user": lambda key: asked("policy_of_user", key.user_id, policy_id=str(policy("Limits").id)),
+    "remove_rule": _remove_rule,
+    "let_act": lambda key: asked("let_act", changed(key, suspended=KeyShare.RESTORED, policy=policy("Limits")).id),
+    "lift_bans": _lift_bans,
+    "api_key": lambda key: asked("api_key", key.user_id),
+    "operator_groups": lambda key: asked(
+        "operator_groups", Operator.objects.get(username="viewer").pk, groups=["approver", "viewer"]
+    ),
+    "remove_passkeys": _remove_passkeys,
+    "start": _start,
+    "peer": _peer,
+    "resume_peer": _resume_peer,
+}

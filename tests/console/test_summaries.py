@@ -1,0 +1,293 @@
+"""Tests of the sentences with which decisions begin, and of the line about what a reshare still waits for."""
+
+import re
+from collections.abc import Callable
+from datetime import timedelta
+from html import unescape
+from typing import Any
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.utils.html import strip_tags
+from pytest_django import Settings
+
+from audit.models import Decision, Deletion
+from audit.services.decisions import DECISION_KINDS
+from console.toolkit.progress import PartyRow, missing_parties
+from console.toolkit.summaries import Case, readings_of, summarised_kinds
+from keys.models import KeyShare, PartyName
+from node import health
+from reshare.engine.deletion_ledger import open_row
+from reshare.models import Move, MovedKey
+from tests.audit.console import client_of, operators
+from tests.console import cases
+from tests.console.cases import IDS, MAKERS, PARTIES
+from tests.keys.console.pages import visible
+from tests.life import vertex
+
+__all__ = ["operators", "vertex"]
+ELSEWHERE: set[str] = set()  # the kinds whose sentences other files test
+USER, OPERATOR, KEY = "The API user treasury asks to", "The operator operator asks to", "the key “Hot wallet”"
+CHANGE, NO_PEER = "gamma leaves and delta joins", "a vertex that is no peer"
+QUORUMS = ["2 of alpha (this vertex), beta, gamma", "2 of alpha (this vertex), beta, delta"]
+LIMIT, PUBLIC_KEY = "0.66 ETH", cases.PUBLIC_KEY.hex()
+
+# For each kind: its sentence, the words about what can't be undone, and texts that must not be folded away.
+CASES: dict[str, tuple[str, str, list[str]]] = {
+    "call": (f"The peer beta asks to sign a message with {KEY}.", "can't be taken back", ["616263", PUBLIC_KEY]),
+    "export": (f"{USER} export the whole private key of {KEY} to beta.", "can't be undone", [PUBLIC_KEY]),
+    "backup": (f"{USER} make a backup of this vertex's share of {KEY}.", "can't be undone", [PUBLIC_KEY]),
+    "delete": (f"{USER} delete this vertex's share of {KEY}.", "can't be brought back", QUORUMS[:1]),
+    "reshare": (f"{USER} reshare {KEY}: {CHANGE}.", "can't be taken back", [*QUORUMS, PUBLIC_KEY]),
+    "deletion": (f"{USER} delete this vertex's old share of {KEY}: {CHANGE}.", "can't be brought back", QUORUMS),
+    "move": (f"{USER} move 1 key: {CHANGE}.", "can't be undone", [*QUORUMS, f"Hot wallet {PUBLIC_KEY}", LIMIT]),
+    "supersede": (
+        f"{OPERATOR} let another reshare replace the hung reshare of {KEY}, in which {CHANGE}.",
+        "discarded for good",
+        QUORUMS,
+    ),
+    "carry": (f"{OPERATOR} carry on the hung reshare of {KEY}, in which {CHANGE}.", "can't be undone", QUORUMS),
+    "agree": (
+        f"{OPERATOR} ignore the alarm of the reshare of {KEY}, in which {CHANGE}.",
+        "can't be undone",
+        ["contradict each other were signed by beta"],
+    ),
+    "discard": (
+        f"{OPERATOR} destroy this vertex's new share from the aborted reshare of {KEY}, in which {CHANGE}.",
+        "can't be brought back",
+        QUORUMS,
+    ),
+    "policy_of_key": (f"{OPERATOR} give {KEY} the policy “Limits” instead of “Old”.", "stays signed", [LIMIT]),
+    "policy_of_user": (
+        f"{OPERATOR} give the API user treasury (1 key) the default policy “Limits”.",
+        "stays signed",
+        [LIMIT],
+    ),
+    "remove_rule": (
+        f"{OPERATOR} remove the rule “Limits rule” from the policy “Limits”, which covers 1 key.",
+        "stays signed",
+        [LIMIT],
+    ),
+    "let_act": (f"{OPERATOR} let this vertex's restored share of {KEY} sign again.", "can't be taken back", [LIMIT]),
+    "lift_bans": (f"{OPERATOR} lift the ban on beta for {KEY}.", "can't be taken back", ["Banned beta since"]),
+    "api_key": (
+        f"{OPERATOR} make an API key for the API user treasury, which owns 1 key.",
+        "stays signed",
+        ["at the console"],
+    ),
+    "operator_groups": (
+        f"{OPERATOR} put the operator viewer into the groups approver and viewer.",
+        "decisions made until then stay",
+        ["Groups now viewer"],
+    ),
+    "remove_passkeys": (f"{OPERATOR} remove 1 passkey of the operator viewer.", "can't be brought back", ["laptop"]),
+    "start": (f"{OPERATOR} start this vertex again.", "stays signed", ["to be safe"]),
+    "peer": (f"{OPERATOR} accept bank as a new peer.", "stays signed", ["Digits", "It calls itself A Bank"]),
+    "resume_peer": (f"{OPERATOR} resume the suspended peer beta.", "stays signed", ["Digits"]),
+}
+
+
+@pytest.fixture
+def key(operators: None, vertex: Any, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> KeyShare:
+    settings.VERTEX_NAME = "alpha"
+    monkeypatch.setattr(health.readiness, "failing", list)
+    cases.learn_peers()
+    return cases.new_key()
+
+
+def page_of(decision: Decision) -> Any:
+    return client_of("approver").get(f"/console/audit/decision/{decision.pk}/change/", follow=True)
+
+
+def unfolded(answer: Any) -> str:
+    """Return the text of a page without its folded ids."""
+    return visible(answer).partition("Ids and hashes")[0]
+
+
+def test_every_kind_of_decision_has_a_sentence() -> None:
+    assert summarised_kinds() == set(DECISION_KINDS) == set(CASES) | ELSEWHERE
+
+
+@pytest.mark.parametrize("kind", CASES)
+def test_page_and_lists_begin_with_the_sentence_and_ids_are_folded(key: KeyShare, kind: str) -> None:
+    sentence, final, texts = CASES[kind]
+    decision = MAKERS[kind](key)
+    answer = page_of(decision)
+    assert visible(answer, "h1") == sentence
+    until = decision.created_at + timedelta(days=1 if kind == "deletion" else 7)
+    beginning = re.search(rf"{re.escape(sentence)} [^.]*{final}[^.]*\. Deadline: (\d+ \w+ \d+), ", visible(answer))
+    assert beginning is not None
+    assert beginning[1] == f"{until.day} {until:%b %Y}"
+    assert [text for text in texts if text not in unfolded(answer)] == []
+    statement_hash = bytes(decision.statement_hash).hex()
+    ids = [cases.RID.hex(), cases.GID.hex(), str(key.id), statement_hash, decision.statement.get("all_facts", "vtx1")]
+    assert [each for each in ids if each in unfolded(answer)] == []
+    assert [each for each in ids if each in str(decision.statement) and each not in visible(answer)] == []
+    assert statement_hash in visible(answer, "details")
+    for path in ("/console/", "/console/audit/decision/"):
+        assert beginning[0] in visible(answer.client.get(path))
+    assert Decision.objects.get(pk=decision.pk).statement == decision.statement
+
+
+def typed(name: str, make: Callable[[], Decision]) -> Decision:
+    PartyName.objects.create(party=PARTIES["x"], name=name)
+    return make()
+
+
+def paused(decision: Decision) -> Decision:
+    Move.objects.update(state="paused")
+    return decision
+
+
+def in_move(key: KeyShare) -> Decision:
+    cases.move([key], "abx", "bgx", x="delta")
+    return cases.deletion(key, "abx", moved=MovedKey.objects.get())
+
+
+# A decision, the end of its sentence, and texts that must not be folded away.
+VARIANTS: dict[str, tuple[Callable[[KeyShare], Decision], str, list[str]]] = {
+    "a stranger joins": (lambda key: cases.deletion(key, "abx"), f"gamma leaves and {NO_PEER} joins.", [IDS["x"]]),
+    "an operator typed a peer's name for a stranger": (
+        lambda key: typed("delta", lambda: cases.reshare_call(key, "abdx")),
+        f"delta and {NO_PEER} (“delta”, unverified) join.",
+        [IDS["x"]],
+    ),
+    "a stranger calls itself like a peer": (
+        lambda key: cases.move([key], "abx", "bgx", x="delta"),
+        f"gamma leaves and {NO_PEER} (it calls itself “delta”) joins.",
+        ["00000", "Compare its digits"],
+    ),
+    "the reshare of a move has the names of its party lists": (
+        in_move,
+        f"gamma leaves and {NO_PEER} (it calls itself “delta”) joins.",
+        [IDS["x"]],
+    ),
+    "a peer leaves without a party list": (lambda key: cases.move([key], listed="bd"), f"{CHANGE}.", QUORUMS),
+    "a paused move": (lambda key: paused(cases.move([key])), f"continue the paused move of 1 key: {CHANGE}.", []),
+    "this vertex leaves": (lambda key: cases.deletion(key, "bgd"), "alpha (this vertex) leaves and delta joins.", []),
+    "two leave": (lambda key: cases.reshare_call(key, "ad"), "beta and gamma leave; delta joins.", []),
+    "only the threshold changes": (
+        lambda key: cases.reshare_call(key, "abg", 3),
+        "no vertex leaves or joins; the threshold goes from 2 to 3.",
+        [],
+    ),
+    "this vertex joins": (
+        lambda key: cases.reshare_call(key, "abd", role="joining"),
+        f"the new quorum is {QUORUMS[1]}.",
+        [],
+    ),
+    "a refresh": (lambda key: cases.call(key, "call", "refresh"), f"of {KEY}: no vertex leaves or joins.", []),
+    "an export to a stranger": (
+        lambda key: cases.call(key, "export", export_to=IDS["x"]),
+        f"to {NO_PEER}.",
+        [IDS["x"]],
+    ),
+    "the deletion of a share that the key needs": (
+        lambda key: cases.call(cases.changed(key, threshold=3), "delete"),
+        f"{KEY}.",
+        ["it can never sign again"],
+    ),
+    "a policy is detached": (
+        lambda key: cases.asked("policy_of_key", cases.changed(key, policy=cases.policy("Old")).id, policy_id=None),
+        f"take the policy “Old” away from {KEY}.",
+        ["New policy none"],
+    ),
+    "a key's name is text, and can't end its quotation": (
+        lambda key: cases.call(cases.changed(key, name="<i>x”: {0}"), "backup"),
+        'the key “<i>x": {0}”.',
+        [],
+    ),
+}
+
+
+@pytest.mark.parametrize(("make", "end", "texts"), VARIANTS.values(), ids=VARIANTS)
+def test_sentence_states_the_change(
+    key: KeyShare, make: Callable[[KeyShare], Decision], end: str, texts: list[str]
+) -> None:
+    answer = page_of(make(key))
+    assert visible(answer, "h1").endswith(end)
+    assert [text for text in texts if text not in unfolded(answer)] == []
+    assert ('class="vx-stranger"' in answer.content.decode()) == (NO_PEER in end)
+
+
+def test_move_lists_its_keys_and_those_that_it_leaves_out(key: KeyShare) -> None:
+    erased = cases.new_key("<b>Old", gid=b"\x33" * 32, state="superseded")
+    text = unfolded(page_of(cases.move([key, erased])))
+    assert f"move 1 key: {CHANGE}" in text
+    assert f"Keys Hot wallet {PUBLIC_KEY} Left out <b>Old {PUBLIC_KEY} " in text
+    assert "No rule limits what is signed: 1 key." in text
+
+
+def test_past_decision_has_no_deadline(key: KeyShare) -> None:
+    decision = MAKERS["backup"](key)
+    Decision.objects.update(state="rejected", decided_by="admin", decided_at=decision.created_at)
+    text = visible(page_of(decision))
+    assert ("treasury asked to make a backup" in text, "Deadline" in text) == (True, False)
+
+
+def test_page_without_a_proposal_asks_the_reader(key: KeyShare) -> None:
+    answer = client_of("approver").get(f"/console/audit/decision/about/supersede/{cases.reshare(key).id}/")
+    assert visible(answer, "h1").startswith("Do you want to let another reshare replace")
+
+
+def test_more_decisions_need_no_more_queries(key: KeyShare) -> None:
+    kinds = ("reshare", "deletion", "move", "api_key")
+    made = [*(MAKERS[kind](key) for kind in kinds), cases.asked("supersede", key.reshares_from.get().id)]
+    others = [cases.reshare_call(key, "abx"), cases.move([key]), cases.deletion(key, rid=b"\x44" * 32)]
+    numbers = []
+    for decisions in (made, [*made, *others]):
+        with CaptureQueriesContext(connection) as queries:
+            readings = readings_of(list(map(Case.of, decisions)))
+            assert all(each.summary is not None and each.heading and each.stakes for each in readings)
+        numbers.append(len(queries))
+    assert numbers[0] == numbers[1]
+
+
+# The states of the new and the old share of a, b, c (which leaves) and d (which joins), and the sentence.
+STORED = ("stored", "stored", "", "stored")
+MISSING = {
+    "shares": (("stored", "waiting", "", "failed"), "ppp", "Missing: the new shares of b and d."),
+    "any two approvals": (STORED, "ppp", "Missing: 2 approvals, from a, b or c."),
+    "one of two approvals": (STORED, "cpp", "Missing: 1 approval, from b or c."),
+    "the last possible approval": (STORED, "cap", "Missing: the approval of c."),
+    "too many aborted": (STORED, "caa", "Missing: 1 approval, but b and c voted to abort."),
+    "deletions": (STORED, "ecp", "Missing: the deletion of the old share at b and c. No approval has come from c."),
+    "the last deletion": (STORED, "eec", "Missing: the deletion of the old share at c."),
+    "nothing": (STORED, "eee", ""),
+}
+
+
+@pytest.mark.parametrize(("new", "old", "sentence"), MISSING.values(), ids=MISSING)
+def test_one_line_names_who_is_missing(new: tuple[str, ...], old: str, sentence: str) -> None:
+    states = {"p": "pending", "c": "confirmed", "e": "erased", "a": "aborted", " ": ""}
+    rows = [
+        PartyRow(name, False, share, states[each]) for name, share, each in zip("abcd", new, f"{old} ", strict=True)
+    ]
+    assert unescape(strip_tags(missing_parties(rows, 2, {name: name for name in "abcd"}))) == sentence
+
+
+def test_pages_of_a_deletion_and_its_reshare_name_the_vertices(key: KeyShare) -> None:
+    client, row = client_of("approver"), cases.reshare(key)
+    own, other = cases.ready_deletion(row), open_row(row, PARTIES["g"], None)
+    sentence = CASES["deletion"][0]
+    assert sentence in visible(client.get("/console/"))
+    page = client.get(f"/console/audit/deletion/{own.pk}/change/")
+    assert f"{sentence} An erased share can't be brought back. Deadline: " in visible(page)
+    assert "Missing: 2 approvals, from alpha (this vertex), beta or gamma." in visible(page)
+    assert "gamma leaves none pending delta joins stored none" in visible(page, "table")
+    assert [each for each in (cases.RID.hex(), cases.GID.hex(), "vtx1") if each in unfolded(page)] == []
+    page = client.get(f"/console/audit/deletion/{other.pk}/change/")
+    assert visible(page, "h1") == f"The old share of {KEY} at gamma waits for approval: {CHANGE}."
+
+    page = client.get(f"/console/reshare/reshare/{row.pk}/change/")
+    assert visible(page, "h1") == f"Reshare of {KEY}: {CHANGE}."
+    assert "Missing: the new shares of alpha (this vertex), beta and delta." in visible(page)
+    assert [each for each in (cases.RID.hex(), cases.GID.hex(), "vtx1") if each in unfolded(page)] == []
+    assert CHANGE in visible(client.get("/console/reshare/reshare/"), "table")
+
+    row.state = "aborted"
+    row.save()
+    Deletion.objects.update(state="aborted", aborted_at=row.created_at)
+    for path in (f"audit/deletion/{own.pk}", f"reshare/reshare/{row.pk}"):
+        assert 'id="missing"' not in client.get(f"/console/{path}/change/").content.decode()
