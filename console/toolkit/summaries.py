@@ -33,7 +33,6 @@ _IDS = {
     "all_facts": "hash of the facts about all keys",
     "decision": "kind of decision",
 }
-_LABELS = {"user": "API user"}
 _OTHER_FORM = (LookupError, TypeError, ValueError)  # the errors of a summariser whose statement has an unknown form
 
 
@@ -151,7 +150,8 @@ class Reading:
                 rest = {name: value for name, value in rest.items() if name not in self.summary.replaces}
             except _OTHER_FORM:
                 log.exception("statement_not_summarised", kind=self.case.kind)
-        shown += facts({_LABELS.get(name, name): rest[name] for name in rest if name not in _IDS}, "", self.case.names)
+        labels = {"user": "owner" if "key_id" in rest else "API user"}
+        shown += facts({labels.get(name, name): rest[name] for name in rest if name not in _IDS}, "", self.case.names)
         return shown, [*ids, *facts({label: rest[name] for name, label in _IDS.items() if name in rest})]
 
 
