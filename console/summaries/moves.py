@@ -4,6 +4,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from django.utils.html import format_html, format_html_join
 
@@ -50,7 +51,7 @@ def load_moves(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     ids = uuids_in([case.subject for case in cases])
     paused = set(map(str, Move.objects.filter(id__in=ids, state=Move.State.PAUSED).values_list("id", flat=True)))
     incomplete = uuids_in([case.subject for case in cases if UNSIGNED in str(case.statement.get("quorums"))])
-    keys = MovedKey.objects.filter(move__in=incomplete, refused="")
+    keys = MovedKey.objects.filter(move__in=list(map(UUID, incomplete)), refused="")
     unsigned: defaultdict[str, set[str]] = defaultdict(set)
     for move, parties in keys.values_list("move", "facts__old__parties"):
         unsigned[str(move)] |= {party for party, name in parties.items() if name == UNSIGNED}
@@ -122,7 +123,7 @@ def _facts(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterat
 def key_facts(move_id: str) -> Iterator[Fact]:
     """Yield the keys of a move by name, and those that it leaves out, with the reason. Make one query."""
     columns = ("facts__name", "facts__public_key", "refused")
-    rows = sorted(MovedKey.objects.filter(move=move_id).values_list(*columns), key=str)
+    rows = sorted(MovedKey.objects.filter(move=UUID(move_id)).values_list(*columns), key=str)
     for label, keys in (("keys", [row for row in rows if not row[2]]), ("left out", [row for row in rows if row[2]])):
         lines = ((bold(name), whole(key) if key else "", reason) for name, key, reason in keys)
         listed = format_html('<ul class="vx-keys">{}</ul>', format_html_join("", "<li>{} {} {}</li>", lines))
