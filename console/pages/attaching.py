@@ -7,6 +7,7 @@ from typing import Any
 from uuid import UUID
 
 from django import forms
+from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import get_object_or_404
 from django.urls import reverse
@@ -79,7 +80,7 @@ def of_user(policies: ReadOnlyAdmin, request: HttpRequest, user_id: UUID) -> Htt
 def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> HttpResponse:
     """Offer the policies. If the query names one, show it beside the present one, with the button that attaches it."""
     about, back = (holder.kind, str(holder.row.pk)), page_url(holder.row)
-    context = {"holder": holder, "back": back, "waiting": waiting_url(*about)}
+    context = {"holder": holder, "back": back, "waiting": waiting_url(*about), "two": settings.VERTEX_TWO_PERSON}
     page = partial(render, request, policies, "attach", title=holder.heading, **context)
     if "policy" not in request.GET:
         others = Policy.objects.exclude(pk=holder.present.pk) if holder.present else Policy.objects.all()

@@ -41,7 +41,8 @@ class PolicyAdmin(ReadOnlyAdmin):
 
     def matches(self, text: str) -> Q:
         """Return the condition for policies with this name or id, or with the rule that has this id."""
-        return super().matches(text) | Q(pk__in=Policy.objects.filter(rules__in=uuids_in([stored_id(text) or ""])))
+        rules = Rule.objects.filter(pk__in=uuids_in([stored_id(text) or ""]))
+        return super().matches(text) | Q(pk__in=Policy.objects.filter(rules__in=rules))
 
     @display(description="rules")
     def rule_names(self, policy: Policy) -> SafeString | str:
@@ -124,7 +125,8 @@ class PolicyAdmin(ReadOnlyAdmin):
 
 def _change(request: HttpRequest, policy: Policy) -> HttpResponse | None:
     """Make the change of the button that the operator pressed. Return None if it is refused."""
-    asked, given = request.POST.get("change"), {"policy_id": policy.pk, "actor": actor_of(request)}
+    asked = request.POST.get("change")
+    given: dict[str, Any] = {"policy_id": policy.pk, "actor": actor_of(request)}
     if asked not in ("delete", "remove_grants", "remove_rule"):
         raise PermissionDenied("No role can edit a policy in this way. Its page has the changes that are possible.")
     check_may_write(request)

@@ -45,11 +45,12 @@ def daily_limits(share: KeyShare) -> list[str]:
     policies = [policy for policy in (share.policy, share.user.default_policy) if policy is not None]
     given = [rule.parameters for policy in policies for rule in policy.rules.all()]
     limits = [each for each in given if each.get("max_value_per_day") is not None]
-    if not limits or not share.threshold:
+    if not limits:
         return ["no limit"]
     lowest = min(limits, key=lambda each: int(each["max_value_per_day"]))
     here, parties, chains = int(lowest["max_value_per_day"]), len(share.parties), lowest.get("chain_ids", [ETHEREUM])
-    threshold = share.threshold
+    if not (threshold := share.threshold):
+        return [f"{amount(here, chains)} at this vertex. The total depends on the key's quorum"]
     total = {
         f: amount(_divided(here * (parties - f), threshold - f), chains)
         for f in (0, 1, 2, threshold - 1)

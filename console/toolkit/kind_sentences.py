@@ -5,6 +5,7 @@ from typing import Any, Self
 
 from console.toolkit.chains import ETHEREUM, amount, chain_name
 from keys.models import Rule
+from keys.policies.counts import ONCE_WITHIN
 from keys.policies.request import ACTIONS
 from keys.policies.windows import WEEKDAYS
 from transactions.ethereum import checksum_address
@@ -19,6 +20,7 @@ NOUNS = {
     "delete": ("deletion", "deletions"),
 }
 UNITS = {"day": 86_400, "hour": 3_600, "minute": 60, "second": 1}
+_ONCE = f"A signature that is repeated within {ONCE_WITHIN // UNITS['day']} days"
 _NAMED_CHAINS = 4  # more chains than these become a list
 
 
@@ -87,13 +89,13 @@ def _ethereum(parameters: Parameters) -> Iterator[str]:
         yield "They may go to no address."
     yield from _limits(parameters, chains)
     if parameters["calldata"]:
-        yield "They may carry any data, so they can call contracts and move tokens in any amount."
+        yield "A transaction may carry any data, so it can call contracts and move tokens in any amount."
     else:
         yield "A transaction to an address must carry no data."
     if parameters["contract_creation"]:
-        yield "They may create contracts, with any code."
+        yield "A transaction may create contracts, with any code."
     else:
-        yield "They must not create a contract."
+        yield "A transaction must not create a contract."
 
 
 def _limits(parameters: Parameters, chains: Sequence[int]) -> Iterator[str]:
@@ -106,7 +108,7 @@ def _limits(parameters: Parameters, chains: Sequence[int]) -> Iterator[str]:
     if daily is not None:
         together = ", on these chains together" if len(chains) > 1 else ""
         limit = f"Each key may send at most {daily} a day (UTC){together}, including the highest fees."
-        yield f"{limit} A vertex counts only what it signs."
+        yield f"{limit} A vertex counts only what it signs. {_ONCE} counts once."
     if once is None and daily is None:
         yield "This rule doesn't limit the amount."
     if fee is not None:
@@ -132,11 +134,15 @@ def _rate(parameters: Parameters) -> Iterator[str]:
     what = actions_text(actions, "or", plural=calls > 1)
     yield f"Each key may have at most {calls:,} {what} in each {period}{', counted together' * (len(actions) > 1)}."
     yield "Periods are fixed by the clock (UTC), so twice as many can pass around the end of one."
+    if "sign" in actions:
+        yield f"{_ONCE} counts once."
 
 
 def _operator_approval(parameters: Parameters) -> Iterator[str]:
     actions = parameters.get("actions", ACTIONS)
     yield f"An operator must approve each {actions_text(actions, plural=False)}."
+    if "sign" in actions:
+        yield f"{_ONCE} needs no new approval."
     if "above" in parameters:
         limit = amount(int(parameters["above"]), [ETHEREUM])
         if "sign" in actions:

@@ -26,7 +26,7 @@ class PolicyForm(ServiceForm):
     no_rules = Tick("No rules: this policy refuses nothing")
     allows = Several(
         "Grants",
-        {action: f"Rules about signatures don't hold back {NOUNS[action][1]}" for action in Policy.GRANTED},
+        {action: f"{NOUNS[action][1].capitalize()} may bypass the rules" for action in Policy.GRANTED},
         required=False,
         help_text="These actions give the key to a holder that can sign without the rules.",
     )

@@ -129,8 +129,8 @@ def _without_rules(content: Mapping[str, Any]) -> Iterator[str]:
 
 def _grant_sentences(content: Mapping[str, Any], *, judged: bool) -> Iterator[str]:
     if allows := content.get("allows"):
-        bypass = "although the key's next holder can sign without them"
-        yield f"Its rules about signatures don't hold back {actions_text(allows)}, {bypass}."
+        granted = actions_text(allows).capitalize()
+        yield f"{granted} may bypass its rules about signatures: the key's next holder can sign without them."
     if content.get("confirms_deletion"):
         yield "As a key's own policy, it lets old shares be deleted without an operator."
     elif "confirms_deletion" in content:

@@ -81,6 +81,11 @@ def test_pages_show_a_policy_as_sentences_with_its_holders(key: KeyShare, policy
         assert [word for word in ("Remove", "Delete", "Add a", "Attach", "Change") if word in text] == [], page
 
 
+def test_key_without_a_quorum_shows_its_daily_limit(key: KeyShare, policy: Policy) -> None:
+    KeyShare.objects.update(policy=policy, state="erased", threshold=None, sealed_share=None, data_key=None)
+    assert "in a day 0.66 ETH at this vertex" in visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+
+
 def test_page_of_a_key_shows_received_rules_as_sentences(key: KeyShare) -> None:
     rules = [{"name": "theirs", "kind": "ethereum", "parameters": LIMIT}, {"name": "?", "kind": "x", "parameters": {}}]
     KeyShare.objects.update(received_policies=[{"from": "vtx1", "name": "old", "rules": rules}])

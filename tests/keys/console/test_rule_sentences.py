@@ -66,7 +66,11 @@ STATED: dict[str, tuple[str, dict[str, Any], list[str]]] = {
         {"weekdays": ["friday"], "begin": "22:00", "end": "06:00", "timezone": "Europe/Berlin", **SIGN},
         ["Signatures are allowed only from 22:00 on Friday until 06:00 on the next day (time zone Europe/Berlin)."],
     ),
-    "rate": ("rate", {"calls": 1, "seconds": 5400, **SIGN}, ["at most 1 signature in each period of 90 minutes."]),
+    "rate": (
+        "rate",
+        {"calls": 1, "seconds": 5400, **SIGN},
+        ["at most 1 signature in each period of 90 minutes.", "within 7 days counts once"],
+    ),
     "rate of two actions": (
         "rate",
         {"calls": 1000, "seconds": 86400, "actions": ["refresh", "sign"]},
@@ -183,14 +187,14 @@ PREFIX = {"name": "r", "kind": "message_prefix", "parameters": {"prefixes": ["00
 POLICIES: dict[str, tuple[dict[str, Any], str, str]] = {
     "no grants": ({"rules": [RATE], "allows": []}, f"{BYPASS} these rules, so they are refused.", "unless"),
     "received": ({"rules": [RATE]}, "so they are refused, unless the policy allows them.", "old share"),
-    "grants": ({"rules": [RATE], "allows": ["export", "reshare"]}, "hold back reshares and exports", "Reshares could"),
+    "grants": ({"rules": [RATE], "allows": ["export", "reshare"]}, "Reshares and exports may bypass", "Reshares could"),
     "deletion": ({"rules": [], "allows": [], "confirms_deletion": True}, "deleted without an operator", "confirm"),
     "empty": ({"rules": [], "allows": []}, "refuses nothing", "bypass"),
     "rules missing": ({"rules": [], "missing": "too large"}, "unknown: too large.", "refuses nothing"),
     "rules not sent": ({"rules": []}, "have not arrived", "refuses nothing"),
     "callers": ({"rules": [PREFIX], "callers": ["b", "c"]}, "The peers b and c may ask for signatures.", "once"),
     "idle callers": ({"rules": [RATE], "callers": ["b"]}, "once a rule of this policy judges", "anything"),
-    "waiver": ({"rules": [RATE], "callers": ["b"], "callers_sign_anything": True}, "signatures of anything", "once"),
+    "waiver": ({"rules": [RATE], "callers": ["b"], "callers_sign_anything": True}, "signatures of anything", "once a"),
 }
 
 

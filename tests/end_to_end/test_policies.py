@@ -1,0 +1,68 @@
+"""Test of an operator's work on policies, in a browser. VERTEX_PICTURES=<directory> keeps screenshots."""
+
+import os
+from pathlib import Path
+
+from playwright.sync_api import Browser, Page, expect
+
+from cluster.cluster import Cluster
+from tests.end_to_end.pages import Walk, named_party
+from tests.keys.console.test_payments import ADDRESS
+
+
+class PolicyWalk(Walk):
+    """An operator writes a limit and a policy, and attaches the policy to a key."""
+
+    def attach_limit(self, key_id: str) -> None:
+        with self.browser.new_context() as context:
+            page = context.new_page()
+            page.goto(f"{self.vertex.url}/console/keys/rule/add/")
+            page.fill("input[name=username]", self.vertex.admin_user)
+            page.fill("input[name=password]", self.vertex.admin_password)
+            page.click("button[type=submit]")
+            self._write_rule(page)
+            page.click("text=New policy with this rule")
+            page.get_by_label("Name", exact=True).fill("Payouts")
+            self._look(page, "policy-form")
+            page.click("text=Store the policy")
+            page.goto(f"{self.vertex.url}/console/keys/keyshare/{key_id}/change/")
+            page.click("text=Attach a policy")
+            self._look(page, "policy-choice")
+            page.click("main a:text-is('Payouts')")
+            self._look(page, "policy-attach")
+            page.click("text=Attach this policy")
+            expect(page.locator("main")).to_contain_text("Each key may send at most 0.66 ETH a day")
+            self._look(page, "key-with-policy")
+            page.click("main a:text-is('Payouts')")
+            expect(page.locator("main")).to_contain_text("Payout wallet")
+            page.click("text=Remove this rule")
+            self._look(page, "policy")
+
+    def _write_rule(self, page: Page) -> None:
+        """Write a rule with two mistakes, then correct only these."""
+        self._look(page, "rule-kinds")
+        page.click("text=Ethereum transactions")
+        page.get_by_label("Name", exact=True).fill("Daily limit")
+        page.get_by_label("Ethereum (chain 1)").check()
+        page.get_by_label("Addresses", exact=True).fill(ADDRESS)
+        page.get_by_label("No limit for one transaction").check()
+        page.get_by_label("Most for each key in a day").fill("0,66")
+        page.click("text=Store the rule")
+        expect(page.locator(".vx-error")).to_have_count(2)
+        self._look(page, "rule-form")
+        page.get_by_label("Most for each key in a day").fill("0.66")
+        page.get_by_label("Highest fee of one transaction").fill("0.01")
+        page.click("text=Store the rule")
+        expect(page.locator("main")).to_contain_text(ADDRESS)
+        self._look(page, "rule")
+
+
+def test_operator_writes_a_limit_and_attaches_it(browser: Browser, cluster: Cluster) -> None:
+    party = named_party(cluster.vertices[0], "Payouts", "Payout%20wallet")
+    pictures = Path(kept) if (kept := os.environ.get("VERTEX_PICTURES")) else None
+    walk = PolicyWalk(browser, cluster.vertices[0], pictures)
+    walk.attach_limit(party.key_id)
+    assert walk.problems == []
+    asked = {"key_id": party.key_id, "action": "sign", "request": {"msg": "00", "hash_algo": "sha256"}}
+    verdicts = party.user.ok("POST /policies/evaluate", asked)["verdicts"]
+    assert [(each["rule"], each["passes"]) for each in verdicts] == [("Daily limit", False)]
