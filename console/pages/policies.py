@@ -2,6 +2,7 @@
 
 from functools import partial
 from typing import Any
+from uuid import UUID
 
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
@@ -65,8 +66,8 @@ class PolicyAdmin(ReadOnlyAdmin):
     def get_urls(self) -> list[URLPattern]:
         view = self.admin_site.admin_view
         return [
-            path("of-key/<uuid:key_id>/", view(partial(attaching.of_key, self)), name="keys_policy_of_key"),
-            path("of-user/<uuid:user_id>/", view(partial(attaching.of_user, self)), name="keys_policy_of_user"),
+            path("of-key/<uuid:key_id>/", view(self.of_key_view), name="keys_policy_of_key"),
+            path("of-user/<uuid:user_id>/", view(self.of_user_view), name="keys_policy_of_user"),
             path("<str:object_id>/add-rule/", view(self.add_rule_view), name="keys_policy_add_rule"),
             *super().get_urls(),
         ]
@@ -106,6 +107,12 @@ class PolicyAdmin(ReadOnlyAdmin):
             **_holders(policy),
         }
         return render(request, self, "policy", title=policy.name, original=policy, policy=policy, **context)
+
+    def of_key_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
+        return attaching.of_key(self, request, key_id)
+
+    def of_user_view(self, request: HttpRequest, user_id: UUID) -> HttpResponse:
+        return attaching.of_user(self, request, user_id)
 
     def add_rule_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Offer the rules that a policy lacks. Show the query's `rule` as sentences, with the button that adds it."""

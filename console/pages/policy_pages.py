@@ -1,4 +1,4 @@
-"""What the pages of rules and policies share: who may change them, a change's outcome, and the search for one."""
+"""The common parts of the pages of rules and policies: the role that may change them, outcomes, and searches."""
 
 from collections.abc import Callable
 from typing import Any, TypeVar

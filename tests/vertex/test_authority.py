@@ -25,6 +25,10 @@ ONE_AT_THE_CONSOLE = {
     "keys.ApiUser save_model",
     "keys.ConsoleSession end",
     "keys.Operator disable",
+    "keys.Policy add_rule_view",
+    "keys.Policy add_view",
+    "keys.Rule add_view",
+    "keys.Rule change_view",
     "keys.Stop changelist_view",
     "keys.WebhookDelivery retry",
     "keys.WebhookEndpoint remove",
@@ -39,6 +43,9 @@ DECIDED_AT_THE_CONSOLE = {
     "keys.KeyShare change_view",
     "keys.Operator enable",
     "keys.Operator remove_passkeys",
+    "keys.Policy change_view",
+    "keys.Policy of_key_view",
+    "keys.Policy of_user_view",
     "peers.Peer changelist_view",
     "reshare.Reshare change_view",
 }
@@ -123,7 +130,7 @@ def test_everything_that_the_console_can_change_is_listed() -> None:
     found = set()
     for model, page in admin.site._registry.items():
         namespaces = [set(vars(each)) for each in type(page).__mro__ if each.__module__.split(".")[0] in APPS]
-        namespaces[-1].remove("changelist_view")  # that of the common base only refuses bad searches
+        namespaces[-1] -= {"changelist_view", "add_view", "delete_view"}  # those of the common base only add refusals
         changing_routes = {
             name for names in namespaces for name in names if name.endswith("_view") or name == "save_model"
         }

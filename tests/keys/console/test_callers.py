@@ -25,12 +25,12 @@ pytestmark = pytest.mark.usefixtures("operators")
 
 def test_pages_of_key_and_policy_name_the_callers_and_the_waiver(key: KeyShare) -> None:
     client, page = client_of("viewer"), url(KeyShare, "change", key.pk)
-    assert "Who may ask only its API user" in visible(client.get(page))
+    assert "Who may ask only its owner" in visible(client.get(page))
     attach(key, policy_for("c", waiver=True, name="waived"))
     assert "The peer c can have anything signed with this key. " in visible(client.get(page))
     attach(key, judged := policy_for("<b>", rules=(rule("operator_approval"),), name="judged"), default=True)
     text = visible(client.get(page))
-    assert "Who may ask its API user and the peers <b>, c" in text
+    assert "Who may ask its owner and the peers <b>, c" in text
     assert "The peer c can have anything signed with this key, unless one of its rules refuses it." in text
     assert "The peer <b> may ask for signatures." in visible(client.get(url(Policy, "change", judged.pk)), "body")
     policy_for("d", name="unjudged")

@@ -91,7 +91,9 @@ def test_page_of_a_key_shows_received_rules_as_sentences(key: KeyShare) -> None:
     KeyShare.objects.update(received_policies=[{"from": "vtx1", "name": "old", "rules": rules}])
     text = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
     assert [
-        part for part in ("Sent by vtx1", SENTENCE, """doesn't know rules of kind "x".""") if part not in text
+        part
+        for part in ("Sent by a vertex that is no peer", SENTENCE, """doesn't know rules of kind "x".""")
+        if part not in text
     ] == []
 
 
