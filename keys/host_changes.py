@@ -34,11 +34,13 @@ CHANGES = (
     "peer.suspended",
     "policy.attached",
     "policy.caller_removed",
+    "policy.callers_replaced",
     "policy.detached",
     "policy.grants_removed",
     "policy.of_user",
     "policy.rule_added",
     "policy.rule_removed",
+    "standing_approval.ended",
     "vertex.started",
     "vertex.stopped",
 )

@@ -24,7 +24,6 @@ def _routes(scheme: str) -> list[object]:
     export_id = keys.ExportId.as_view(scheme=scheme)
     return [
         path(f"{scheme}/create", protocols.Create.as_view(scheme=scheme)),
-        path(f"{scheme}/keygen", protocols.Keygen.as_view(scheme=scheme)),
         path(f"{scheme}/export/exportId/<str:key_id>", export_id),
         path(f"{scheme}/export-id/<str:key_id>", export_id),
         path(f"{scheme}/export/full", exports.ExportFull.as_view(scheme=scheme)),
@@ -72,7 +71,6 @@ urlpatterns = [
     path("policies/evaluate", policies.Evaluate.as_view()),
     path("decisions", decisions.Decisions.as_view()),
     path("decisions/<str:decision_id>", decisions.DecisionView.as_view()),
-    path("decisions/<str:decision_id>/approve", decisions.Approve.as_view()),
     path("decisions/<str:decision_id>/reject", decisions.Reject.as_view()),
     path("approvals", approvals.Approvals.as_view()),
     path("approvals/<str:approval_id>/approve", approvals.Approve.as_view()),

@@ -9,6 +9,7 @@ from keys.receipts.audit_heads import compare_heads
 from keys.sessions.sweep import sweep as sweep_sessions
 from keys.webhooks import sending as webhooks
 from node import queries
+from peers.plans.orders import delete_old_plans
 from peers.sweep import sweep as sweep_peers
 from reshare.orders import wake
 from reshare.services import clean_up, restore_backup
@@ -46,5 +47,6 @@ def clean_once() -> bool:
     sealed_secrets.request_renewal()
     delete_old_questions()
     decisions_expire()
+    delete_old_plans()
     audit.record_counted_refusals()
     return clean_up.request_clean_up() | (max(retention.delete_expired().values()) >= retention.BATCH)

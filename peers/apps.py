@@ -14,11 +14,14 @@ class PeersConfig(AppConfig):
         from peers import as_callers, signals, sweep
         from peers.alarms import PeerAlarmCollector
         from peers.names import PeerDirectory
+        from peers.plans import progress
+        from peers.plans.decisions import NewKey, PlannedMove
         from peers.selectors import subject_names
         from peers.services.accepting import AcceptPeer
         from peers.services.suspending import ResumePeer
         from peers.signing.initiator import InitiatorHandler
         from peers.signing.invited import InvitedHandler
+        from reshare.services import move_keys
 
         handler.register(InitiatorHandler())
         handler.register(InvitedHandler())
@@ -29,4 +32,8 @@ class PeersConfig(AppConfig):
         peer_names.register(PeerDirectory())
         services.register(AcceptPeer())
         services.register(ResumePeer())
+        services.register(NewKey())
+        services.register(PlannedMove())
+        move_keys.register(progress.plan_of_move)
+        names.register(progress.plan_names)
         REGISTRY.register(PeerAlarmCollector())

@@ -8,7 +8,9 @@ from keys.sessions import signature_queue
 from peers.letters.arrivals import Readers
 from peers.letters.kinds import Answer, Decided, Invitation, Parties, Reply, Settled, WhichParties
 from peers.letters.opening import Received, open_letter
+from peers.letters.plan_kinds import Ask, End, Position, Start
 from peers.parties import exchange as parties
+from peers.plans import answering
 from peers.signing import awaited, replies
 from peers.signing.history import Conduct
 from peers.signing.invitations import handle_invitation
@@ -17,7 +19,9 @@ from peers.signing.invitations import handle_invitation
 def deliver(relay: str, letterbox: str, letter: bytes) -> None:
     """Check a letter that has come through this relay, and do what it asks for."""
     received = open_letter(relay, letterbox, letter)
-    if received is not None:
+    if received is not None and isinstance(received.content, Ask | Position | Start | End):
+        answering.handle(received, received.content)
+    elif received is not None:
         (_handle if received.is_timely else _report_clock)(received)
 
 

@@ -6,6 +6,7 @@ from peers.letters.letterboxes import request_letterboxes
 from peers.letters.refusals import store_refusals
 from peers.models import Peer
 from peers.parties import exchange as parties
+from peers.plans import waking
 from peers.signing import awaited, replies, unfinished
 from peers.signing.barring import end_requests_of
 from peers.signing.requests import after_commit
@@ -14,6 +15,7 @@ from peers.signing.requests import after_commit
 def sweep() -> None:
     """Continue the open requests, and write the letters that are due."""
     replies.sweep()  # also without peers, because the last one may just have been removed
+    waking.sweep()
     letterboxes = list(Peer.objects.values_list("letterbox", flat=True))
     if None in letterboxes:
         request_letterboxes()
@@ -32,4 +34,5 @@ def peer_admitted(**_: Any) -> None:
 def peer_barred(*, peer: Peer, **_: Any) -> None:
     """End a peer's open requests, and close its letterbox after the commit."""
     end_requests_of(peer)
+    after_commit(waking.wake_all)
     after_commit(request_letterboxes)

@@ -2,7 +2,8 @@
 
 from django.urls import URLPattern, path
 
-from peers.views import operations, peers, signing
+from keys.urls import SCHEMES
+from peers.views import approvals, operations, peers, plans, signing
 
 urlpatterns: list[URLPattern] = [
     # Django tries the routes in order, so the most frequent calls come first.
@@ -20,4 +21,12 @@ urlpatterns: list[URLPattern] = [
     path("peers/<str:name>", peers.PeerView.as_view()),
     path("peers/<str:name>/suspend", peers.Suspend.as_view()),
     path("peers/<str:name>/resume", peers.Resume.as_view()),
+    *(path(f"{scheme.value}/keygen", plans.Keygen.as_view(scheme=scheme.value)) for scheme in SCHEMES),
+    *(path(f"{scheme.value}/refresh", plans.Refresh.as_view(scheme=scheme.value)) for scheme in SCHEMES),
+    *(path(f"{scheme.value}/reshare", plans.NewQuorum.as_view(scheme=scheme.value)) for scheme in SCHEMES),
+    path("moves", plans.Moves.as_view()),
+    path("moves/<str:move_id>/continue", plans.ContinueMove.as_view()),
+    path("decisions/<str:decision_id>/approve", approvals.Approve.as_view()),
+    path("standing-approvals", approvals.StandingApprovals.as_view()),
+    path("standing-approvals/<str:standing_approval_id>", approvals.StandingApprovalView.as_view()),
 ]

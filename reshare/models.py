@@ -21,7 +21,8 @@ class Move(models.Model):
         REJECTED = "rejected"
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
-    user = models.ForeignKey(ApiUser, on_delete=models.CASCADE, related_name="moves")
+    # None if the keys of a move through one vertex have several owners here, or none yet.
+    user = models.ForeignKey(ApiUser, null=True, on_delete=models.CASCADE, related_name="moves")
     state = models.CharField(max_length=8, choices=State.choices, default=State.WAITING)
     # The digits that identify each vertex's identity key, and the API user there, by the vertex's name.
     vertices = models.JSONField(default=dict)
@@ -44,7 +45,7 @@ class MovedKey(models.Model):
     # This vertex's present share, or the key without a share with which it joins the new quorum.
     # None after an unused key was deleted.
     share = models.ForeignKey(KeyShare, null=True, on_delete=models.SET_NULL, related_name="moves")
-    new_parties = models.JSONField()  # as in `Reshare`
+    new_parties = models.JSONField()  # as in `Reshare`; through one vertex, those of the last attempt or none
     new_threshold = models.PositiveSmallIntegerField()
     facts = models.JSONField()  # what operators were shown about this key
     # The reason why the decision does not cover this key. Empty if it does.

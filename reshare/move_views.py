@@ -30,7 +30,6 @@ from reshare.orders.move_decision import MoveKeys
 from reshare.serializers import (
     MoveAnswer,
     MoveListAnswer,
-    MoveSerializer,
     PartyListAnswer,
     PartyListSerializer,
     VoteSerializer,
@@ -38,7 +37,7 @@ from reshare.serializers import (
 from reshare.services.move_keys import move_detail, move_line, move_request
 from vertex.auth import IsAuthenticated
 from vertex.errors import ApiError, get_or_refuse
-from vertex.openapi import IDEMPOTENCY_KEY, protocol_call, refuses
+from vertex.openapi import protocol_call, refuses
 
 
 class PartyList(UserView):
@@ -56,7 +55,7 @@ class PartyList(UserView):
         return perform_call(request, action="party-list", start=start)
 
 
-def _found(request: Request, move_id: str) -> Move:
+def find_move(request: Request, move_id: str) -> Move:
     """Return a move that the caller may see. Raise ApiError `not_found` for any other id."""
     try:
         wanted = UUID(move_id)
@@ -67,7 +66,7 @@ def _found(request: Request, move_id: str) -> Move:
 
 
 class Moves(UserView):
-    """GET, POST /moves"""
+    """GET /moves. The app `peers` routes it, and adds POST."""
 
     def get_permissions(self) -> Any:
         """Return the permissions for this request. Operators can read moves too."""
@@ -78,12 +77,9 @@ class Moves(UserView):
         """List moves, in order of creation. Users see their own ones, admins see all."""
         return paged(request, seen_by(principal_in(request), Move.objects.all()), move_line)
 
-    @refuses("key_id_not_exists", "not_ready")
-    @extend_schema(request=MoveSerializer, parameters=[IDEMPOTENCY_KEY], responses={200: MoveAnswer})
-    def post(self, request: Request) -> Response:
-        """Ask operators to let many keys move. They decide once. Then reshare each key as usual: nobody has to confirm
-        the deletion of its old share again."""
-        fields = valid(MoveSerializer, request.data)
+    @staticmethod
+    def with_rooms(request: Request, fields: dict[str, Any]) -> Response:
+        """Ask this vertex's operators to let keys move, which the caller then reshares in rooms."""
 
         def make() -> tuple[dict[str, Any], dict[str, Any]]:
             # The approval of a move confirms the deletion of each share that it names.
@@ -101,7 +97,7 @@ class MoveView(ApiView):
     @extend_schema(responses=MoveAnswer)
     def get(self, request: Request, move_id: str) -> Response:
         """Get the progress of a move. Each key has a stage, and the vertices for which it waits."""
-        return Response(move_detail(_found(request, move_id)))
+        return Response(move_detail(find_move(request, move_id)))
 
 
 class ApproveMove(OperatorDecision):
@@ -111,7 +107,7 @@ class ApproveMove(OperatorDecision):
     @extend_schema(request=VoteSerializer, responses={200: MoveAnswer})
     def post(self, request: Request, move_id: str) -> Response:
         """Let the keys move, or continue a paused move. If two operators must decide, this call only proposes it."""
-        move, fields = _found(request, move_id), valid(VoteSerializer, request.data)
+        move, fields = find_move(request, move_id), valid(VoteSerializer, request.data)
         answer = operator_answer(request, fields, acknowledged=fields["exports_destroyed"])
         audit.decide(kind=MoveKeys.name, subject=str(move.id), answer=answer)
         move.refresh_from_db()
@@ -126,6 +122,6 @@ class PauseMove(OperatorDecision):
     def post(self, request: Request, move_id: str) -> Response:
         """Pause a move. This vertex then confirms no further deletions, and begins no further reshares of these keys.
         Committed ones go on."""
-        move = _found(request, move_id)
+        move = find_move(request, move_id)
         moves.pause(move, actor=principal_in(request).actor)
         return Response(move_detail(move))

@@ -26,7 +26,7 @@ from reshare.engine.alarms import Alarm
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import CHOICES
 from reshare.services.move_keys import MAX_KEYS, Stage
-from vertex.openapi import ErrorSerializer
+from vertex.openapi import ErrorSerializer, PeerOutcomeSerializer
 
 
 @extend_schema_field({"type": "integer", "minimum": 1, "maximum": settings.VERTEX_MAX_PARTIES})
@@ -258,7 +258,26 @@ class MovedKeyAnswer(serializers.Serializer[Any]):
     reason = serializers.CharField(allow_null=True)
 
 
+class PlanAnswer(serializers.Serializer[Any]):
+    """A move through one vertex. Vertices have this vertex's names for them."""
+
+    initiator = serializers.CharField()
+    driver = serializers.CharField(help_text="The vertex that asks the others. Their outcomes are as it reports them.")
+    staying = serializers.ListField(child=serializers.CharField())
+    leaving = serializers.ListField(child=serializers.CharField())
+    joining = serializers.ListField(child=serializers.CharField())
+    absent = serializers.ListField(child=serializers.CharField())
+    old_threshold = serializers.IntegerField()
+    new_threshold = serializers.IntegerField()
+    until = serializers.DateTimeField(help_text="No reshare begins after this time.")
+    state = serializers.ChoiceField(choices=["checking", "deciding", "running", "done", "failed"])
+    reason = serializers.CharField(allow_null=True)
+    operation_id = serializers.UUIDField(allow_null=True)
+    vertices = PeerOutcomeSerializer(many=True)
+
+
 class MoveAnswer(MoveLineAnswer):
+    plan = PlanAnswer(allow_null=True)
     stages = serializers.DictField(child=serializers.IntegerField(), help_text="The number of keys in each stage.")
     keys = MovedKeyAnswer(many=True)
     party_names = PartyNames()

@@ -14,7 +14,6 @@ def _routes(scheme: str) -> list[object]:
         path(f"{scheme}/reshare/departing-party", views.Departing.as_view(scheme=scheme)),
         path(f"{scheme}/delete-key-share/<str:key_id>", views.Delete.as_view(scheme=scheme)),
         path(f"{scheme}/backup/import-key-share", restoring_views.BackupImport.as_view(scheme=scheme)),
-        path(f"{scheme}/refresh", views.Refresh.as_view(scheme=scheme)),
     ]
 
 
@@ -22,7 +21,6 @@ urlpatterns = [
     *(route for scheme in SCHEMES for route in _routes(scheme.value)),
     path("keys/<str:key_id>/agree", restoring_views.AgreeToShare.as_view()),
     path("party-list", move_views.PartyList.as_view()),
-    path("moves", move_views.Moves.as_view()),
     path("moves/<str:move_id>", move_views.MoveView.as_view()),
     path("moves/<str:move_id>/approve", move_views.ApproveMove.as_view()),
     path("moves/<str:move_id>/pause", move_views.PauseMove.as_view()),

@@ -1,4 +1,4 @@
-"""API routes that change a key's quorum, refresh its shares or delete one."""
+"""API routes that change a key's quorum in a room, or delete a share."""
 
 from datetime import datetime
 
@@ -33,7 +33,6 @@ from reshare.orders import attempt_orders
 from reshare.orders.decisions import CHOICES
 from reshare.serializers import (
     JoiningSerializer,
-    RefreshSerializer,
     ReshareAnswer,
     ReshareListAnswer,
     ReshareSerializer,
@@ -91,16 +90,6 @@ class Departing(ProtocolCall):
         """
         fields = valid(ReshareSerializer, request.data)
         return self.perform(request, "leave", after_comparison(start_reshare.departing_request), fields)
-
-
-class Refresh(ProtocolCall):
-    """POST /{s}/refresh"""
-
-    @protocol_call(RefreshSerializer, KeyIdAnswer, *_OF_A_QUORUM)
-    def post(self, request: Request) -> Response:
-        """Refresh the shares of a key. The quorum and the public key stay the same."""
-        fields = valid(RefreshSerializer, request.data)
-        return self.perform(request, "refresh", after_comparison(start_reshare.refresh_request), fields)
 
 
 class Delete(UserView):

@@ -47,6 +47,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "POST /create-room",
             "POST /policies/evaluate",
             "POST /operations/{operation_id}/cancel",
+            "POST /moves/{move_id}/continue",
             "POST /keys/{key_id}/receipts",
             "POST /reshares/{name}/receipts",
             "POST /webhooks",
@@ -71,6 +72,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "POST /admin/policies/remove-grants-from-policy",
             "POST /peers/{name}/suspend",
             "DELETE /peers/{name}",
+            "DELETE /standing-approvals/{standing_approval_id}",
             "POST /reshares/{name}/abort",
             "POST /moves/{move_id}/pause",
             "POST /decisions/{decision_id}/reject",
@@ -103,6 +105,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "GET /{scheme}/backup/export-key-share/{key_id}": "backup",
         "DELETE /{scheme}/delete-key-share/{key_id}": "delete",
         "POST /moves": "move",
+        "POST /{scheme}/reshare": "move",
     },
 }
 
@@ -114,6 +117,7 @@ PROTECTING = frozenset(
         "DELETE /admin/revoke-api-key",
         "POST /operations/{operation_id}/cancel",
         "POST /peers/{name}/suspend",
+        "DELETE /standing-approvals/{standing_approval_id}",
         "POST /reshares/{name}/abort",
         "POST /moves/{move_id}/pause",
         "POST /decisions/{decision_id}/reject",

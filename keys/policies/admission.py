@@ -51,6 +51,14 @@ def check_policy_of_key(key: KeyShare, policy: Policy | None) -> None:
         _check_beside(content_of(policy), key.user.default_policy_id, key)
 
 
+def check_rules_of_new_key(user: ApiUser, scheme: str, policy: Policy | None) -> None:
+    """Raise ApiError if a key that is still to be made could not sign with this policy's rules and its user's."""
+    check_new_key(user, scheme)
+    if policy is not None:
+        others = _contents([user.default_policy_id])
+        _check_signs(others, [content_of(policy), *others], scheme, f"a new {scheme} key")
+
+
 def check_default_policy(user: ApiUser, policy: Policy | None) -> None:
     """Raise ApiError if one of a user's keys can't have this default policy beside its own policy."""
     if policy is None:

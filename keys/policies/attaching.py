@@ -125,7 +125,7 @@ def _check_has_waiver(policy: Policy | None, *, confirmed: bool) -> None:
 def _check_waiver_confirmed(policy: Policy | None, keys: str, *, confirmed: bool) -> None:
     """Raise ApiError if a call counts as the answer of one of two operators, and doesn't confirm the policy's waiver.
 
-    This needs no lock, because an existing policy never gets a waiver or further callers.
+    This needs no lock, because an existing policy never gets a waiver.
     """
     if settings.VERTEX_TWO_PERSON and not confirmed and (waiver := waiver_sentence(policy, keys)):
         text = f'under this policy {waiver}. To confirm that, repeat the call with "callers_sign_anything": true'

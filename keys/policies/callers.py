@@ -93,6 +93,16 @@ def remove_caller(*, name: str, actor: str) -> None:
         record_change("policy.caller_removed", actor, str(policy.id), name=name, **left)
 
 
+def replace_callers(policy: Policy, *, remove: Collection[str], add: Collection[str], actor: str) -> None:
+    """Change the callers of a locked policy. Two operators must have decided that, and `add` must be locked peers."""
+    callers = sorted({*policy.callers, *add} - {*remove})
+    if callers != sorted(policy.callers):
+        before, policy.callers = policy.callers, callers
+        policy.callers_sign_anything = policy.callers_sign_anything and bool(callers)
+        policy.save(update_fields=["callers", "callers_sign_anything"])
+        record_change("policy.callers_replaced", actor, str(policy.id), before=before, callers=callers)
+
+
 def waiver_sentence(policy: Policy | None, keys: str) -> str:
     """Return the sentence that operators confirm to attach a policy with the waiver. It is empty for other policies.
 

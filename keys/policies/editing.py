@@ -29,13 +29,18 @@ from vertex.outbound import url_problem
 
 def external_rule_add(*, name: str, url: str, pubkey: str, jwt_alg: str, actor: str) -> Rule:
     """Add a rule that an external server decides. Raise `bad_request_params` if the URL or the key can't be used."""
+    check_server(url=url, pubkey=pubkey, jwt_alg=jwt_alg)
+    return rule_store(name, Rule.EXTERNAL, {"url": url, "pubkey": pubkey, "jwt_alg": jwt_alg}, actor)
+
+
+def check_server(*, url: str, pubkey: str, jwt_alg: str) -> None:
+    """Raise `bad_request_params` if this vertex can't use a rule server with this URL and key."""
     if (why := url_problem(url, hosts="VERTEX_RULE_HOSTS")) is not None:
         raise ApiError("bad_request_params", f"url: {why}")
     try:
         check_key(pubkey, jwt_alg)
     except ValueError as error:
         raise ApiError("bad_request_params", f"pubkey: {error}") from error
-    return rule_store(name, Rule.EXTERNAL, {"url": url, "pubkey": pubkey, "jwt_alg": jwt_alg}, actor)
 
 
 def built_in_rule_add(*, name: str, kind: str, parameters: dict[str, Any], actor: str) -> Rule:

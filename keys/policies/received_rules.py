@@ -13,11 +13,7 @@ from keys.policies.attaching import attach_to_keys
 from keys.policies.builtin import KINDS
 from keys.policies.changes import lock_key, lock_keys, lock_rules
 from keys.policies.content import why_missing
-from keys.policies.editing import (
-    external_rule_add,
-    policy_store,
-    rule_store,
-)
+from keys.policies.editing import check_server, policy_store, rule_store
 from vertex.errors import ApiError
 
 
@@ -58,22 +54,46 @@ def rules_attach_before_joining(
 def _received_policy(
     about: str, received: Sequence[Mapping[str, Any]], key: KeyShare, made: dict[bytes, Rule], actor: str
 ) -> Policy:
-    """Create a policy with the rules of a key's policy and those that other parties sent. Add new rules to ``made``.
-
-    The policy may be larger than a new one, or let the key never sign, because no rule of the old quorum may be lost.
-    """
+    """Create a policy with the rules of a key's policy and those that other parties sent."""
     held, default = (list(each.rules.all()) if each else [] for each in (key.policy, key.user.default_policy))
-    present = {_effect(rule.kind, rule.parameters): rule for rule in (*default, *held)}
+    policy = Policy(name=f"received with {about}")
+    return policy_with_rules(policy, about=about, held=held, known=default, received=received, made=made, actor=actor)
+
+
+def policy_with_rules(
+    policy: Policy,
+    *,
+    about: str,
+    held: Sequence[Rule],
+    known: Sequence[Rule] = (),
+    received: Sequence[Mapping[str, Any]],
+    made: dict[bytes, Rule],
+    actor: str,
+) -> Policy:
+    """Store a new policy with the rules `held` and those that other parties sent. Add new rules to ``made``.
+
+    A rule in `held`, `known` or `made` replaces an equal one that was sent. The policy may be larger than a new one, or
+    let a key never sign, because no rule of the old quorum may be lost.
+    """
+    present = {_effect(rule.kind, rule.parameters): rule for rule in (*known, *held)}
     rules: dict[bytes, Rule] = {}
-    for number, given in enumerate(rule for policy in received for rule in policy["rules"]):
+    for number, given in enumerate(rule for each in received for rule in each["rules"]):
         effect = _effect(given["kind"], given["parameters"])
         if effect not in rules:
             name = f"{about} {number}: {given['name']}"[:200]
             rules[effect] = present.get(effect) or made.get(effect) or _received_rule(name, given, actor)
-    all_rules = lock_rules(rule.id for rule in (*held, *rules.values()))
-    policy = policy_store(Policy(name=f"received with {about}"), all_rules, actor)
+    policy_store(policy, lock_rules(rule.id for rule in (*held, *rules.values())), actor)
     made.update({effect: rule for effect, rule in rules.items() if effect not in present})
     return policy
+
+
+def why_unusable(given: Mapping[str, Any]) -> str:
+    """Return the reason why this vertex can't store a rule that another party sent, or empty text."""
+    try:
+        _usable_parameters(given)
+    except ApiError as error:
+        return error.message
+    return ""
 
 
 def _effect(kind: str, parameters: Mapping[str, Any]) -> bytes:
@@ -82,9 +102,14 @@ def _effect(kind: str, parameters: Mapping[str, Any]) -> bytes:
 
 
 def _received_rule(name: str, given: Mapping[str, Any], actor: str) -> Rule:
+    return rule_store(name, given["kind"], _usable_parameters(given), actor)
+
+
+def _usable_parameters(given: Mapping[str, Any]) -> dict[str, Any]:
     if given["kind"] == Rule.EXTERNAL:
         wanted = {field: str(given["parameters"].get(field, "")) for field in ("url", "pubkey", "jwt_alg")}
-        return external_rule_add(name=name, **wanted, actor=actor)
+        check_server(**wanted)
+        return wanted
     if given["kind"] not in KINDS:
         raise ApiError("bad_request_params", f"this vertex has no rules of kind {given['kind']}: upgrade it first")
-    return rule_store(name, given["kind"], KINDS[given["kind"]].validated(given["parameters"]), actor)
+    return KINDS[given["kind"]].validated(given["parameters"])

@@ -165,6 +165,9 @@ class OperationAnswer(serializers.Serializer[Any]):
     decision_id = serializers.UUIDField(
         required=False, help_text="With `peers`: a decision of this vertex for which the call waits."
     )
+    move_ids = serializers.ListField(
+        child=serializers.UUIDField(), required=False, help_text="With `peers`: its moves."
+    )
     peers = PeerOutcomeSerializer(
         many=True,
         required=False,

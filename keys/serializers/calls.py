@@ -60,7 +60,7 @@ class SignersField(StrictListField):
         super().__init__(child=child, min_length=1, max_length=most, required=False, allow_null=True, help_text=text)
 
 
-def _check_way(fields: dict[str, Any]) -> None:
+def check_way(fields: dict[str, Any]) -> None:
     """Raise ValidationError if a request mixes the fields of a call with a room and of one through the peers."""
     if "room_uuid" in fields:
         if fields.get("signers") is not None:
@@ -81,7 +81,7 @@ class SignSerializer(RoomSerializer):
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         if not isinstance(self, InBatch):  # a batch checks its requests together with the fields beside them
-            _check_way(attrs)
+            check_way(attrs)
         return attrs
 
 
@@ -138,7 +138,7 @@ class BatchSerializer(RequestSerializer):
         if "room_uuid" in common and any(each["room_uuid"] != common["room_uuid"] for each in requests):
             raise serializers.ValidationError({"room_uuid": "A request names another room than its batch."})
         for each in requests:
-            _check_way(each)
+            check_way(each)
         return {"requests": requests}
 
 

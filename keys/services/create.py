@@ -3,6 +3,8 @@
 A worker creates the key, because the web process never opens the keystore.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from uuid import UUID
 
 from celery import shared_task
@@ -11,7 +13,7 @@ from django.db import transaction
 
 from audit import services as audit
 from keys.calls import operations
-from keys.models import ApiUser, KeyShare, Operation, PartyIdentity
+from keys.models import KeyShare
 from keys.selectors import keygen_id
 from keys.services import queries
 from keys.shares.identities import identity_create
@@ -42,26 +44,37 @@ def key_create(*, operation_id: UUID) -> KeyShare | None:
         text = f"this user has {most} keys without a share: generate or join with one of them instead"
         operations.finish(operation_id=operation.id, error=ApiError("too_many_unused_keys", text))
         return None
-    identity = identity_create()
+    arguments = operation.arguments or {"scheme": operation.action.partition(".")[0]}  # a stored call may have none
+    key = KeyShare(
+        user=user, scheme=arguments["scheme"], name=arguments.get("name", ""), policy_id=user.default_policy_id
+    )
+    with bound_request_id(operation.request_id), _with_identity(key):
+        queries.insert_key_later(key)
+        operations.finish(operation_id=operation.id, result={"key_id": str(key.id), "keygen_id": keygen_id(key)})
+        _record_creation(key, operation.caller)
+    return key
+
+
+def key_store(key: KeyShare, *, actor: str) -> None:
+    """Give an unsaved key a party identity, and store it in the caller's transaction. Called by workers."""
+    with _with_identity(key):
+        key.save(force_insert=True)
+        _record_creation(key, actor)
+
+
+@contextmanager
+def _with_identity(key: KeyShare) -> Iterator[None]:
+    key.identity = identity_create()
     try:
-        with bound_request_id(operation.request_id):
-            return _create(operation, user, identity)
+        yield
     except BaseException:  # the identity's row is rolled back, so destroy the data key that encrypted the identity
-        keystore().keys.destroy(identity.data_key or "")
+        keystore().keys.destroy(key.identity.data_key or "")
         raise
 
 
-def _create(operation: Operation, user: ApiUser, identity: PartyIdentity) -> KeyShare:
-    arguments = operation.arguments or {"scheme": operation.action.partition(".")[0]}  # a stored call may have none
-    scheme, name = arguments["scheme"], arguments.get("name", "")
-    policy = user.default_policy_id
-    key = KeyShare(user=user, identity=identity, scheme=scheme, name=name, policy_id=policy)
-    queries.insert_key_later(key)
-    result = {"key_id": str(key.id), "keygen_id": keygen_id(key)}
-    operations.finish(operation_id=operation.id, result=result)
-    data = {"scheme": scheme, "name": name, "keygen_id": result["keygen_id"]}
-    audit.record(action="key.created", actor=operation.caller, subject=str(key.id), data=data)
-    return key
+def _record_creation(key: KeyShare, actor: str) -> None:
+    data = {"scheme": key.scheme, "name": key.name, "keygen_id": keygen_id(key)}
+    audit.record(action="key.created", actor=actor, subject=str(key.id), data=data)
 
 
 @transaction.atomic

@@ -58,17 +58,18 @@ def generation_open(
     kind: str,
     more: dict[str, Any],
     user: ApiUser,
-    operation: Operation,
+    operation: Operation | None,
     key_id: UUID,
     scheme: str,
     num_parties: int,
     threshold: int,
     keygen_ids: list[str],
     room: Room,
+    actor: str = "",
 ) -> None:
     """Join the room of a protocol that makes a key's first shares: a key generation or an import.
 
-    ``more``: parameters of an import. Raise ApiError if a parameter is invalid.
+    ``more``: parameters of an import. ``actor`` asks, by default the user. Raise ApiError if a parameter is invalid.
     """
     key = key_of(user=user, key_id=key_id, scheme=scheme)
     require(key, "keygen")
@@ -98,7 +99,7 @@ def generation_open(
         room=room,
         min_size=num_parties,
         max_size=num_parties,
-        actor=f"user:{user.id}",
+        actor=actor or f"user:{user.id}",
         data={"threshold": threshold, "parties": num_parties},
         begin=begin,
     )

@@ -46,6 +46,16 @@ def user_create(*, name: str | None, owner: Operator | None, actor: str) -> tupl
     return user, token
 
 
+def user_without_key(*, name: str, actor: str) -> ApiUser:
+    """Create an API user that only owns keys, in the caller's transaction. Nobody gets an API key for it."""
+    user, created = ApiUser.objects.get_or_create(name=name)
+    if not created:
+        raise ApiError("bad_request_params", "a user with the owner's name has just been created: read the facts again")
+    data = {"name": user.name, "owner": None, "api_key": None}
+    audit.record(action="user.created", actor=actor, subject=str(user.id), data=data)
+    return user
+
+
 class NewApiKey(DecisionKind):
     """The decision to make another API key for a user who has key shares.
 
@@ -116,10 +126,12 @@ def _locked(user_id: UUID) -> ApiUser:
 
 
 def _holds_shares(user: ApiUser) -> bool:
-    """Return whether the user has a key share, or a protocol is making one for the user."""
+    """Return whether the user has a key share, or a protocol is making one, or operators have approved that it does."""
     generating = Exists(ProtocolSession.objects.filter(share=OuterRef("pk"), finished_at=None))
     held = user.shares.exclude(state__in=_GONE).filter(~Q(state=KeyShare.State.CREATED) | generating)
-    return held.exists()
+    approved = Decision.objects.filter(kind__in=("new_key", "move"), state=Decision.State.TAKEN, user_id=user.id)
+    recent = approved.filter(created_at__gt=clock.now() - 2 * audit.PROPOSAL_LIFE, statement__has_key="terms")
+    return held.exists() or recent.exists()
 
 
 def _decide(user_id: UUID, actor: str, caller: str) -> Decision:

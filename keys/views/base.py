@@ -127,9 +127,14 @@ def perform_call(
     cancel: Callable[[UUID], object] = lambda operation_id: None,
     unfinished: Callable[[UUID], ApiError] = performing.unfinished_error,
     answer_key: AnswerKey | None = None,
+    at_once: bool = False,
 ) -> Response:
-    """Answer a request whose work a worker finishes. `performing.perform` describes the arguments."""
-    call = _call_in(request, action, preference_in(request))
+    """Answer a request whose work a worker finishes. `performing.perform` describes the arguments.
+
+    With `at_once`, the call is asynchronous whatever its caller prefers.
+    """
+    preference = Preference(respond_async=True, seconds=settings.VERTEX_ASYNC_TIMEOUT) if at_once else None
+    call = _call_in(request, action, preference or preference_in(request))
     return _response(performing.perform(call, start=start, cancel=cancel, unfinished=unfinished, answer_key=answer_key))
 
 

@@ -44,7 +44,8 @@ def _found(request: Request, decision_id: str) -> Decision:
     return get_object_or_404(seen_by(principal_in(request), Decision.objects.all()), id=decision_id)
 
 
-def _open(request: Request, decision_id: str) -> Decision:
+def open_decision(request: Request, decision_id: str) -> Decision:
+    """Return a decision that waits. Raise ApiError for any other id."""
     decision = _found(request, decision_id)
     if decision.state != Decision.State.PROPOSED:
         raise ApiError("already_voted", f"this decision is {decision.state} already")
@@ -77,13 +78,16 @@ class ApprovedAnswer(DecisionDetailAnswer):
 
 
 class Approve(OperatorDecision):
-    """POST /decisions/{id}/approve"""
+    """POST /decisions/{id}/approve. The app `peers` routes it, and adds terms."""
 
-    @refuses("not_found", "already_voted", "policy_validation_failed")
-    @extend_schema(request=DecisionSerializer, responses={200: ApprovedAnswer})
     def post(self, request: Request, decision_id: str) -> Response:
         """Approve a request or a proposal. If two operators must decide, the second one does it at the console."""
-        fields, decision = valid(DecisionSerializer, request.data), _open(request, decision_id)
+        fields = valid(DecisionSerializer, request.data)
+        return self.approve(request, open_decision(request, decision_id), fields)
+
+    @staticmethod
+    def approve(request: Request, decision: Decision, fields: dict[str, Any]) -> Response:
+        """Record the caller's approval of an open decision."""
         # The client's `approve(id)` calls this route, also in programs that took the id and the hash from `/approvals`.
         is_approval = approvals().filter(id=decision.id).exists()
         if is_approval and fields.get("statement_hash") == bytes.fromhex(approval_of(decision)["statement_hash"]):
@@ -100,7 +104,7 @@ class Reject(OperatorDecision):
     @extend_schema(request=DecisionSerializer, responses={200: DecisionDetailAnswer})
     def post(self, request: Request, decision_id: str) -> Response:
         """Reject a request or a proposal. One operator suffices. The same call is then refused for a while."""
-        fields, decision = valid(DecisionSerializer, request.data), _open(request, decision_id)
+        fields, decision = valid(DecisionSerializer, request.data), open_decision(request, decision_id)
         audit.reject(kind=decision.kind, subject=decision.subject, answer=operator_answer(request, fields))
         decision.refresh_from_db()
         return Response(_shown(decision))

@@ -1,4 +1,4 @@
-"""Calls that a worker or a protocol answers: create, keygen, sign, batch-sign."""
+"""Calls that a worker or a protocol answers: create, sign, batch-sign."""
 
 from datetime import datetime
 from typing import Any
@@ -24,16 +24,14 @@ from keys.serializers.calls import (
     EcdsaSignSerializer,
     Ed25519BatchSerializer,
     Ed25519SignSerializer,
-    KeygenSerializer,
     NewKeySerializer,
 )
 from keys.services.batch_signing import batch_request
-from keys.services.keygen import keygen_request
 from keys.services.signing import sign_request, signing_cancel, signing_unfinished_error
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import user_in
 from keys.views.base import ProtocolCall, RoomCall, UserView, perform_call, valid
-from vertex.openapi import Empty, protocol_call
+from vertex.openapi import protocol_call
 
 SIGN_REFUSALS = (
     "key_id_not_exists",
@@ -57,23 +55,6 @@ class Create(UserView):
             worker_calls.send_to_worker(operation, task="keys.key_create", arguments=arguments)
 
         return perform_call(request, action=f"{self.scheme}.create", start=start)
-
-
-class Keygen(ProtocolCall):
-    """POST /{scheme}/keygen"""
-
-    @protocol_call(
-        KeygenSerializer,
-        Empty,
-        "key_id_not_exists",
-        "bad_n_and_t_params",
-        "executor_result",
-        "reshare_conflict",
-        *possible_errors("keygen"),
-    )
-    def post(self, request: Request) -> Response:
-        """Generate a key with the other parties. The call is answered once the key is `active`."""
-        return self.perform(request, "keygen", keygen_request, valid(KeygenSerializer, request.data))
 
 
 class Sign(ProtocolCall):

@@ -17,7 +17,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat,
 
 from keys.sealing import SealError, seal, unseal
 from mpc.hashing import TH
-from peers.letters.kinds import Content, Time
+from peers.letters.fields import Time
+from peers.letters.kinds import Content
 from peers.own_keys import OwnKeys
 
 TYPE = "vertex-letter"

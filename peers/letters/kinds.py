@@ -6,17 +6,12 @@ from uuid import UUID
 from msgspec import Meta, Struct
 
 from mpc.wire import MAX_BATCH
+from peers.letters.fields import Hex32, Hex64, Letter, Time
+from peers.letters.plan_kinds import Ask, End, Position, Start
 
 MAX_LISTED = 200  # parties or decisions in one letter
 MAX_SIGNERS = 1_000
-Hex32 = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
-Hex64 = Annotated[str, Meta(pattern=r"\A[0-9a-f]{128}\Z")]
-Time = Annotated[int, Meta(ge=0, le=1 << 40)]  # Unix seconds, by the sender's clock
 Decisions = Annotated[list[UUID], Meta(max_length=MAX_LISTED)]
-
-
-class _Letter(Struct, frozen=True, tag_field="kind", omit_defaults=True):
-    pass
 
 
 class Asked(Struct, frozen=True, omit_defaults=True):
@@ -31,7 +26,7 @@ class Asked(Struct, frozen=True, omit_defaults=True):
     may_wait: bool = False
 
 
-class Invitation(_Letter, frozen=True, tag="sign"):
+class Invitation(Letter, frozen=True, tag="sign"):
     """The call to sign requests in the room `topic`. Without `room`, it only asks whether the recipient would sign.
 
     `party` and `gid` name the recipient's share. `signers` are the room's parties, the sender's first. `membership` is
@@ -55,7 +50,7 @@ class Reply(Struct, frozen=True, omit_defaults=True):
     decision: UUID | None = None
 
 
-class Answer(_Letter, frozen=True, tag="answer"):
+class Answer(Letter, frozen=True, tag="answer"):
     """The replies to the requests of a letter, by their ids. `others` is the reply to all requests not listed.
 
     A vertex that signs all requests at once sends no answer.
@@ -66,19 +61,19 @@ class Answer(_Letter, frozen=True, tag="answer"):
     others: Reply | None = None
 
 
-class Decided(_Letter, frozen=True, tag="decided"):
+class Decided(Letter, frozen=True, tag="decided"):
     """The news that these decisions of the sender's operators no longer wait. It is repeated until `Settled` comes."""
 
     decisions: Decisions
 
 
-class Settled(_Letter, frozen=True, tag="settled"):
+class Settled(Letter, frozen=True, tag="settled"):
     """The news that the sender no longer waits for these decisions of the recipient's operators."""
 
     decisions: Decisions
 
 
-class WhichParties(_Letter, frozen=True, tag="which_parties"):
+class WhichParties(Letter, frozen=True, tag="which_parties"):
     """The question which of these parties are the recipient's. Each comes with a proof that the sender shares its key.
 
     The answer repeats `cursor`.
@@ -89,7 +84,7 @@ class WhichParties(_Letter, frozen=True, tag="which_parties"):
     cursor: Annotated[str, Meta(max_length=100)] = ""
 
 
-class Parties(_Letter, frozen=True, tag="parties"):
+class Parties(Letter, frozen=True, tag="parties"):
     """The answer to `WhichParties`: the sender's parties, each with its signature that it belongs to the sender."""
 
     topic: UUID
@@ -97,4 +92,4 @@ class Parties(_Letter, frozen=True, tag="parties"):
     cursor: Annotated[str, Meta(max_length=100)] = ""
 
 
-Content = Invitation | Answer | Decided | Settled | WhichParties | Parties
+Content = Invitation | Answer | Decided | Settled | WhichParties | Parties | Ask | Position | Start | End

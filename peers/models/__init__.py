@@ -1,6 +1,17 @@
 """The models of the app `peers`."""
 
 from peers.models.peers import Activity, OwnCard, Peer, PeerParty
+from peers.models.plans import Plan, PlannedKey, StandingApproval
 from peers.models.requests import AwaitedDecision, SigningRequest
 
-__all__ = ["Activity", "AwaitedDecision", "OwnCard", "Peer", "PeerParty", "SigningRequest"]
+__all__ = [
+    "Activity",
+    "AwaitedDecision",
+    "OwnCard",
+    "Peer",
+    "PeerParty",
+    "Plan",
+    "PlannedKey",
+    "SigningRequest",
+    "StandingApproval",
+]

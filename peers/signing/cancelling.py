@@ -18,7 +18,7 @@ def operation_cancel(operation: Operation, *, actor: str, reason: str = "") -> N
     if operation.state != Operation.State.PENDING:
         return
     if not operation.with_peers:
-        text = "only a signature without a room can be cancelled. This call ends by its deadline"
+        text = "only a call without a room can be cancelled. This call ends by its deadline"
         raise ApiError("bad_request_params", text)
     found = queries.requests_of_call(operation.id)
     with requests.changing(*requests.by_share(found)) as changes:

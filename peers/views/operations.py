@@ -12,6 +12,8 @@ from keys.serializers.decisions import ReasonSerializer
 from keys.views import operations
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, valid
+from peers.plans import progress as plans
+from peers.plans.orders import plan_cancel
 from peers.signing.calls import LONGEST_OPEN
 from peers.signing.cancelling import operation_cancel
 from peers.signing.progress import progress_of
@@ -26,7 +28,16 @@ def _listed(operation: Operation, caller: str) -> dict[str, Any]:
 
 def _shown(operation: Operation, caller: str) -> dict[str, Any]:
     waits = operation.with_peers and operation.state == Operation.State.PENDING
-    return _listed(operation, caller) | (progress_of(operation.id) if waits else {})
+    if not waits:
+        return _listed(operation, caller)
+    return _listed(operation, caller) | (plans.progress_of if operation.plans.exists() else progress_of)(operation.id)
+
+
+def check_user_or_operator(request: Request) -> None:
+    """Raise `you_have_to_be_admin` unless the caller is an API user, or an operator who may decide."""
+    principal = principal_in(request)
+    if principal.user is None and not principal.in_groups(OperatorDecision.operator_groups):
+        raise ApiError("you_have_to_be_admin", "use the caller's API key, or the token of an operator or approver")
 
 
 class Operations(operations.Operations):
@@ -47,12 +58,14 @@ class CancelOperation(ApiView):
     @refuses("not_found", "you_have_to_be_admin")
     @extend_schema(request=ReasonSerializer, responses={200: OperationAnswer})
     def post(self, request: Request, operation_id: str) -> Response:
-        """Cancel a signature without a room. This ends all open requests of a batch. A request that is being signed
-        stays `pending` and may still be signed within seconds, but gets no further attempt. An ended call stays as it
-        is."""
-        principal = principal_in(request)
-        if principal.user is None and not principal.in_groups(OperatorDecision.operator_groups):
-            raise ApiError("you_have_to_be_admin", "use the caller's API key, or the token of an operator or approver")
-        fields = valid(ReasonSerializer, request.data)
-        operation_cancel(operations.find(request, operation_id), actor=principal.actor, **fields)
-        return Response(_shown(operations.find(request, operation_id), principal.actor))
+        """Cancel a call without a room. This ends all open requests of a batch, and all keys of a move that have not
+        begun. What is being signed or dealt stays `pending` and may still succeed, but gets no further attempt. An
+        ended call stays as it is."""
+        check_user_or_operator(request)
+        actor, fields = principal_in(request).actor, valid(ReasonSerializer, request.data)
+        operation = operations.find(request, operation_id)
+        for plan_id in (planned := list(operation.plans.values_list("id", flat=True))):
+            plan_cancel(plan_id=plan_id, actor=actor, **fields)
+        if not planned:
+            operation_cancel(operation, actor=actor, **fields)
+        return Response(_shown(operations.find(request, operation_id), actor))

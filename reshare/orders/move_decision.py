@@ -46,19 +46,24 @@ class MoveKeys(DecisionKind):
         keys = list(move.keys.order_by("id"))
         exported = any(key.facts["exports"] for key in keys if not key.refused)
         condition = "state that every exported copy of these shares is destroyed" if exported else ""
-        return Question(statement_of(move, keys), move.user_id, audit.owner_actors(move.user.owner_name), condition)
+        involved = audit.owner_actors(move.user.owner_name if move.user is not None else None)
+        return Question(statement_of(move, keys), move.user_id, involved, condition)
 
     def carry_out(self, decision: Decision) -> None:
         move = _locked(decision.subject)
-        _leave_out_changed(move)
-        if move.state == State.WAITING:
-            _leave_in_one_move(move)
-            _attach_policies(move, decision.decided_by or "")
+        self.prepare(move, decision)
         move.state, move.approved_at = State.APPROVED, timezone.now()
         move.proposed_by, move.approved_by = decision.proposed_by, decision.decided_by
         move.save()
         some_key = move.keys.values_list("id", flat=True)[0]
         transaction.on_commit(lambda: confirm_deletions(some_key))  # of reshares that a pause has stopped
+
+    def prepare(self, move: Move, decision: Decision) -> None:
+        """Settle which keys an approval covers, and give the joining ones their policies."""
+        _leave_out_changed(move)
+        if move.state == State.WAITING:
+            _leave_in_one_move(move)
+            _attach_policies(move, decision.decided_by or "")
 
     def may_reject(self, subject: str) -> bool:
         return Move.objects.filter(id=UUID(subject), state=State.WAITING).exists()
@@ -141,7 +146,7 @@ def statement_of(move: Move, keys: list[MovedKey]) -> dict[str, Any]:
     quorums = Counter(f"{_quorum(each['old'])} → {_quorum(each['new'])}" for each in facts)
     return {
         **{name: _names(found) for name, found in unusual.items() if found},
-        "user": move.user.name,
+        "user": move.user.name if move.user else ", ".join(sorted({each["user"] for each in facts if "user" in each})),
         "keys": len(facts),
         "quorums": [f"{number} × {quorum}" for quorum, number in quorums.most_common()],
         "vertices": move.vertices,
@@ -164,11 +169,16 @@ def _needs_leaver(facts: Mapping[str, Any]) -> bool:
 
 
 def _size(quorum: Mapping[str, Any]) -> tuple[int, int]:
-    return quorum["threshold"], len(quorum["parties"])
+    return quorum["threshold"], len(_vertices(quorum))
+
+
+def _vertices(quorum: Mapping[str, Any]) -> list[str]:
+    """Return a quorum's vertices. Through one vertex, the `joining` ones have no parties before the decision."""
+    return sorted([*quorum["parties"].values(), *quorum.get("joining", ())])
 
 
 def _quorum(quorum: Mapping[str, Any]) -> str:
-    return f"{quorum['threshold']} of {', '.join(sorted(quorum['parties'].values()))}"
+    return f"{quorum['threshold']} of {', '.join(_vertices(quorum))}"
 
 
 def _names(facts: list[dict[str, Any]]) -> str:

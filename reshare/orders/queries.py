@@ -35,6 +35,7 @@ _WAITING = """
     SELECT move.id FROM keys_keyshare AS share
       JOIN reshare_movedkey AS key ON key.share_id = share.id JOIN reshare_move AS move ON move.id = move_id
      WHERE identity_id = %s AND refused = '' AND move.state = 'waiting' AND move.created_at > statement_timestamp() - %s
+       AND new_parties <> '[]'
      ORDER BY move.created_at LIMIT 1
 """
 
@@ -115,7 +116,10 @@ def decided_moves(
 
 
 def oldest_waiting_move(identity_id: UUID, *, within: timedelta) -> UUID | None:
-    """Return the id of the oldest undecided move that names a share of this party and was requested recently."""
+    """Return the id of the oldest undecided move that names a share of this party and was requested recently.
+
+    Moves through one vertex don't count, or a peer could block all reshares of a key. They have no new parties yet.
+    """
     return next((move_id for (move_id,) in fetch(_WAITING, [identity_id, within])), None)
 
 

@@ -1,7 +1,7 @@
 """Requests of API users to move many keys to other vertices, and the progress of such a move."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Literal, NotRequired, TypedDict
 from uuid import UUID
@@ -43,6 +43,8 @@ _STAGES: dict[str, Stage] = {
     Reshare.State.COMPLETE: "moved",
     Reshare.State.CLEAN: "moved",
 }
+PlanReader = Callable[[Move], dict[str, Any] | None]
+_PLAN_READERS: list[PlanReader] = []
 
 
 class WantedKey(TypedDict):
@@ -231,7 +233,14 @@ def move_detail(move: Move) -> dict[str, Any]:
     )
     for key in keys:
         key["reason"] = key["reason"] and with_peers(key["reason"], names)
-    return move_line(move) | {"stages": dict(Counter(key["stage"] for key in keys)), "keys": keys, "party_names": names}
+    plan = next((found for describe in _PLAN_READERS if (found := describe(move)) is not None), None)
+    stages = dict(Counter(key["stage"] for key in keys))
+    return move_line(move) | {"stages": stages, "keys": keys, "party_names": names, "plan": plan}
+
+
+def register(reader: PlanReader) -> None:
+    """Add a function that returns the plan of a move through one vertex, and None for other moves."""
+    _PLAN_READERS.append(reader)
 
 
 def _asked_since() -> datetime:
@@ -265,9 +274,9 @@ def _key_progress(
         refused = f"{why}. Its reshare is still open, and completes if enough vertices confirm the deletion"
     stage = "refused" if refused else stage
     return {
-        "key_id": row.facts["key_id"],
+        "key_id": str(row.share_id or row.facts["key_id"]),
         "public_key": row.facts["public_key"],
-        "keygen_ids": sorted(row.facts["new"]["parties"]),
+        "keygen_ids": sorted(encode_keygen_id(bytes.fromhex(party)) for party in row.new_parties),
         "facts": row.facts,
         "stage": stage,
         "rid": rid,

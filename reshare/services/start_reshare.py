@@ -41,13 +41,15 @@ def old_party_request(
     *,
     role: Role,
     user: ApiUser,
-    operation: Operation,
+    operation: Operation | None,
     key_id: UUID,
     scheme: str,
     keygen_ids: list[str],
     new_threshold: int,
     deletions_required: int | None = None,
     room: Room,
+    actor: str = "",
+    move_id: UUID | None = None,
 ) -> Reshare:
     """Start the session of a party that deals its old share. `keygen_ids` and `new_threshold` are the new quorum's."""
     key = _old_share(user, key_id, scheme, deletions_required)
@@ -55,13 +57,13 @@ def old_party_request(
     parties = _new_quorum(keygen_ids, new_threshold, own=own if role == Role.EXISTING else None)
     if role == Role.DEPARTING and own in parties:
         raise ApiError("bad_request_params", "a departing party can't be in the new quorum")
-    return _open(operation, key, role, parties, new_threshold, deletions_required, room)
+    return _open(operation, key, role, parties, new_threshold, deletions_required, room, actor, move_id)
 
 
 def joining_request(
     *,
     user: ApiUser,
-    operation: Operation,
+    operation: Operation | None,
     key_id: UUID,
     scheme: str,
     keygen_ids: list[str],
@@ -70,6 +72,8 @@ def joining_request(
     old_threshold: int | None = None,
     expected_pubkey: bytes | None = None,
     room: Room,
+    actor: str = "",
+    move_id: UUID | None = None,
 ) -> Reshare:
     """Start the session of a party that joins the quorum. Its key was made by `create` and has no share yet.
 
@@ -85,14 +89,18 @@ def joining_request(
         "old_threshold": old_threshold,
         "expected_pubkey": expected_pubkey.hex() if expected_pubkey is not None else None,
     }
-    return _open(operation, key, Role.JOINING, parties, new_threshold, deletions_required, room, **extra)
+    return _open(
+        operation, key, Role.JOINING, parties, new_threshold, deletions_required, room, actor, move_id, **extra
+    )
 
 
-def refresh_request(*, user: ApiUser, operation: Operation, key_id: UUID, scheme: str, room: Room) -> Reshare:
+def refresh_request(
+    *, user: ApiUser, operation: Operation | None, key_id: UUID, scheme: str, room: Room, actor: str = ""
+) -> Reshare:
     """Start a reshare that replaces the shares but keeps the quorum and the threshold."""
     key = _old_share(user, key_id, scheme, None)
     parties = [bytes.fromhex(party) for party in key.parties]
-    return _open(operation, key, Role.EXISTING, parties, key.threshold or 0, None, room, refresh=True)
+    return _open(operation, key, Role.EXISTING, parties, key.threshold or 0, None, room, actor, None, refresh=True)
 
 
 def _old_share(user: ApiUser, key_id: UUID, scheme: str, deletions: int | None) -> KeyShare:
@@ -163,15 +171,18 @@ def _ask_policies(
 
 
 def _open(
-    operation: Operation,
+    operation: Operation | None,
     key: KeyShare,
     role: Role,
     parties: list[bytes],
     threshold: int,
     deletions: int | None,
     room: Room,
+    actor: str,
+    move_id: UUID | None,
     **extra: Any,
 ) -> Reshare:
+    """Open the session. `actor` asks for it, by default the user. With `move_id`, only that move can allow it."""
     resolve(room.relay_address)  # check the relay's address before any rule server is asked
     old = role != Role.JOINING
     if role != Role.DEPARTING:
@@ -179,9 +190,12 @@ def _open(
     refresh = bool(extra.get("refresh"))
     new = [party.hex() for party in parties]
     moved = approved_key(key, new, threshold, refresh=refresh)
+    if move_id is not None and (moved is None or moved.move_id != move_id):
+        raise ApiError("reshare_conflict", "the operators' decision about this move does not cover this reshare")
     permit = None
     if old:
-        asked: dict[str, Any] = {"refresh": refresh, "decided": moved is not None, "api_key": operation.token}
+        token = operation.token if operation is not None else ""
+        asked: dict[str, Any] = {"refresh": refresh, "decided": moved is not None, "api_key": token}
         permit = _ask_policies(key, role, parties, threshold, deletions, room, **asked)
     max_size = len({*new, *key.parties}) if old else 2 * settings.VERTEX_MAX_PARTIES
     row = Reshare(
@@ -231,7 +245,7 @@ def _open(
             room=room,
             min_size=len(new),
             max_size=max_size,
-            actor=f"user:{key.user_id}",
+            actor=actor or f"user:{key.user_id}",
             data={"reshare": str(row.id), "role": role, "new_threshold": threshold, "new_parties": len(new)},
             begin=begin,
         )

@@ -150,7 +150,10 @@ def _check_quorums(attempt: ReshareStatement, facts: Mapping[str, Any]) -> None:
         (facts["old"], attempt.old.identities, attempt.old.t),
         (facts["new"], attempt.new_identities, attempt.new_t),
     ):
-        if (shown["parties"].keys(), shown["threshold"]) != (set(map(encode_keygen_id, parties)), threshold):
+        # In a move through one vertex, operators approve the `joining` vertices before these make their parties.
+        actual, named = set(map(encode_keygen_id, parties)), shown["parties"].keys()
+        joined = actual - named - facts["old"]["parties"].keys()
+        if (named | joined, len(joined), shown["threshold"]) != (actual, len(shown.get("joining", ())), threshold):
             raise BadProof(f"{facts['name']} was moved to or from other parties than the operators were shown")
     # A vertex that joins doesn't know the id of the old shares (`gid`).
     public_key = scheme_of(attempt.old.scheme).external_key(attempt.public_key).hex()

@@ -1,0 +1,231 @@
+"""The handling of letters about plans. Nothing in them is trusted, except that their sender has written them."""
+
+from collections.abc import Collection
+from datetime import timedelta
+from functools import partial
+
+import msgspec
+from django.db import IntegrityError, transaction
+from django.db.models import Q
+
+from audit import services as audit
+from peers.letters.opening import MAX_SKEW, Received
+from peers.letters.plan_kinds import Ask, Cause, End, Position, Start
+from peers.models import Peer, Plan
+from peers.plans import attempts, driving, ending, own_part, seating, signatures
+from peers.plans.causes import Refused, worded
+from peers.plans.content import LIFE, Content, digest_of, is_sound, parse, works_without
+from peers.plans.members import Members, fingerprint
+from peers.plans.state import PlanState
+from peers.plans.steps import step
+from peers.plans.storing import plan_store
+from reshare.models import Move
+from vertex.liveness import reconciled
+
+MAX_OPEN = 100  # plans of one peer that are open, or have just ended without an approval
+_ENDED_COUNT = timedelta(minutes=10)
+
+
+def handle(received: Received, letter: Ask | Position | Start | End) -> None:
+    """Do what a letter about a plan asks for, or answer why not."""
+    if not reconciled():
+        return
+    sender = fingerprint(received.peer.identity_key)
+    try:
+        if not received.is_timely:
+            _answer_untimely(received, sender, letter)
+        elif isinstance(letter, Ask):
+            _on_ask(received, sender, letter)
+        elif isinstance(letter, Position):
+            step(letter.plan, partial(_on_position, sender, letter))
+        elif isinstance(letter, Start):
+            step(letter.plan, partial(_on_start, received, sender, letter))
+        else:
+            step(letter.plan, partial(_on_end, sender, letter))
+    except Refused as refused:
+        _record_refusal(received, letter, refused)
+        if isinstance(letter, Ask):
+            received.answer(
+                Position(letter.plan, "refused", cause=Cause(Members.read().own, refused.code, refused.about))
+            )
+
+
+def _record_refusal(received: Received, letter: Ask | Position | Start | End, refused: Refused) -> None:
+    data = {"plan": str(letter.plan), "cause": refused.code}
+    audit.record_refusal(action="plan.refused", actor=received.peer.actor, subject=received.peer.actor, data=data)
+
+
+def _answer_untimely(received: Received, sender: str, letter: Ask | Position | Start | End) -> None:
+    """Let a plan that nobody has decided about fail with an error that names the clock. Later letters are repeated."""
+    if isinstance(letter, Ask) and letter.text:
+        raise Refused("clock")
+    if isinstance(letter, Position) and letter.cause is not None and letter.cause.code == "clock":
+        step(letter.plan, partial(_on_position, sender, Position(letter.plan, "refused", cause=letter.cause)))
+
+
+def _on_ask(received: Received, sender: str, letter: Ask) -> None:
+    news = partial(_on_question, received, sender, letter)
+    if step(letter.plan, news):
+        return
+    if not letter.text:
+        received.answer(Position(letter.plan, "unknown"))
+    elif _store(received, sender, letter):
+        step(letter.plan, news)
+
+
+def _store(received: Received, sender: str, letter: Ask) -> bool:
+    """Store a peer's plan. Return False if the peer must ask again later, because it has too many open ones."""
+    members = Members.read()
+    content = _verified(received, sender, letter, members)
+    if members.own in content.old:
+        _check_sender_holds(content, sender, letter, members)
+    asked_by = members.peers[content.initiator].actor
+    try:
+        with transaction.atomic(), audit.recorded_last():
+            Peer.objects.select_for_update(no_key=True).get(id=members.peers[content.initiator].id)
+            if Plan.objects.filter(id=content.id).exists():
+                return True
+            if _counted(asked_by, received) >= MAX_OPEN:
+                return False
+            if Move.objects.filter(id=content.id).exists():
+                raise Refused("invalid")
+            fields = {"signature": letter.signature, "asked_by": asked_by, "driver": sender, "relay": received.relay}
+            plan_store(content, letter.text, members, absent=sorted(set(letter.absent)), **fields)
+    except IntegrityError as error:  # another initiator has just used this id
+        raise Refused("invalid") from error
+    return True
+
+
+def _counted(asked_by: str, received: Received) -> int:
+    recent = Plan.objects.filter(asked_by=asked_by, created_at__gt=received.now - 2 * LIFE)
+    in_vain = Q(ended_at__gt=received.now - _ENDED_COUNT, approved_at=None, move__approved_at=None)
+    return recent.filter(Q(ended_at=None) | in_vain).count()
+
+
+def _verified(received: Received, sender: str, letter: Ask, members: Members) -> Content:
+    """Return a plan that its initiator has signed, and whose vertices are all this one or active peers."""
+    try:
+        content = parse(letter.text)
+    except (msgspec.MsgspecError, ValueError, RecursionError) as error:
+        raise Refused("invalid") from error
+    present = [each for each in content.members if each not in letter.absent]
+    if content.id != letter.plan or not is_sound(content) or not works_without(content, letter.absent):
+        raise Refused("invalid")
+    if members.own not in present or content.initiator == members.own or sender not in present:
+        raise Refused("invalid")
+    for vertex in (content.initiator, *present):
+        if not members.is_active(vertex):
+            raise Refused("stranger", vertex)
+    signed = signatures.is_plan_of(members.pem(content.initiator), digest_of(letter.text), letter.signature or "")
+    if not signed or not content.may_drive(sender):
+        raise Refused("invalid")
+    if not 0 < content.not_after - received.now.timestamp() <= LIFE.total_seconds() + MAX_SKEW:
+        raise Refused("late")
+    return content
+
+
+def _check_sender_holds(content: Content, sender: str, letter: Ask, members: Members) -> None:
+    """Raise Refused unless the sender proves a party of each key that it has not left out.
+
+    Otherwise a peer could learn from the answer whether this vertex holds a key.
+    """
+    seats, pem, digest = letter.seats.get(sender, {}), members.pem(sender), digest_of(letter.text)
+    for index, key in enumerate(content.keys):
+        seat = seats.get(index)
+        holds = seat is not None and seat.party in key.parties and signatures.is_seat_of(pem, digest, index, seat)
+        if not holds and index not in letter.left_out:
+            raise Refused("invalid")
+
+
+def _follow(state: PlanState, received: Received, sender: str, turn: int, absent: Collection[str]) -> bool:
+    """Accept the sender as the driver. Return False if another vertex has taken over from it."""
+    plan = state.plan
+    if not state.content.may_drive(sender):
+        raise Refused("invalid")
+    if sender in plan.absent or turn < plan.turn or (turn == plan.turn and state.drives and sender > state.own):
+        return False
+    absent = sorted({*plan.absent, *absent})
+    if {state.own, sender} & set(absent) or not works_without(state.content, absent):
+        raise Refused("invalid")
+    if (plan.driver, plan.absent) != (sender, absent):
+        state.changed()
+    plan.driver, plan.turn, plan.absent, plan.relay, plan.heard_at = sender, turn, absent, received.relay, state.now
+    return True
+
+
+def _on_question(received: Received, sender: str, letter: Ask, state: PlanState) -> None:
+    if letter.text and letter.text != state.plan.text:
+        raise Refused("invalid")
+    follows = _follow(state, received, sender, letter.turn, letter.absent)
+    state.answers = sender, follows and letter.wants_seats
+    if not follows or state.plan.ended_at is not None:
+        return
+    for vertex, stage in letter.stages.items():
+        if vertex in state.heard:
+            state.heard[vertex].stage, state.heard[vertex].decision = stage, None
+    for key in state.in_stage("idle"):
+        if key.index in letter.left_out and _may_end(state, sender):
+            state.leave_out(key, worded(letter.left_out[key.index], state.members))
+    if letter.open and state.plan.opened_at is None and state.plan.stop is None:
+        _open(state, letter)
+
+
+def _open(state: PlanState, letter: Ask) -> None:
+    """Verify the old quorum's answers, and let this vertex's operators decide."""
+    old = [vertex for vertex in state.others if vertex in state.content.old]
+    for key in state.in_stage("idle"):
+        seats = {vertex: seat for vertex in old if (seat := letter.seats.get(vertex, {}).get(key.index))}
+        seating.take_seats(state, key, seats)
+    for vertex in state.others if state.joins else ():
+        if state.content.passes_rules(vertex):
+            if vertex not in letter.rules:
+                raise Refused("invalid")
+            seating.take_rules(state, vertex, letter.rules[vertex])
+    own_part.open_plan(state)
+
+
+def _on_position(sender: str, letter: Position, state: PlanState) -> None:
+    plan = state.plan
+    if sender not in state.heard or not state.drives:
+        return
+    if plan.ended_at is not None:
+        if letter.cause is None and len({*letter.done, *letter.left_out}) < len(state.keys):
+            state.letters.append((sender, ending.end_letter(state)))
+        return
+    if sender in plan.absent:
+        return
+    if letter.turn > plan.turn and letter.driver in state.others and state.content.may_drive(letter.driver or ""):
+        plan.driver, plan.turn, plan.heard_at = letter.driver or "", letter.turn, state.now
+    else:
+        plan.turn = max(plan.turn, letter.turn)  # this vertex's database may have been restored
+        driving.record(state, sender, letter)
+
+
+def _on_start(received: Received, sender: str, letter: Start, state: PlanState) -> None:
+    if not _follow(state, received, sender, letter.turn, letter.absent):
+        state.answers = sender, False
+        return
+    is_ready = state.plan.ended_at is None and own_part.stage_of(state) == "ready"
+    for attempt in {each.index: each for each in letter.attempts}.values():
+        try:
+            if not is_ready or attempt.index >= len(state.keys):
+                raise Refused("not_approved")
+            attempts.accept(state, attempt)
+        except Refused as refused:
+            attempts.decline(state, attempt)
+            state.afterwards.append(partial(_record_refusal, received, letter, refused))
+            state.answers = sender, True
+
+
+def _may_end(state: PlanState, sender: str) -> bool:
+    """Return whether a vertex may end a plan or leave keys out. A leaver may not, unless it has asked for the plan."""
+    content = state.content
+    return sender not in state.plan.absent and (sender == content.initiator or sender in content.new)
+
+
+def _on_end(sender: str, letter: End, state: PlanState) -> None:
+    if state.content.may_drive(sender) and _may_end(state, sender) and letter.turn >= state.plan.turn:
+        if (heard := state.heard.get(letter.cause.vertex)) is not None and letter.cause.code == "rejected":
+            heard.stage = "rejected"
+        if state.in_stage("idle", "starting", "joining"):
+            state.halt(worded(letter.cause, state.members))

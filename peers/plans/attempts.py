@@ -1,0 +1,110 @@
+"""This vertex's attempts at a plan's keys. They use the same services as calls that name a room."""
+
+from datetime import timedelta
+from functools import partial
+from typing import Any
+
+from django.conf import settings
+
+from keys.models import KeyShare, ProtocolSession
+from keys.services.keygen import keygen_request
+from keys.sessions.refusals import send_refusal
+from keys.sessions.rooms import Room
+from keys.sessions.services import report_refusal, session_fail
+from peers.letters.plan_kinds import Attempt
+from peers.models import PlannedKey
+from peers.plans import seating
+from peers.plans.causes import Refused
+from peers.plans.facts import keygen_id
+from peers.plans.state import IN_FLIGHT, KeyState, PlanState
+from peers.plans.storing import open_moves_of
+from reshare.models import MovedKey, Reshare
+from reshare.services import start_reshare
+from vertex.errors import ApiError
+
+MAX_JOINED = 20  # attempts at one key that this vertex joins, whatever the driver asks for
+
+
+def room_of(state: PlanState, name: str, key: KeyState | None = None) -> Room:
+    """Return the room with this name, in which all present vertices meet."""
+    deadline = state.now + timedelta(seconds=settings.VERTEX_STORE_BY)
+    return Room(name, state.plan.relay, deadline, size=len(state.present), key_id=key.row.share_id if key else None)
+
+
+def accept(state: PlanState, attempt: Attempt) -> None:
+    """Record an attempt, and join its room after the commit. Call this only if this vertex is ready.
+
+    Raise Refused unless each party of the new quorum is signed by another vertex of the plan.
+    """
+    key, room, plan = state.keys[attempt.index], str(attempt.room), state.content
+    if key.row.room == room:
+        if key.stage == "starting":
+            state.afterwards.append(partial(_join, state, key, _new_parties(state, key)))
+        return
+    if key.stage in ("starting", "joining"):  # the driver has given that room up
+        abandon(state, key)
+    if key.stage != "idle" or key.row.attempts >= MAX_JOINED or state.own not in state.seats[key.index]:
+        raise Refused("conflict")
+    if attempt.seats.keys() != set(plan.joining):
+        raise Refused("invalid")
+    seating.take_seats(state, key, attempt.seats)
+    parties = _new_parties(state, key)
+    seating.remember_holders(state, key)
+    MovedKey.objects.filter(pk=key.row.moved_id).update(new_parties=sorted(parties))
+    state.update(key, room=room, error="", attempts=key.row.attempts + 1, tried_at=state.now)
+    key.seen = key.seen._replace(session=None, session_id=None, reshare=None, run=None, error=None, filled=False)
+    state.afterwards.append(partial(_join, state, key, parties))
+
+
+def decline(state: PlanState, attempt: Attempt) -> None:
+    """Inform the others in an attempt's room that this vertex won't come."""
+    state.afterwards.append(partial(send_refusal, room_of(state, str(attempt.room)), "reshare_conflict", user=None))
+
+
+def abandon(state: PlanState, key: KeyState) -> None:
+    """End an attempt whose room has not filled. A session that a worker has begun meanwhile goes on."""
+    error = ApiError("executor_result", "the attempt was given up before it began")
+    if key.stage == "starting":
+        state.update(key, error=error.message, tried_at=state.now)
+    elif key.stage in IN_FLIGHT and key.seen.session_id is not None:
+        state.afterwards.append(partial(session_fail, session_id=key.seen.session_id, error=error, actor="system"))
+
+
+def _new_parties(state: PlanState, key: KeyState) -> list[str]:
+    seats = state.seats[key.index]
+    if not all(vertex in seats and state.members.is_active(vertex) for vertex in state.content.new):
+        raise Refused("invalid")
+    return [seats[vertex].party for vertex in state.content.new]
+
+
+def _join(state: PlanState, key: KeyState, parties: list[str]) -> None:
+    """Open the session of an attempt. If that is refused, record the reason, and inform the others in the room."""
+    share = KeyShare.objects.select_related("user").defer("sealed_share").get(id=key.row.share_id)
+    room = room_of(state, key.row.room, key)
+    try:
+        with report_refusal(room, share.user):
+            _open_session(state, key, share, room, list(map(keygen_id, parties)))
+    except ApiError as error:
+        # A repeated letter may have opened the session in another thread.
+        if not ProtocolSession.objects.filter(room=room.uuid, share=share).exists():
+            PlannedKey.objects.filter(pk=key.row.pk, room=room.uuid).update(error=error.message, tried_at=state.now)
+
+
+def _open_session(state: PlanState, key: KeyState, share: KeyShare, room: Room, parties: list[str]) -> None:
+    plan = state.content
+    call: dict[str, Any] = {"user": share.user, "key_id": share.id, "scheme": share.scheme, "room": room}
+    call |= {"operation": None, "actor": state.plan.asked_by}
+    if plan.kind == "key":
+        keygen_request(**call, num_parties=len(parties), threshold=plan.new_threshold, keygen_ids=parties)
+    elif plan.kind == "refresh":
+        if open_moves_of([share]):
+            raise ApiError("reshare_conflict", "a move of this key is open")
+        start_reshare.refresh_request(**call)
+    else:
+        call |= {"keygen_ids": parties, "new_threshold": plan.new_threshold, "move_id": plan.id}
+        if state.joins:
+            public_key = bytes.fromhex(plan.keys[key.index].public_key)
+            start_reshare.joining_request(**call, old_threshold=plan.old_threshold, expected_pubkey=public_key)
+        else:
+            role = Reshare.Role.EXISTING if state.own in plan.new else Reshare.Role.DEPARTING
+            start_reshare.old_party_request(**call, role=role)

@@ -1,0 +1,60 @@
+"""The reasons why a plan or one of its keys doesn't go on. Peers learn a code, and each vertex words it itself."""
+
+from msgspec import Struct
+
+from peers.letters.opening import MAX_SKEW
+from peers.letters.plan_kinds import Cause
+from peers.plans.members import Members
+
+_POLICY, _CONFLICT, _BAD, _FAILED = (
+    "policy_validation_failed",
+    "reshare_conflict",
+    "bad_request_params",
+    "executor_result",
+)
+# The error type and the sentence for each code.
+_CODES = {
+    "rejected": (_POLICY, "the operators of {vertex} have rejected it"),
+    "policy": (_POLICY, "a policy at {vertex} refuses it"),
+    "stranger": (_BAD, "{vertex} has not accepted the card of {about}, or has suspended it"),
+    "no_key": (_BAD, "{vertex} has no share of this key, or one of another generation"),
+    "holds": (_BAD, "{vertex} has a share of this key already"),
+    "invalid": (_BAD, "{vertex} can't verify the request, or its limits don't allow this quorum"),
+    "too_large": (_BAD, "the keys' rules at {vertex} are too large for a letter: move fewer keys at once"),
+    "conflict": (_CONFLICT, "the share at {vertex} is in a reshare, is suspended, or waits for its policies"),
+    "moving": (_CONFLICT, "a move of this key is open at {vertex}"),
+    "changed": (_CONFLICT, "{vertex} has left the key out, because it has changed there: ask again"),
+    "busy": ("too_many_requests", "{vertex} has too many requests: try again later"),
+    "clock": (_FAILED, f"the clock of {{vertex}} differs by more than {MAX_SKEW // 60} minutes"),
+    "failed": (_FAILED, "the protocol has failed at {vertex}"),
+    "late": (_FAILED, "it was not finished in time"),
+    "cancelled": (_FAILED, "it was cancelled at {vertex}"),
+    "revoked": ("access_denied", "the API key that asked at {vertex} was revoked, or has expired"),
+    "ended": (_FAILED, "{vertex} has ended it"),
+}
+
+
+class Refusal(Struct, frozen=True):
+    """A cause with its sentence. The sentence stays at this vertex, so it may have details."""
+
+    cause: Cause
+    text: str
+
+    @property
+    def err_type(self) -> str:
+        """The type of the error for a call that fails for this cause."""
+        return _CODES.get(self.cause.code, _CODES["ended"])[0]
+
+
+class Refused(Exception):
+    """The error for a letter about a plan that this vertex doesn't follow."""
+
+    def __init__(self, code: str, about: str | None = None) -> None:
+        super().__init__(code)
+        self.code, self.about = code, about
+
+
+def worded(cause: Cause, members: Members) -> Refusal:
+    """Return a cause with this vertex's sentence for it. An unknown code comes from a later release."""
+    sentence = _CODES.get(cause.code, _CODES["ended"])[1]
+    return Refusal(cause, sentence.format(vertex=members.name(cause.vertex), about=members.name(cause.about or "")))

@@ -1,0 +1,135 @@
+"""The content of a plan, and the checks that need nothing else."""
+
+from collections.abc import Collection
+from datetime import timedelta
+from functools import lru_cache
+from typing import Annotated, Literal
+from uuid import UUID
+
+import msgspec
+from django.conf import settings
+from msgspec import Meta, Struct
+
+from keys.request_fields import MAX_NAME
+from mpc.hashing import TH
+from mpc.quorums import deletions_range
+from mpc.schemes import scheme_of
+from peers.letters.fields import Hex32, Time
+from peers.letters.plan_kinds import MAX_KEYS, Vertices
+
+LIFE = timedelta(days=7)  # the longest time in which operators can decide and attempts can begin
+MAX_SEATS = 1_000  # keys times vertices of one plan, so that all seats fit into a letter
+Kind = Literal["key", "move", "refresh"]
+
+
+class Key(Struct, frozen=True, omit_defaults=True):
+    """A key of a plan. A new key has only a scheme and a name."""
+
+    scheme: Literal["ecdsa", "ed25519", "bip340"]
+    name: Annotated[str, Meta(max_length=MAX_NAME)] = ""
+    public_key: Annotated[str, Meta(pattern=r"\A([0-9a-f]{2})*\Z", max_length=66)] = ""
+    gid: Hex32 | None = None
+    parties: Vertices = []  # the identities of the old quorum, sorted
+
+
+class Content(Struct, frozen=True):
+    """What the initiator asks for. All keys go from the vertices `old` to the vertices `new`.
+
+    `old` lacks the vertices that the initiator doesn't know. These take no part.
+    """
+
+    id: UUID
+    kind: Kind
+    initiator: Hex32
+    old: Vertices
+    old_threshold: int
+    new: Vertices
+    new_threshold: int
+    keys: Annotated[list[Key], Meta(min_length=1, max_length=MAX_KEYS)]
+    not_after: Time
+
+    @property
+    def members(self) -> list[str]:
+        """All vertices that hold a share before or afterwards."""
+        return sorted({*self.old, *self.new})
+
+    @property
+    def joining(self) -> list[str]:
+        """The vertices that get their first share."""
+        return [each for each in self.new if each not in self.old]
+
+    @property
+    def leaving(self) -> list[str]:
+        """The vertices that have no share afterwards."""
+        return [each for each in self.old if each not in self.new]
+
+    @property
+    def unnamed(self) -> int:
+        """The number of each key's old parties whose vertex is not in `old`."""
+        return len(self.keys[0].parties) - len(self.old)
+
+    def may_drive(self, vertex: str) -> bool:
+        """Return whether this vertex may ask the others."""
+        return vertex == self.initiator or (self.kind == "move" and vertex in self.old)
+
+    def passes_rules(self, vertex: str) -> bool:
+        """Return whether this vertex passes its rules on to the joining ones."""
+        return bool(self.joining) and (vertex == self.initiator or vertex in self.old)
+
+    def encode(self) -> str:
+        """Return the text that the initiator signs."""
+        return msgspec.json.encode(self).decode()
+
+
+@lru_cache(maxsize=64)
+def parse(text: str) -> Content:
+    """Return the content of a plan. Raise msgspec.MsgspecError if it is malformed."""
+    return msgspec.json.decode(text, type=Content)
+
+
+@lru_cache(maxsize=64)
+def digest_of(text: str) -> bytes:
+    """Return the hash to which all signatures about a plan refer."""
+    return TH("plan", text.encode())
+
+
+def most_keys(vertices: int) -> int:
+    """Return the number of keys that a plan with so many vertices can have."""
+    return max(1, min(MAX_KEYS, MAX_SEATS // vertices))
+
+
+def is_sound(plan: Content) -> bool:
+    """Return whether a plan names each vertex and each key once, and has possible quorums."""
+    old, new, keys = plan.old, plan.new, plan.keys
+    if len(set(old)) < len(old) or len(set(new)) < len(new) or not all(key.name.isprintable() for key in keys):
+        return False
+    if not 2 <= plan.new_threshold <= len(new) <= settings.VERTEX_MAX_PARTIES:
+        return False
+    if plan.kind == "key":
+        return not old and plan.initiator in new and keys == [Key(keys[0].scheme, keys[0].name)]
+    if plan.initiator not in old or len({key.gid for key in keys}) < len(keys):
+        return False
+    if len(keys) > most_keys(len(plan.members)) or not all(_is_old_key(key, plan) for key in keys):
+        return False
+    same = (set(old), plan.old_threshold, plan.unnamed, len(keys)) == (set(new), plan.new_threshold, 0, 1)
+    return plan.kind == "move" or same
+
+
+def _is_old_key(key: Key, plan: Content) -> bool:
+    size = len(key.parties)
+    has_public_key = len(key.public_key) // 2 in scheme_of(key.scheme).key_lengths
+    fits = len(set(key.parties)) == size == len(plan.keys[0].parties) >= len(plan.old)
+    return key.gid is not None and has_public_key and fits and 2 <= plan.old_threshold <= size
+
+
+def old_needed(parties: int, threshold: int) -> int:
+    """Return how many old parties must take part: enough to deal the key, and enough to delete the old quorum."""
+    return max(threshold, deletions_range(parties, threshold)[0])
+
+
+def works_without(plan: Content, absent: Collection[str]) -> bool:
+    """Return whether a plan can complete without these vertices, which must all leave."""
+    if not set(absent) <= set(plan.leaving):
+        return False
+    present = len(plan.old) - len(set(absent))
+    return plan.kind == "key" or present >= old_needed(len(plan.keys[0].parties), plan.old_threshold)

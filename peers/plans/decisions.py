@@ -1,0 +1,174 @@
+"""The decisions of this vertex's operators about a plan. They bind cards and thresholds, not the ids of new parties."""
+
+from collections.abc import Mapping
+from typing import Any
+from uuid import UUID
+
+import msgspec
+from django.db import transaction
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import DecisionKind, OperatorAnswer, Question
+from audit.services.people import PROPOSE, check_permission
+from keys.models import ApiUser
+from keys.policies.callers import lock_callers
+from peers.models import Plan
+from peers.plans import facts
+from peers.plans.standing import standing_create
+from peers.plans.state import PlanState, changing, read
+from peers.plans.terms import Offer, Terms
+from peers.plans.waking import wake
+from reshare.models import Move
+from reshare.orders.move_decision import MoveKeys
+from vertex.errors import ApiError
+
+
+def _locked(subject: str) -> PlanState | None:
+    plan = Plan.objects.select_for_update(no_key=True).filter(id=UUID(subject)).first()
+    return read(plan) if plan is not None else None
+
+
+def _check_open(state: PlanState, *, begun: bool = False) -> None:
+    """Raise ApiError unless operators can decide now. A paused move has `begun`, so its reshares may need them."""
+    plan = state.plan
+    if not begun and (plan.stop is not None or plan.ended_at is not None or plan.deadline < state.now):
+        raise ApiError("already_voted", f"this request has ended: {state.stop.text if state.stop else 'ask again'}")
+    if plan.opened_at is None:
+        raise ApiError("deletion_not_ready", "not all vertices have checked this request yet")
+
+
+def _about(state: PlanState) -> dict[str, Any]:
+    role = facts.role_of(state.content, state.own)
+    return facts.quorums_of(state) | {"asked_by": state.plan.asked_by, "role": role, "digest": state.digest.hex()}
+
+
+def _question(statement: dict[str, Any], offer: Offer) -> Question:
+    owner = offer.owner
+    involved = audit.owner_actors(owner.owner_name if owner is not None else None)
+    return Question(statement | {"terms": offer.statement()}, owner and owner.id, involved, offer.condition)
+
+
+def _accept(state: PlanState, decision: Decision) -> Offer:
+    offer = Offer(state)
+    offer.accept(decision.decided_by or "")
+    decision.user_id = state.plan.owner_id
+    decision.save(update_fields=["user_id"])
+    return offer
+
+
+class NewKey(DecisionKind):
+    """The decision to take a share of a new key. `Decision.subject` is the plan's id."""
+
+    name = "new_key"
+    title = "Make this key"
+    meaning = "This vertex gets a share. Its owner and the callers can then ask for signatures, within the rules below."
+    done = "The key is made as soon as all vertices have approved."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        state = _locked(subject)
+        if state is None or state.plan.kind != "key":
+            raise ApiError("not_found", "nobody has asked for this key")
+        if state.plan.approved_at is not None:
+            raise ApiError("already_voted", "this key is approved already")
+        _check_open(state)
+        key = state.content.keys[0]
+        statement = {
+            "plan": _about(state) | {"keys": [{"name": facts.title_of(key), "scheme": key.scheme}]},
+            "vertices": facts.digits_by_name(state),
+            "policies": facts.passed_on(state)[0],
+        }
+        return _question(statement, Offer(state))
+
+    def carry_out(self, decision: Decision) -> None:
+        with changing(UUID(decision.subject)) as state:
+            assert state is not None
+            if keys_a_day := _accept(state, decision).terms.keys_a_day:
+                standing_create(state, keys_a_day=keys_a_day, actor=decision.decided_by or "")
+            state.plan.approved_at = state.plan.due_at = state.now
+            wake(state.plan.id)
+
+    def reject(self, subject: str, answer: OperatorAnswer) -> None:
+        wake(UUID(subject))  # the step finds the rejected decision
+
+
+class PlannedMove(MoveKeys):
+    """The decision about a move, widened to moves that have a plan."""
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        state = _locked(subject)
+        question = super().question(subject, arguments)
+        if state is None or (move := state.plan.move) is None:
+            return question
+        _check_open(state, begun=move.state == Move.State.PAUSED)
+        shown = list(move.keys.filter(refused="").order_by("id").values_list("facts", flat=True))
+        callers = {
+            change: sorted({name for key in shown for name in key.get("callers", {}).get(change, ())})
+            for change in ("leaving", "joining")
+        }
+        keys = [{"name": key["name"], "public_key": key["public_key"]} for key in shown]
+        statement = question.statement | {"plan": _about(state) | {"keys": keys, "callers": callers}}
+        if state.joins and move.state == Move.State.WAITING:
+            return _question(statement, Offer(state))
+        owners = ApiUser.objects.filter(shares__moves__move=move).values_list("owner__username", flat=True).distinct()
+        involved = frozenset[str]().union(*map(audit.owner_actors, owners))
+        return Question(statement, question.user_id, involved, question.condition)
+
+    def carry_out(self, decision: Decision) -> None:
+        super().carry_out(decision)
+        if Plan.objects.filter(id=UUID(decision.subject)).update(due_at=decision.decided_at):
+            wake(UUID(decision.subject))
+
+    def prepare(self, move: Move, decision: Decision) -> None:
+        with changing(move.id) as state:
+            if state is not None and state.joins and move.state == Move.State.WAITING:
+                _accept(state, decision)
+                move.user = state.plan.owner
+                return
+        super().prepare(move, decision)
+
+    def reject(self, subject: str, answer: OperatorAnswer) -> None:
+        super().reject(subject, answer)
+        wake(UUID(subject))
+
+
+def kind_of(plan: Plan) -> str:
+    """Return the kind of the decision about a plan."""
+    return NewKey.name if plan.kind == "key" else PlannedMove.name
+
+
+def terms_of(subject: str) -> Terms | None:
+    """Return the present terms of the decision about a plan, or None if operators have none to choose."""
+    plan = Plan.objects.filter(id=UUID(subject), approved_at=None, ended_at=None, stop__isnull=True).first()
+    if plan is None or not read(plan).joins or (plan.move is not None and plan.move.state != Move.State.WAITING):
+        return None
+    return msgspec.convert(plan.terms, Terms)
+
+
+@transaction.atomic
+def terms_set(*, subject: str, actor: str, **changes: Any) -> Decision:
+    """Change fields of the terms, and return the open decision. An answer about other terms no longer counts.
+
+    Raise ApiError if this decision has no terms, or if operators could not approve these.
+    """
+    check_permission(actor, PROPOSE)
+    with changing(UUID(subject)) as state:
+        if state is None or (terms := terms_of(subject)) is None:
+            text = (
+                "this decision has no terms. Only a vertex that gets its first share chooses owner, rules and callers"
+            )
+            raise ApiError("bad_request_params", text)
+        apply_terms(state, msgspec.structs.replace(terms, **changes))
+    plan = state.plan
+    wake(plan.id)
+    return audit.request_decision(kind=kind_of(plan), subject=subject, arguments={}, asked_by=plan.asked_by)
+
+
+def apply_terms(state: PlanState, terms: Terms) -> None:
+    """Give a locked plan these terms. Raise ApiError if operators could not approve them."""
+    if terms.keys_a_day and (state.plan.kind != "key" or state.content.initiator == state.own):
+        raise ApiError("bad_request_params", "keys_a_day: only a peer's new keys can have a standing approval")
+    if terms.callers:
+        terms = msgspec.structs.replace(terms, callers=lock_callers(terms.callers, sign_anything=False))
+    state.plan.terms = msgspec.to_builtins(terms)
+    Offer(state).check()

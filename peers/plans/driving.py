@@ -1,0 +1,172 @@
+"""The driver's part in a plan: it asks the other vertices, records their answers, and starts the attempts."""
+
+from datetime import timedelta
+from uuid import UUID, uuid4
+
+import msgspec
+from django.conf import settings
+
+from mpc.hashing import TH
+from peers.letters.plan_kinds import Ask, Attempt, Cause, Position, Seat, Stage, Start
+from peers.plans import attempts, own_part, seating
+from peers.plans.causes import Refused, worded
+from peers.plans.state import IN_FLIGHT, Heard, KeyState, PlanState
+
+AT_ONCE = 10  # keys whose shares are made at the same time
+MAX_ATTEMPTS = 5  # at one key
+QUICK = 0.25  # the fewest seconds between two steps or two questions
+
+
+def pause_of(state: PlanState, shortest: float) -> float:
+    """Return the seconds until a plan is looked at again. They grow with the time for which nothing has happened."""
+    quiet = (state.now - state.plan.changed_at).total_seconds()
+    return max(shortest, min(quiet / 4, longest_pause()))
+
+
+def longest_pause() -> float:
+    """Return the most seconds between two steps of an open plan."""
+    return float(30 * settings.VERTEX_SWEEP)
+
+
+def record(state: PlanState, vertex: str, position: Position) -> None:
+    """Record the position of a vertex that takes part."""
+    heard, count = state.heard[vertex], len(state.keys)
+    if (heard.stage, heard.decision) != (position.stage, position.decision):
+        state.changed()
+    heard.stage, heard.decision, heard.unreachable = position.stage, position.decision, False
+    heard.busy, heard.done, heard.at = position.busy, position.done, state.now.timestamp()
+    for index, cause in position.left_out.items():
+        if index < count and state.keys[index].stage == "idle":
+            state.leave_out(state.keys[index], worded(msgspec.structs.replace(cause, vertex=vertex), state.members))
+    if position.stage in ("refused", "rejected"):
+        cause = msgspec.structs.replace(position.cause or Cause(vertex, "ended"), vertex=vertex)
+        if state.in_stage("idle", "starting", "joining"):
+            state.halt(worded(cause, state.members))
+        return
+    try:
+        for index, seat in position.seats.items():
+            if index < count and state.keys[index].stage == "idle":
+                seating.take_seats(state, state.keys[index], {vertex: seat})
+        if position.rules is not None:
+            seating.take_rules(state, vertex, position.rules)
+    except Refused:
+        text = f"{state.members.name(vertex)} has sent a party or rules that it has not signed"
+        state.halt(state.own_refusal("invalid", text))
+
+
+def open_if_checked(state: PlanState) -> bool:
+    """Let this vertex's operators decide, if all vertices have checked the plan. Return whether that happens now."""
+    if state.plan.opened_at is not None or state.plan.stop is not None or not _all_checked(state):
+        return False
+    own_part.open_plan(state)
+    return True
+
+
+def _all_checked(state: PlanState) -> bool:
+    """Return whether all vertices have answered, and the old ones have signed their seats and rules."""
+    if any(state.heard[vertex].stage == "unknown" for vertex in state.others):
+        return False
+    old = [vertex for vertex in state.others if vertex in state.content.old]
+    if any(state.content.passes_rules(vertex) and vertex not in state.rules for vertex in old):
+        return False
+    return all(vertex in state.seats[key.index] for key in state.in_stage("idle") for vertex in old)
+
+
+def start_attempts(state: PlanState) -> None:
+    """Start attempts at the next keys if all vertices are ready, and announce those again whose room is not full."""
+    for key in state.in_stage("idle"):
+        if key.row.attempts >= MAX_ATTEMPTS:
+            text = f"{MAX_ATTEMPTS} attempts have failed, the last because {key.row.error}"
+            state.leave_out(key, state.own_refusal("failed", text))
+    if any(state.heard[vertex].stage != "ready" for vertex in state.others) or own_part.stage_of(state) != "ready":
+        return
+    again = state.now - timedelta(seconds=settings.VERTEX_PEER_TIMEOUT)
+    unfilled = [key for key in state.in_stage("starting", "joining") if (key.row.tried_at or again) <= again]
+    announced = [_attempt(state, key, key.row.room) for key in unfilled]
+    for key in unfilled:
+        state.update(key, tried_at=state.now)
+    if (running := len(state.in_stage("starting", "joining", "running"))) <= AT_ONCE // 2:  # several share a letter
+        due = [key for key in state.in_stage("idle") if _may_start(state, key)]
+        announced += [_attempt(state, key, str(uuid4())) for key in due[: AT_ONCE - running]]
+    for attempt in announced:
+        attempts.accept(state, attempt)
+    if announced:
+        letter = Start(state.plan.id, state.plan.turn, announced, state.plan.absent)
+        state.letters += [(vertex, letter) for vertex in state.others]
+
+
+def _may_start(state: PlanState, key: KeyState) -> bool:
+    """Return whether all parties are known. After a failure, wait a while, and until all have ended that attempt."""
+    heard = [state.heard[vertex] for vertex in state.others]
+    if key.row.tried_at is not None:
+        failed = key.row.tried_at.timestamp()
+        if state.now.timestamp() < failed + settings.VERTEX_SWEEP * 2 ** (key.row.attempts - 2):
+            return False
+        if any(each.at <= failed or key.index in each.busy for each in heard):
+            return False
+    return all(vertex in state.seats[key.index] for vertex in state.content.new)
+
+
+def _attempt(state: PlanState, key: KeyState, room: str) -> Attempt:
+    seats = state.seats[key.index]
+    return Attempt(key.index, UUID(room), {vertex: seats[vertex] for vertex in state.content.joining})
+
+
+def is_closing(state: PlanState) -> bool:
+    """Return whether all keys have ended here, and a vertex of the new quorum has not reported that they can sign."""
+    if state.in_stage("idle", *IN_FLIGHT) or state.plan.kind == "refresh":
+        return False
+    done = {key.index for key in state.in_stage("done")}
+    lagging = any(not done <= set(state.heard[vertex].done) for vertex in state.others if vertex in state.content.new)
+    return lagging and (state.now - state.plan.changed_at).total_seconds() < longest_pause()
+
+
+def ask(state: PlanState) -> None:
+    """Ask each vertex for which there is news, or which has not been asked for a while."""
+    stages: dict[str, Stage] = {vertex: state.heard[vertex].stage for vertex in state.others}
+    stages[state.own] = own_part.stage_of(state)
+    left_out = {key.index: refusal.cause for key in state.in_stage("left_out") if (refusal := key.refusal)}
+    closing, now = is_closing(state), state.now.timestamp()
+    pause = pause_of(state, QUICK if closing else settings.VERTEX_PEER_TIMEOUT)
+    failures = sum(key.row.attempts for key in state.in_stage("idle"))
+    for vertex in state.others:
+        heard = state.heard[vertex]
+        opens = heard.stage == "checked" and _all_checked(state)
+        # Only a vertex whose operators are asked needs the others' stages at once, because its pages show them.
+        shown = stages if state.plan.kind == "move" or "approval" in stages.values() else None
+        news = [state.plan.turn, state.plan.absent, opens, left_out, shown, closing, failures]
+        asked = TH("ask", msgspec.json.encode(news)).hex()[:16]
+        if asked != heard.asked or now - heard.asked_at >= pause:
+            heard.asked, heard.asked_at = asked, now
+            letter = _question(state, vertex, heard, opens=opens)
+            state.letters.append((vertex, msgspec.structs.replace(letter, stages=stages, left_out=left_out)))
+
+
+def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> Ask:
+    plan, content, idle = state.plan, state.content, state.in_stage("idle")
+    is_new = heard.stage == "unknown"
+    lacks = bool(idle) and (plan.opened_at is None or any(key.row.attempts for key in idle) or _lacks(state, vertex))
+    old = [each for each in state.present if each in content.old and each != vertex]
+    seated = old if opens else [state.own] if is_new and state.own in old else []
+    passing = [each for each in state.present if content.passes_rules(each) and each != vertex]
+    return Ask(
+        plan.id,
+        plan.turn,
+        plan.text if is_new else "",
+        plan.signature if is_new else None,
+        plan.absent,
+        open=opens,
+        seats={each: _seats_of(state, each) for each in seated},
+        rules={each: state.rules[each] for each in passing} if opens and vertex in content.joining else {},
+        wants_seats=is_new or lacks,
+    )
+
+
+def _lacks(state: PlanState, vertex: str) -> bool:
+    """Return whether a vertex's seats or rules are missing."""
+    lacks_rules = state.content.passes_rules(vertex) and vertex not in state.rules
+    return lacks_rules or any(vertex not in state.seats[key.index] for key in state.in_stage("idle"))
+
+
+def _seats_of(state: PlanState, vertex: str) -> dict[int, Seat]:
+    return {key.index: state.seats[key.index][vertex] for key in state.in_stage("idle")}

@@ -1,0 +1,100 @@
+"""The end of a plan at this vertex, and the answer to the call that has asked for it."""
+
+from collections.abc import Sequence
+from typing import Any
+from uuid import UUID
+
+from django.conf import settings
+from django.db.models.functions import Now
+
+from audit import services as audit
+from keys.calls import operations
+from keys.models import KeyShare, Operation, ProtocolSession
+from keys.selectors import public_key_hex
+from peers.letters.plan_kinds import Cause, End
+from peers.models import Plan
+from peers.plans import own_part, progress
+from peers.plans.state import PlanState, read
+from reshare.models import Move
+from vertex.errors import ApiError
+
+_WHAT = {"key": "the key was not made", "move": "no key has moved", "refresh": "the shares were not refreshed"}
+
+
+def end_letter(state: PlanState) -> End:
+    """Return the letter by which the driver ends a plan at the other vertices."""
+    refusal = progress.refusal_of(state)
+    return End(state.plan.id, state.plan.turn, refusal.cause if refusal is not None else Cause(state.own, "ended"))
+
+
+def end(state: PlanState) -> None:
+    """End a plan whose keys are all done or left out."""
+    plan = state.plan
+    plan.ended_at = state.now
+    plan.save(update_fields=["ended_at", "stop"])
+    Move.objects.filter(id=plan.id, plan=plan, state=Move.State.WAITING).update(state=Move.State.REJECTED)
+    if plan.kind != "refresh":
+        own_part.withdraw_decision(state)
+    if state.joins:
+        _discard_unused(state)
+    refusal, done = progress.refusal_of(state), len(state.in_stage("done"))
+    data = {"done": done, "left_out": len(state.keys) - done, "reason": refusal.text if refusal else ""}
+    audit.record(action="plan.ended", actor="system", subject=str(plan.id), data=data)
+    if plan.operation_id is not None:
+        _answer(plan.operation_id, state)
+
+
+def _discard_unused(state: PlanState) -> None:
+    """Discard the parties that this vertex has made in vain. A session that begins now waits for their locks."""
+    made = KeyShare.objects.filter(planned__plan=state.plan, state=KeyShare.State.CREATED)
+    ids = set(made.select_for_update(of=("self",)).values_list("id", flat=True))
+    ids -= set(ProtocolSession.objects.filter(share__in=ids, finished_at=None).values_list("share_id", flat=True))
+    KeyShare.objects.filter(id__in=ids).update(state=KeyShare.State.DISCARDED, erased_at=Now())
+    for each in sorted(ids):
+        audit.record(action="key.expired", actor="system", subject=str(each), data={})
+
+
+def _answer(operation_id: UUID, state: PlanState) -> None:
+    """End a call once all its plans have ended. Plans that end at the same time take turns at the call's lock."""
+    call = (
+        Operation.objects.select_for_update(no_key=True).filter(id=operation_id, state=Operation.State.PENDING).first()
+    )
+    others = Plan.objects.filter(operation=operation_id).exclude(id=state.plan.id)
+    if call is None or others.filter(ended_at=None).exists():
+        return
+    states = sorted([state, *map(read, others)], key=lambda each: each.plan.created_at)
+    if not any(each.in_stage("done") for each in states):
+        operations.finish(operation_id=call.id, error=_error(states[0]))
+    elif call.action == "move":
+        operations.finish(operation_id=call.id, result=_moved(states, call.arguments.get("left_out", {})))
+    else:
+        operations.finish(operation_id=call.id, result=_made(state))
+
+
+def _error(state: PlanState) -> ApiError:
+    refusal = progress.refusal_of(state) or state.own_refusal("ended")
+    text, cause = f"{_WHAT[state.plan.kind]}: {refusal.text}", refusal.cause
+    if cause.code == "late":
+        text += f" ({progress.missing_of(state)})"
+    if cause.vertex in state.content.leaving and cause.vertex != state.own:
+        text += f". To go on without {state.members.name(cause.vertex)}, repeat the call and name it in `absent`"
+    peers = [each for each in progress.outcomes_of(state) if each["name"] != settings.VERTEX_NAME]
+    waited = cause.code == "late" and any(each["outcome"] == "approval" for each in progress.outcomes_of(state))
+    return ApiError("policy_validation_failed" if waited else refusal.err_type, text, peers=peers)
+
+
+def _made(state: PlanState) -> dict[str, Any]:
+    """Return the result of a call about one key. A vertex that has left names its old share."""
+    key = state.keys[0]
+    share = KeyShare.objects.only("scheme", "public_key").get(id=key.seen.new_share_id or key.row.share_id)
+    if state.plan.kind == "refresh":
+        return {"key_id": str(share.id)}
+    result = {"key_id": str(share.id), "public_key": public_key_hex(share.scheme, share.public_key)}
+    return result | ({"move_id": str(state.plan.id), "rid": key.seen.rid} if state.plan.kind == "move" else {})
+
+
+def _moved(states: Sequence[PlanState], left_out: dict[str, str]) -> dict[str, Any]:
+    keys = [(each.content.keys[key.index].public_key, key) for each in states for key in each.keys]
+    failed = {public_key: key.refusal.text for public_key, key in keys if key.refusal and not key.row.done}
+    moved = [public_key for public_key, key in keys if key.row.done]
+    return {"move_ids": [str(each.plan.id) for each in states], "moved": moved, "failed": left_out | failed}

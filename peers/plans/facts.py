@@ -1,0 +1,109 @@
+"""The facts about a plan that operators read. They use this vertex's own names for all vertices."""
+
+from collections.abc import Mapping
+from datetime import UTC
+from typing import Any
+from uuid import uuid4
+
+import msgspec
+
+from audit.peer_names import holders_of
+from keys.models import KeyShare, Scheme
+from keys.policies.check import refusal_now
+from keys.services.party_lists import digits_of
+from mpc.identity import encode_keygen_id
+from peers.plans.content import Content, Key
+from peers.plans.members import STRANGER
+from peers.plans.state import KeyState, PlanState
+from peers.plans.succession import Successions
+from reshare.models import MovedKey
+from reshare.orders.moves import own_facts
+from reshare.services.move_keys import UNSIGNED
+from vertex_input.repeated_rules import RepeatedRules
+
+_NO_SHARE = {"gid": "", "in_use": True, "exports": 0, "policies": [], "refused_by": ""}
+
+
+def keygen_id(party: str) -> str:
+    """Return the keygen id of a party's identity (hex)."""
+    return encode_keygen_id(bytes.fromhex(party))
+
+
+def title_of(key: Key) -> str:
+    """Return a key's name, or a description if the initiator has given it none."""
+    return key.name or f"{Scheme(key.scheme).label} key {key.public_key[:8]}".strip()
+
+
+def quorums_of(state: PlanState) -> dict[str, Any]:
+    """Return who asks, stays, leaves and joins, the thresholds, and the deadline."""
+    plan, names = state.content, state.members.names
+    strangers = [STRANGER] * plan.unnamed
+    return {
+        "initiator": state.members.name(plan.initiator),
+        "staying": names(each for each in plan.old if each in plan.new),
+        "leaving": names(plan.leaving) + strangers,
+        "joining": names(plan.joining),
+        "absent": names(state.plan.absent) + strangers,
+        "old_threshold": plan.old_threshold,
+        "new_threshold": plan.new_threshold,
+        "until": f"{state.plan.deadline.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
+    }
+
+
+def role_of(plan: Content, vertex: str) -> str:
+    """Return `stays`, `leaves` or `joins`."""
+    return "joins" if vertex not in plan.old else "stays" if vertex in plan.new else "leaves"
+
+
+def digits_by_name(state: PlanState) -> dict[str, str]:
+    """Return the digits of each vertex that takes part."""
+    pems = {state.members.name(each): state.members.pem(each) for each in state.present}
+    return {name: digits_of(pem) for name, pem in pems.items() if pem is not None}
+
+
+def passed_on(state: PlanState) -> list[list[dict[str, Any]]]:
+    """Return the different policies that the other vertices pass on for each key. Equal ones are the same object."""
+    by_key: list[dict[bytes, dict[str, Any]]] = [{} for _ in state.content.keys]
+    for vertex, rules in sorted(state.rules.items()):
+        policies = [(msgspec.json.encode(each), msgspec.to_builtins(each)) for each in rules.policies]
+        for found, positions in zip(by_key, rules.by_key, strict=True):
+            found |= dict(policies[each] for each in positions if vertex != state.own)
+    return [[policy for policy in found.values() if policy["rules"]] for found in by_key]
+
+
+def store_key_facts(state: PlanState) -> None:
+    """Store the present facts about each key of a move, in the form that moves with rooms have."""
+    shares = KeyShare.objects.select_related("user").defer("sealed_share").filter(planned__plan=state.plan).in_bulk()
+    own, successions = own_facts(shares), Successions(state)
+    holders = holders_of({keygen_id(party) for key in state.content.keys for party in key.parties})
+    received = passed_on(state) if state.joins else [[] for _ in state.keys]
+    rules = RepeatedRules(policy for policies in received for policy in policies)
+    rows = []
+    for key in state.keys:
+        facts = _public_facts(state, key, holders) | {"received_policies": list(map(rules.once, received[key.index]))}
+        if (share := shares.get(key.row.share_id)) is None:
+            facts |= {"key_id": str(uuid4()), **_NO_SHARE}
+        else:
+            leaving = [name for party, name in facts["old"]["parties"].items() if party not in facts["new"]["parties"]]
+            facts |= {"key_id": str(share.id), "name": share.title, "user": share.user.name, **own[share.id]}
+            facts["refused_by"] = refusal_now(share, "reshare", {"key_id": share.id})
+            facts["callers"] = successions.of(share, leaving)
+        rows.append(MovedKey(pk=key.row.moved_id, facts=facts))
+    MovedKey.objects.bulk_update(rows, ["facts"])
+
+
+def _public_facts(state: PlanState, key: KeyState, holders: Mapping[str, str | None]) -> dict[str, Any]:
+    """Return a key's name and quorums. `joining` has the vertices whose parties are made after the decision."""
+    plan, members, about = state.content, state.members, state.content.keys[key.index]
+    seated = {keygen_id(seat.party): each for each, seat in state.seats[key.index].items() if each in plan.old}
+    old = {
+        party: members.name(seated[party]) if party in seated else holders.get(party) or UNSIGNED
+        for party in map(keygen_id, about.parties)
+    }
+    staying = {party: old[party] for party, vertex in seated.items() if vertex in plan.new}
+    return {
+        "name": title_of(about),
+        "public_key": about.public_key,
+        "old": {"threshold": plan.old_threshold, "parties": old},
+        "new": {"threshold": plan.new_threshold, "parties": staying, "joining": members.names(plan.joining)},
+    }

@@ -1,0 +1,69 @@
+"""Orders of this vertex's users and operators about an open plan, and the deletion of old plans."""
+
+from collections.abc import Collection
+from datetime import timedelta
+from uuid import UUID
+
+from django.conf import settings
+from django.db.models.functions import Now
+
+from audit import services as audit
+from peers.letters.plan_kinds import MAX_TURN
+from peers.models import Plan
+from peers.plans.content import LIFE, old_needed, works_without
+from peers.plans.quorums import check_may_be_absent
+from peers.plans.state import Heard, changing
+from peers.plans.waking import wake
+from vertex.errors import ApiError
+
+_BATCH = 200
+
+
+def plan_continue(*, plan_id: UUID, absent: Collection[str] = (), actor: str) -> None:
+    """Make this vertex the driver of a move, and wait no longer for the leaving vertices with these names.
+
+    Raise ApiError if the move has no plan or has ended, or if it can't complete without them.
+    """
+    with changing(plan_id) as state:
+        if state is None or state.plan.kind != "move":
+            raise ApiError("bad_request_params", "this move uses rooms: repeat the command that has begun it")
+        plan, content, members = state.plan, state.content, state.members
+        if plan.ended_at is not None or plan.stop is not None:
+            raise ApiError("already_voted", "this move has ended, so it can't be continued: ask again")
+        if state.joins:
+            raise ApiError(
+                "bad_request_params", "this vertex joins: only a party of the old quorum can continue a move"
+            )
+        away = {members.named(name, "absent") for name in absent}
+        for vertex in away:
+            check_may_be_absent(members, vertex, content.old, content.new)
+        if not works_without(content, away | set(plan.absent)):
+            needed = old_needed(len(content.keys[0].parties), content.old_threshold)
+            raise ApiError("bad_n_and_t_params", f"absent: {needed} old parties must deal and delete their shares")
+        plan.absent = sorted(away | set(plan.absent))
+        plan.driver, plan.turn, plan.relay, plan.due_at = state.own, min(plan.turn + 1, MAX_TURN), None, state.now
+        state.heard.update({vertex: Heard() for vertex in state.heard})
+        state.changed()
+        audit.record(action="move.continued", actor=actor, subject=str(plan.id), data={"absent": members.names(away)})
+        wake(plan.id)
+
+
+def plan_cancel(*, plan_id: UUID, actor: str, reason: str = "") -> None:
+    """Let no further attempt of a plan begin. Attempts that run go on, because a delay could cost a key."""
+    with changing(plan_id) as state:
+        if state is None or state.plan.ended_at is not None or state.plan.stop is not None:
+            return
+        state.halt(state.own_refusal("cancelled", f"it was cancelled by {actor}"))
+        state.plan.due_at = state.now
+        audit.record(action="plan.cancelled", actor=actor, subject=str(plan_id), data={"reason": reason})
+        wake(plan_id)
+
+
+def delete_old_plans() -> int:
+    """Delete ended plans of new keys and refreshes, once nobody can send them again. Return their number."""
+    kept = max(timedelta(seconds=settings.VERTEX_OPERATION_LIFE), 2 * LIFE)
+    old = Plan.objects.filter(kind__in=("key", "refresh"), created_at__lt=Now() - kept, ended_at__isnull=False)
+    ids = list(old.values_list("id", flat=True)[:_BATCH])
+    if ids:
+        Plan.objects.filter(id__in=ids).delete()
+    return len(ids)

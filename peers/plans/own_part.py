@@ -1,0 +1,211 @@
+"""This vertex's own part in a plan: its operators' decision, the outcomes of its attempts, and its position."""
+
+from contextlib import suppress
+from uuid import UUID
+
+from audit import services as audit
+from audit.models import Decision
+from audit.peer_names import holders_of
+from keys import queries as key_queries
+from keys.accounts.queries import find_valid_token
+from keys.models import KeyShare
+from keys.policies.check import Denied, policy_check
+from peers.letters.plan_kinds import Position, Stage
+from peers.models import Plan
+from peers.plans import attempts, facts, seating, signatures
+from peers.plans.decisions import kind_of
+from peers.plans.standing import use_standing
+from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
+from peers.plans.succession import hand_over
+from reshare.models import Move, MovedKey
+from reshare.orders.moves import CHANGED
+from vertex.errors import ApiError
+
+
+def advance(state: PlanState) -> None:
+    """Bring this vertex's part up to date."""
+    plan = state.plan
+    if not plan.steps:
+        plan.steps = 1
+        plan.signature = plan.signature or signatures.sign_plan(state.digest)
+        seating.sign_own_part(state)
+    for key in state.in_stage("complete"):
+        _complete(state, key)
+    for key in state.in_stage("failed"):
+        _fail(state, key)
+    for key in state.in_stage("idle"):
+        if key.seen.left_out:
+            state.leave_out(key, state.own_refusal("changed", key.seen.left_out))
+    _check_may_go_on(state)
+    if plan.stop is None and state.in_stage("idle"):
+        _ask_operators(state)
+    if (stop := state.stop) is not None:
+        for key in state.in_stage("starting", "joining"):
+            attempts.abandon(state, key)
+        for key in state.in_stage("idle"):
+            state.leave_out(key, stop)
+    elif state.joins and is_approved(state):
+        seating.make_parties(state)
+
+
+def is_approved(state: PlanState) -> bool:
+    """Return whether this vertex has agreed. A move always needs its operators, whatever the keys' policies allow."""
+    move = state.plan.move
+    return state.plan.approved_at is not None if move is None else move.state == Move.State.APPROVED
+
+
+def stage_of(state: PlanState) -> Stage:
+    """Return how far this vertex is."""
+    plan = state.plan
+    if (stop := state.stop) is not None:
+        return "rejected" if (stop.cause.code, stop.cause.vertex) == ("rejected", state.own) else "refused"
+    if plan.move is not None and plan.move.state == Move.State.PAUSED:
+        return "paused"
+    if is_approved(state):
+        return "paused" if plan.ended_at is None and key_queries.is_stopped() else "ready"
+    return "approval" if plan.decision is not None else "checked"
+
+
+def position(state: PlanState, *, with_seats: bool) -> Position:
+    """Return this vertex's position, for the driver."""
+    stage, stop = stage_of(state), state.stop
+    seats = {key.index: state.seats[key.index].get(state.own) for key in state.in_stage("idle") if with_seats}
+    refusals = {key.index: key.refusal for key in state.in_stage("left_out") if stop is None or key.refusal != stop}
+    return Position(
+        state.plan.id,
+        stage,
+        state.plan.turn,
+        state.plan.driver,
+        cause=stop.cause if stop is not None else None,
+        decision=state.plan.decision if stage == "approval" else None,
+        seats={index: seat for index, seat in seats.items() if seat is not None},
+        rules=state.rules.get(state.own) if with_seats else None,
+        left_out={index: each.cause for index, each in refusals.items() if each and each.cause.vertex == state.own},
+        busy=[key.index for key in state.in_stage(*IN_FLIGHT)],
+        done=[key.index for key in state.in_stage("done")],
+    )
+
+
+def open_plan(state: PlanState) -> None:
+    """Fix the facts on which operators decide, now that the old quorum has signed its seats and rules."""
+    plan, old = state.content, [each for each in state.content.old if each in state.present]
+    holders = holders_of({facts.keygen_id(party) for key in plan.keys for party in key.parties})
+    keeping = set(state.members.names(plan.new))
+    for key in state.in_stage("idle"):
+        seats = state.seats[key.index]
+        unseated = set(plan.keys[key.index].parties) - {seat.party for seat in seats.values()}
+        # A vertex of the new quorum must not pass for an absent one, whose share is never deleted.
+        hidden = any(holders.get(facts.keygen_id(party)) in keeping for party in unseated)
+        if hidden or not all(vertex in seats for vertex in old):
+            state.leave_out(key, state.own_refusal("invalid"))
+    if state.plan.move is not None:
+        _leave_out_replaced(state)
+        facts.store_key_facts(state)
+    state.plan.opened_at = state.now
+    state.plan.save(update_fields=["opened_at", *(["rules"] if "rules" in vars(state) else [])])
+    state.changed()
+
+
+def _leave_out_replaced(state: PlanState) -> None:
+    for key in state.in_stage("idle") if not state.joins else ():
+        if key.seen.share != KeyShare.State.ACTIVE:
+            state.leave_out(key, state.own_refusal("changed", CHANGED))
+
+
+def _check_may_go_on(state: PlanState) -> None:
+    plan, content = state.plan, state.content
+    needed = [*content.new, *([content.initiator] if content.initiator not in plan.absent else [])]
+    if plan.move is not None and plan.move.state == Move.State.REJECTED:
+        state.halt(state.own_refusal("rejected"))
+    elif not state.in_stage("idle", "starting", "joining"):
+        return
+    elif plan.deadline < state.now:
+        state.halt(state.own_refusal("late"))
+    elif barred := [vertex for vertex in needed if not state.members.is_active(vertex)]:
+        state.halt(state.own_refusal("stranger", about=barred[0]))
+    elif plan.token and find_valid_token(plan.token) is None:
+        state.halt(state.own_refusal("revoked"))
+
+
+def _ask_operators(state: PlanState) -> None:
+    """Keep one decision open until operators have answered, once all vertices have checked the plan."""
+    plan, kind = state.plan, kind_of(state.plan)
+    if plan.kind == "refresh" or plan.approved_at or (plan.move and plan.move.state != Move.State.WAITING):
+        return
+    last = audit.last_decision(kind=kind, subject=str(plan.id)) if plan.opened_at is not None else None
+    if last is not None and last.state == Decision.State.REJECTED:
+        state.halt(state.own_refusal("rejected"))
+    elif plan.kind == "key" and use_standing(state):
+        withdraw_decision(state)
+    elif plan.opened_at is not None:
+        plan.save(update_fields=["absent"])  # the question reads it
+        with suppress(ApiError):  # the chosen owner or policy was deleted, so operators must choose again
+            if last is None or plan.changed_at == state.now:
+                last = audit.request_decision(kind=kind, subject=str(plan.id), arguments={}, asked_by=plan.asked_by)
+        if last is not None and plan.decision != last.id:
+            plan.decision = last.id
+            state.changed()
+
+
+def withdraw_decision(state: PlanState) -> None:
+    """No longer ask operators about a plan."""
+    if (waiting := audit.open_proposal(kind=kind_of(state.plan), subject=str(state.plan.id))) is not None:
+        audit.withdraw([waiting.id], asked_by=waiting.asked_by)
+
+
+def ask_policies(plan_id: UUID) -> bool:
+    """Check a refresh against the key's policies, which may hold it for an operator. Return whether that was due.
+
+    Call this outside of transactions.
+    """
+    waiting = Plan.objects.filter(id=plan_id, approved_at=None, stop__isnull=True).exclude(opened_at=None)
+    share = KeyShare.objects.filter(planned__plan__in=waiting).select_related("user").defer("sealed_share").first()
+    held = Decision.objects.filter(id__in=waiting.values("decision"), state=Decision.State.PROPOSED)
+    if share is None or held.exists():
+        return False
+    denied = None
+    try:
+        policy_check(key=share, action="refresh", fields={"key_id": share.id})
+    except Denied as error:
+        denied = error
+    with changing(plan_id) as state:
+        if state is None:
+            return False
+        state.changed()
+        if denied is None:
+            state.plan.approved_at = state.now
+        elif denied.waits:
+            state.plan.decision = denied.decision_id
+        else:
+            state.halt(state.own_refusal("policy", denied.message))
+    return True
+
+
+def _fail(state: PlanState, key: KeyState) -> None:
+    """Record a failed attempt. Only a move tries again after the protocol has begun, because only it can abort."""
+    state.update(key, error=key.seen.error or f"the reshare was {key.seen.reshare}", tried_at=state.now)
+    if state.plan.kind != "move" and key.seen.filled:
+        state.leave_out(key, state.own_refusal("failed", key.row.error))
+
+
+def _complete(state: PlanState, key: KeyState) -> None:
+    """Do what the decision about a move covers once a key's new quorum can sign."""
+    state.update(key, done=True)
+    move, share_id = state.plan.move, key.seen.new_share_id
+    if move is None or share_id is None:
+        return
+    if state.joins:
+        _drop_declined_rules(state, key, share_id)
+    elif (change := MovedKey.objects.values_list("facts__callers", flat=True).get(pk=key.row.moved_id))["leaving"]:
+        hand_over(state, share_id, **change, actor=move.approved_by or "system")
+
+
+def _drop_declined_rules(state: PlanState, key: KeyState, share_id: UUID) -> None:
+    """Let a new share sign without the old quorum's rules that operators have read and declined. Others still wait."""
+    shares = KeyShare.objects.filter(id=share_id).exclude(received_policies=[])
+    for waiting in shares.values_list("received_policies", flat=True):
+        read = facts.passed_on(state)[key.index]
+        effects = [(rule["kind"], rule["parameters"]) for policy in read for rule in policy["rules"]]
+        rules = [(rule["kind"], rule["parameters"]) for policy in waiting for rule in policy["rules"]]
+        if all(policy["rules"] for policy in waiting) and all(each in effects for each in rules):
+            shares.update(received_policies=[])

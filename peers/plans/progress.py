@@ -1,0 +1,126 @@
+"""The progress of a plan, for the API and the console. Only the driver has asked the other vertices itself."""
+
+from collections.abc import Collection
+from typing import Any
+from uuid import UUID
+
+from audit.names import uuids_in
+from peers.models import Plan
+from peers.plans import facts, own_part
+from peers.plans.causes import Refusal
+from peers.plans.content import parse
+from peers.plans.state import PlanState, read
+from reshare.models import Move
+from vertex.errors import ApiError
+
+_MISSING = {
+    "silent": "{} has not answered",
+    "unreachable": "{} can't be reached: it is down, has suspended this vertex, or has not accepted its card",
+    "suspended": "{} is suspended here",
+    "approval": "the operators of {} have not decided",
+    "paused": "{} is stopped, or has paused the move",
+}
+
+
+def refusal_of(state: PlanState) -> Refusal | None:
+    """Return the reason why the first key was left out, or else why the plan was stopped."""
+    return next((key.refusal for key in state.in_stage("left_out")), state.stop)
+
+
+def outcomes_of(state: PlanState) -> list[dict[str, str]]:
+    """Return the name and outcome of each vertex, and the decision that waits there if it is known."""
+    found = []
+    for vertex in state.content.members:
+        heard = state.heard.get(vertex)
+        stage, decision = (heard.stage, heard.decision) if heard else (_own_stage(state), state.plan.decision)
+        outcome: str = "silent" if stage == "unknown" else stage
+        if vertex in state.plan.absent:
+            outcome = "absent"
+        elif heard is not None and state.plan.ended_at is None and not state.members.is_active(vertex):
+            outcome = "suspended"
+        elif heard is not None and heard.unreachable:
+            outcome = "unreachable"
+        waiting = {"decision_id": str(decision)} if outcome == "approval" and decision else {}
+        found.append({"name": state.members.name(vertex), "outcome": outcome, **waiting})
+    return sorted(found, key=lambda each: each["name"].lower())
+
+
+def _own_stage(state: PlanState) -> str:
+    """Return this vertex's stage. If another vertex has ended the plan, that is the stage which it had reached."""
+    if (stop := state.stop) is None or (stop.cause.vertex == state.own and stop.cause.code != "late"):
+        return own_part.stage_of(state)
+    return "ready" if own_part.is_approved(state) else "approval" if state.plan.decision else "checked"
+
+
+def missing_of(state: PlanState) -> str:
+    """Return in words whose answer or approval is missing."""
+    outcomes = outcomes_of(state)
+    missing = [_MISSING[each["outcome"]].format(each["name"]) for each in outcomes if each["outcome"] in _MISSING]
+    return "; ".join(missing) or "the protocol has not ended"
+
+
+def phase_of(state: PlanState) -> str:
+    """Return `checking`, `deciding`, `running`, `done` or `failed`. A plan is done if one of its keys is."""
+    if state.plan.ended_at is not None:
+        return "done" if state.in_stage("done") else "failed"
+    approved = all(each["outcome"] in ("ready", "absent") for each in outcomes_of(state))
+    if approved or any(key.row.attempts for key in state.keys):
+        return "running"
+    return "checking" if state.plan.opened_at is None else "deciding"
+
+
+def plan_detail(plan: Plan) -> dict[str, Any]:
+    """Return a plan's quorums and progress."""
+    state = read(plan)
+    refusal = state.stop if state.in_stage("done") else refusal_of(state) if plan.ended_at else state.stop
+    return facts.quorums_of(state) | {
+        "driver": state.members.name(plan.driver),
+        "state": phase_of(state),
+        "reason": refusal.text if refusal is not None and state.in_stage("left_out", "idle") else None,
+        "operation_id": str(plan.operation_id) if plan.operation_id else None,
+        "vertices": outcomes_of(state),
+    }
+
+
+def plan_of_move(move: Move) -> dict[str, Any] | None:
+    """Return `plan_detail` of a move's plan, or None if the move uses rooms."""
+    plan = Plan.objects.filter(move=move).first()
+    return plan_detail(plan) if plan is not None else None
+
+
+def plan_names(ids: Collection[str]) -> dict[str, str]:
+    """Return names for those ids that belong to plans of a new key or a refresh. Moves have their own."""
+    uuids = uuids_in(ids)
+    rows = Plan.objects.filter(id__in=uuids, move=None).values_list("id", "kind", "text") if uuids else ()
+    titles = {str(plan_id): (kind, facts.title_of(parse(text).keys[0])) for plan_id, kind, text in rows}
+    return {
+        plan_id: f"the refresh of {title}" if kind == "refresh" else f"the request for {title}"
+        for plan_id, (kind, title) in titles.items()
+    }
+
+
+def progress_of(operation_id: UUID) -> dict[str, Any]:
+    """Return `peers`, `move_ids`, and `decision_id` if this vertex's operators must decide, for a pending call."""
+    states = [read(plan) for plan in Plan.objects.filter(operation=operation_id).order_by("created_at")]
+    lines = [(each, state) for state in states if state.plan.ended_at is None for each in outcomes_of(state)]
+    peers = {tuple(each.items()) for each, state in lines if each["name"] != state.members.name(state.own)}
+    own = [each["decision_id"] for each, _ in lines if "decision_id" in each and tuple(each.items()) not in peers]
+    moves = [str(state.plan.id) for state in states if state.plan.kind == "move"]
+    more = {"decision_id": own[0] if own else None, "move_ids": moves}
+    return {"peers": list(map(dict, sorted(peers)))} | {name: value for name, value in more.items() if value}
+
+
+def unfinished_error(operation_id: UUID) -> ApiError:
+    """Return the error for a synchronous call whose plan goes on."""
+    state, shown = read(Plan.objects.get(operation=operation_id)), progress_of(operation_id)
+    waits = "decision_id" in shown or any(each["outcome"] == "approval" for each in shown["peers"])
+    if state.plan.kind == "refresh":
+        advice = "Repeat the call afterwards, or use Prefer: respond-async"
+    else:
+        advice = f"The request goes on, so don't send another: see /operations/{operation_id}"
+    return ApiError(
+        "policy_validation_failed" if waits else "executor_result",
+        f"not finished in time: {missing_of(state)}. {advice}",
+        decision_id=UUID(shown["decision_id"]) if "decision_id" in shown else None,
+        peers=shown["peers"],
+    )

@@ -1,0 +1,50 @@
+"""The SQL of plans."""
+
+from typing import NamedTuple
+from uuid import UUID
+
+from peers.models import PlannedKey
+from vertex.postgres.rows import fetch
+
+
+class Seen(NamedTuple):
+    """The rows to which a planned key refers. All but `left_out` and `share` are about its last attempt."""
+
+    left_out: str | None  # the reason why the move no longer covers the key
+    share: str | None  # the share's state
+    session_id: UUID | None
+    session: str | None  # the session's state
+    filled: bool
+    error: str | None
+    reshare: str | None  # the reshare's state
+    run: str | None
+    rid: str | None
+    new_share_id: UUID | None
+
+
+def keys_with_attempts(plan_id: UUID) -> list[tuple[PlannedKey, Seen]]:
+    """Return the keys of a plan in their order, without their seats."""
+    query = """
+        SELECT {key:-seats}, moved.refused, share.state, session.id, session.state, session.filled IS NOT NULL,
+               session.error ->> 'err_msg', attempt.state, attempt.run, encode(attempt.rid, 'hex'), attempt.new_share_id
+          FROM peers_plannedkey AS key
+          LEFT JOIN reshare_movedkey AS moved ON moved.id = key.moved_id
+          LEFT JOIN keys_keyshare AS share ON share.id = key.share_id
+          LEFT JOIN LATERAL (SELECT id, state, filled, error FROM keys_protocolsession
+                              WHERE room = key.room AND share_id = key.share_id AND kind IN ('keygen', 'reshare')
+                              ORDER BY created_at DESC LIMIT 1) AS session ON key.room <> ''
+          LEFT JOIN reshare_reshare AS attempt ON attempt.session_id = session.id
+         WHERE plan_id = %s ORDER BY index
+    """
+    return [(key, Seen(*seen)) for key, *seen in fetch(query, [plan_id], key=PlannedKey)]
+
+
+def take_due_plans(*, again_in: float) -> list[UUID]:
+    """Return up to 200 open plans whose next step is due. Each is due again after `again_in` seconds."""
+    query = """
+        UPDATE peers_plan SET due_at = now() + %s * interval '1 second'
+         WHERE id = ANY(ARRAY(SELECT id FROM peers_plan WHERE ended_at IS NULL AND due_at <= now()
+                               ORDER BY due_at LIMIT 200 FOR NO KEY UPDATE SKIP LOCKED))
+        RETURNING id
+    """
+    return [plan_id for (plan_id,) in fetch(query, [again_in])]

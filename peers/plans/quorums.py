@@ -1,0 +1,118 @@
+"""The old and the new quorum of a request, from the names that it states."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from django.conf import settings
+
+from audit.peer_names import holders_of
+from keys.models import KeyShare
+from peers.plans.content import old_needed
+from peers.plans.facts import keygen_id
+from peers.plans.members import Members
+from vertex.errors import ApiError
+
+_BAD = "bad_request_params"
+
+
+@dataclass(frozen=True)
+class Quorums:
+    """The vertices before and after a change, each sorted. `unnamed` old parties belong to no peer."""
+
+    old: tuple[str, ...]
+    old_threshold: int
+    new: tuple[str, ...]
+    new_threshold: int
+    absent: tuple[str, ...]
+    unnamed: int = 0
+
+
+def active(members: Members, name: str, field: str) -> str:
+    """Return the vertex that a field names. Raise `bad_request_params` if it is unknown or suspended."""
+    if not members.is_active(vertex := members.named(name, field)):
+        raise ApiError(_BAD, f"{field}: the peer {members.name(vertex)} is suspended. Two operators can resume it")
+    return vertex
+
+
+def new_quorum(members: Members, names: Sequence[str], threshold: int, field: str) -> tuple[str, ...]:
+    """Return the vertices with these names. Raise ApiError unless they and the threshold in `field` make a quorum."""
+    vertices = [active(members, name, "parties") for name in names]
+    if twice := [vertex for vertex in vertices if vertices.count(vertex) > 1]:
+        raise ApiError(_BAD, f"parties: {members.name(twice[0])} is named twice, but a vertex holds one share")
+    if not 2 <= len(vertices) <= settings.VERTEX_MAX_PARTIES:
+        raise ApiError("bad_n_and_t_params", f"parties: name 2 to {settings.VERTEX_MAX_PARTIES} vertices")
+    if not 2 <= threshold <= len(vertices):
+        raise ApiError("bad_n_and_t_params", f"{field}: with {len(vertices)} parties, use 2 to {len(vertices)}")
+    return tuple(sorted(vertices))
+
+
+class Holders:
+    """The vertices that hold the parties of some keys."""
+
+    def __init__(self, members: Members, shares: Collection[KeyShare]) -> None:
+        by_name = {peer.name: vertex for vertex, peer in members.peers.items()}
+        names = holders_of({keygen_id(party) for share in shares for party in share.parties})
+        self._members = members
+        self._vertices = {party: members.own if name is None else by_name.get(name) for party, name in names.items()}
+
+    def of(self, share: KeyShare) -> tuple[tuple[str, ...], list[str]]:
+        """Return the vertices of a key, and the keygen ids of its parties that belong to no peer."""
+        parties = list(map(keygen_id, share.parties))
+        known = sorted(vertex for party in parties if (vertex := self._vertices.get(party)))
+        return tuple(known), [party for party in parties if not self._vertices.get(party)]
+
+    def holds(self, vertex: str, share: KeyShare) -> bool:
+        """Return whether a vertex holds a party of a key."""
+        return vertex in self.of(share)[0]
+
+    def replacement(self, share: KeyShare, leaving: str, joining: str, absent: Collection[str]) -> Quorums:
+        """Return the change in which one vertex takes the place of another. Raise ApiError as `change` does."""
+        old, name = self.of(share)[0], self._members.name
+        if leaving not in old:
+            raise ApiError(_BAD, f"from: {name(leaving)} holds no share of this key")
+        if joining in old and joining != leaving:
+            raise ApiError(_BAD, f"to: {name(joining)} holds a share of this key already")
+        new = tuple(sorted({*old} - {leaving} | {joining}))
+        return self.change(share, new, share.threshold or 0, absent, keeps_all=True)
+
+    def change(
+        self, share: KeyShare, new: tuple[str, ...], threshold: int, absent: Collection[str], *, keeps_all: bool = False
+    ) -> Quorums:
+        """Return the change of a key to a new quorum. Raise ApiError if the vertices that take part can't complete it.
+
+        `absent` has names, and the keygen ids of parties that belong to no peer. With `keeps_all`, none may drop out.
+        """
+        members, (old, unnamed) = self._members, self.of(share)
+        if len(set(old)) < len(old):
+            raise ApiError(_BAD, "one vertex holds several parties of this key: use the routes with a room")
+        if strangers := [party for party in unnamed if keeps_all or party not in absent]:
+            advice = "Accept its vertex's card and wait some seconds" + (
+                "" if keeps_all else ", or name it in `absent`"
+            )
+            raise ApiError(_BAD, f"the party {strangers[0]} of this key belongs to no peer. {advice}")
+        away = {self._absent(name, old, new) for name in absent if name not in unnamed}
+        for vertex in set(old) - away:
+            if not members.is_active(vertex):
+                advice = "Two operators can resume it" if vertex in new else "Name it in `absent`"
+                raise ApiError(_BAD, f"the peer {members.name(vertex)} is suspended. {advice}")
+        needed = old_needed(len(share.parties), share.threshold or 0)
+        if len(old) - len(away) < needed:
+            text = f"absent: {needed} of this key's {len(share.parties)} parties must deal it and delete their shares"
+            raise ApiError("bad_n_and_t_params", f"{text}, but only {len(old) - len(away)} would take part")
+        return Quorums(old, share.threshold or 0, new, threshold, tuple(sorted(away)), len(unnamed))
+
+    def _absent(self, name: str, old: Collection[str], new: Collection[str]) -> str:
+        vertex = self._members.named(name, "absent")
+        check_may_be_absent(self._members, vertex, old, new)
+        return vertex
+
+
+def check_may_be_absent(members: Members, vertex: str, old: Collection[str], new: Collection[str]) -> None:
+    """Raise `bad_request_params` unless a vertex is another one that leaves."""
+    name = members.name(vertex)
+    if vertex in new:
+        raise ApiError(_BAD, f"absent: {name} is in the new quorum, so it must take part")
+    if vertex == members.own:
+        raise ApiError(_BAD, f"absent: {name} is this vertex. Ask another party of the key")
+    if vertex not in old:
+        raise ApiError(_BAD, f"absent: {name} holds no share of this key")

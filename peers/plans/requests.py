@@ -1,0 +1,169 @@
+"""Requests for a new key, a new quorum or a refresh, by this vertex's users and operators.
+
+A request that can't work is refused here, before any operator is asked.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+from uuid import UUID, uuid4
+
+from django.conf import settings
+from django.db import transaction
+
+from audit import services as audit
+from audit.services.people import PROPOSE, check_permission
+from keys import clock
+from keys.calls import abandoned
+from keys.models import KeyShare, Operation
+from keys.policies.admission import check_new_key
+from keys.stopping import check_running
+from peers.models import Plan
+from peers.plans import quorums
+from peers.plans.content import LIFE, Content, Key, Kind, most_keys
+from peers.plans.decisions import apply_terms
+from peers.plans.members import Members
+from peers.plans.quorums import Quorums
+from peers.plans.state import PlanState
+from peers.plans.storing import conflicts_of, key_in_plan, open_moves_of, plan_store
+from peers.plans.terms import Terms, policy_hash
+from peers.plans.waking import wake
+from vertex.errors import ApiError
+
+IN_USE = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
+MAX_OPEN = 100  # open plans of one user or operator
+
+
+@dataclass(frozen=True)
+class Caller:
+    """The operator or the API user that asks. A user's call has an `operation`, which is not stored yet."""
+
+    actor: str
+    operation: Operation | None = None
+
+
+def key_request(
+    caller: Caller, *, scheme: str, parties: Sequence[str], threshold: int, name: str = "", terms: Terms | None = None
+) -> Plan:
+    """Ask for a new key. An API user owns it. An operator states `terms`, about which two operators then decide."""
+    members = Members.read()
+    new = quorums.new_quorum(members, parties, threshold, "threshold")
+    if members.own not in new:
+        raise ApiError("bad_request_params", f"parties: add this vertex, {settings.VERTEX_NAME}, or ask one of these")
+    with transaction.atomic(), audit.recorded_last():
+        [state] = _store(caller, "key", members, [(Quorums((), 0, new, threshold, ()), [Key(scheme, name)])])  # type: ignore[arg-type]
+        if caller.operation is not None and (user := caller.operation.user) is not None:
+            check_new_key(user, scheme)
+            state.update(state.keys[0], policy=user.default_policy, policy_hash=policy_hash(user.default_policy))
+            state.plan.owner, state.plan.approved_at = user, state.now
+        else:
+            apply_terms(state, terms or Terms())
+        state.plan.save()
+    return state.plan
+
+
+def reshare_request(
+    caller: Caller, *, share: KeyShare, parties: Sequence[str], new_threshold: int, absent: Collection[str] = ()
+) -> Plan:
+    """Ask to move one key to the vertices with these names."""
+    members = Members.read()
+    new = quorums.new_quorum(members, parties, new_threshold, "new_threshold")
+    with transaction.atomic(), audit.recorded_last():
+        _raise_first(_obstacles([share]))
+        change = quorums.Holders(members, [share]).change(share, new, new_threshold, absent)
+        return _store(caller, "move", members, [(change, [key_in_plan(share)])])[0].plan
+
+
+def refresh_request(caller: Caller, *, share: KeyShare, deadline: datetime) -> Plan:
+    """Ask all vertices of a key for new shares."""
+    members = Members.read()
+    with transaction.atomic(), audit.recorded_last():
+        _raise_first(_obstacles([share], paused=True))
+        holders = quorums.Holders(members, [share])
+        change = holders.change(share, holders.of(share)[0], share.threshold or 0, (), keeps_all=True)
+        return _store(caller, "refresh", members, [(change, [key_in_plan(share)])], deadline=deadline)[0].plan
+
+
+def replacement_request(
+    caller: Caller, *, shares: Sequence[KeyShare], leaving: str, joining: str, absent: Collection[str] = (), every: bool
+) -> tuple[list[Plan], dict[str, str]]:
+    """Ask to move keys from one vertex to another. Return the plans, and why keys were left out, by public key.
+
+    With `every`, only the keys count of which `leaving` holds a share, and one that can't move stops no other.
+    """
+    members = Members.read()
+    old, new = members.named(leaving, "from"), quorums.active(members, joining, "to")
+    holders = quorums.Holders(members, shares)
+    chosen = [share for share in shares if not every or holders.holds(old, share)]
+    if not chosen:
+        raise ApiError("bad_request_params", f"from: {members.name(old)} holds no share of any of these keys")
+    with transaction.atomic(), audit.recorded_last():
+        errors, groups = _obstacles(chosen), dict[Quorums, list[Key]]()
+        for share in (each for each in chosen if each.id not in errors):
+            try:
+                groups.setdefault(holders.replacement(share, old, new, absent), []).append(key_in_plan(share))
+            except ApiError as error:
+                errors[share.id] = error
+        if not every or not groups:
+            _raise_first(errors, chosen)
+        left_out = {key_in_plan(share).public_key: errors[share.id].message for share in chosen if share.id in errors}
+        parts = [
+            (change, keys[start : start + size])
+            for change, keys in groups.items()
+            for size in [most_keys(len({*change.old, *change.new}))]
+            for start in range(0, len(keys), size)
+        ]
+        return [each.plan for each in _store(caller, "move", members, parts, left_out=left_out)], left_out
+
+
+def _obstacles(shares: Sequence[KeyShare], *, paused: bool = False) -> dict[UUID, ApiError]:
+    """Lock these shares. Return the reason for each that is in a reshare or in a move, or can't be dealt."""
+    ids = [share.id for share in shares]
+    locked = list(
+        KeyShare.objects.select_for_update(no_key=True).filter(id__in=ids).defer("sealed_share").order_by("id")
+    )
+    moves = {
+        share: ApiError("reshare_conflict", f"the move {move} of this key is open: wait for it, or reject or pause it")
+        for share, move in open_moves_of(locked, paused=paused).items()
+    }
+    return moves | conflicts_of(locked)
+
+
+def _raise_first(errors: dict[UUID, ApiError], named: Sequence[KeyShare] = ()) -> None:
+    for share_id, error in errors.items():
+        title = next((f"{share.title}: " for share in named if share.id == share_id), "")
+        raise ApiError(error.err_type, title + error.message)
+
+
+def _store(
+    caller: Caller,
+    kind: Kind,
+    members: Members,
+    parts: Sequence[tuple[Quorums, list[Key]]],
+    *,
+    deadline: datetime | None = None,
+    left_out: dict[str, str] | None = None,
+) -> list[PlanState]:
+    """Store the call and one plan for each part, and have a worker begin them after the commit."""
+    check_running()
+    if Plan.objects.filter(asked_by=caller.actor, ended_at=None).count() + len(parts) > MAX_OPEN:
+        text = f"you would have more than {MAX_OPEN} open requests: wait until operators have decided, or cancel some"
+        raise ApiError("too_many_requests", text)
+    latest = clock.now() + LIFE
+    deadline = min(deadline or latest, latest)
+    fields: dict[str, Any] = {"asked_by": caller.actor, "driver": members.own}
+    if (operation := caller.operation) is None:
+        check_permission(caller.actor, PROPOSE)
+    else:
+        abandoned.require_pending(operation)
+        stored = {"with_peers": True, "deadline": deadline, "arguments": {"left_out": left_out} if left_out else {}}
+        Operation.objects.filter(id=operation.id).update(**stored)
+        fields |= {"operation_id": operation.id, "token": operation.token}
+    states = []
+    for change, keys in parts:
+        old, new = (list(change.old), change.old_threshold), (list(change.new), change.new_threshold)
+        content = Content(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1)
+        states.append(plan_store(content, content.encode(), members, absent=list(change.absent), **fields))
+        wake(content.id)
+    return states

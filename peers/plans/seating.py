@@ -1,0 +1,124 @@
+"""The seats of a plan's keys: this vertex's own, and the checks of those that other vertices send.
+
+Each party of a quorum must be signed by a different vertex, which is this one or an active peer. Otherwise one vertex
+could hold several shares, and sign alone.
+"""
+
+from collections.abc import Mapping
+from uuid import UUID, uuid4
+
+import msgspec
+from django.conf import settings
+
+from keys.models import ApiUser, KeyShare
+from keys.policies.content import policies_with_rules
+from keys.services.create import key_store
+from mpc.wire import MAX_RULES_BYTES
+from peers.letters.plan_kinds import Rules, Seat
+from peers.parties import queries as parties
+from peers.plans import signatures
+from peers.plans.causes import Refused
+from peers.plans.state import KeyState, PlanState
+from peers.plans.terms import policy_hash
+from reshare.models import MovedKey
+from reshare.orders.moves import own_facts
+
+RULES_IN_LETTER = 400_000  # bytes for the rules of all old vertices
+
+
+def take_seats(state: PlanState, key: KeyState, seats: Mapping[str, Seat]) -> None:
+    """Verify and store the seats of these vertices in a key. Raise Refused if one is not valid.
+
+    Nobody can change this vertex's own seat, or one of the old quorum.
+    """
+    plan, known = state.content, state.seats[key.index]
+    new = {vertex: seat for vertex, seat in seats.items() if vertex not in known or known[vertex].party != seat.party}
+    for vertex, seat in new.items():
+        if vertex == state.own or vertex not in plan.members or (vertex in plan.old and vertex in known):
+            raise Refused("invalid")
+        if (pem := state.members.pem(vertex)) is None:
+            raise Refused("stranger", vertex)
+        is_old = seat.party in plan.keys[key.index].parties
+        if is_old != (vertex in plan.old) or not signatures.is_seat_of(pem, state.digest, key.index, seat):
+            raise Refused("invalid")
+    if len({seat.party for seat in (known | new).values()}) < len(known | new):
+        raise Refused("invalid")
+    state.seat(key, new)
+
+
+def take_rules(state: PlanState, vertex: str, rules: Rules) -> None:
+    """Verify and store the rules that a vertex passes on, unless some are stored. Raise Refused if they are invalid."""
+    if vertex in state.rules or not state.content.passes_rules(vertex):
+        return
+    valid = signatures.are_rules_of(state.members.pem(vertex), state.digest, rules, keys=len(state.keys))
+    if not valid or _is_too_large(state, rules):
+        raise Refused("invalid")
+    state.keep_rules(vertex, rules)
+
+
+def _is_too_large(state: PlanState, rules: Rules) -> bool:
+    most = max(2 * MAX_RULES_BYTES, RULES_IN_LETTER // max(1, len(state.content.old)))
+    return len(msgspec.json.encode(rules)) > most
+
+
+def remember_holders(state: PlanState, key: KeyState) -> None:
+    """Record which peers hold the parties of a key, so that signatures and pages need not ask for that."""
+    for vertex, seat in state.seats[key.index].items():
+        if (peer := state.members.peers.get(vertex)) is not None:
+            parties.store_party(bytes.fromhex(seat.party), peer_id=peer.id, identity_key=peer.identity_key)
+
+
+def sign_own_part(state: PlanState) -> None:
+    """Sign the seats of this vertex's old shares, and the rules that it passes on. This happens once."""
+    shares = (
+        KeyShare.objects.select_related("identity").defer("sealed_share").filter(planned__plan=state.plan).in_bulk()
+    )
+    for key in state.in_stage("idle") if not state.joins else ():
+        seat = signatures.sign_seat(state.digest, key.index, shares[key.row.share_id].identity)
+        state.seat(key, {state.own: seat})
+    if not state.content.passes_rules(state.own):
+        return
+    if state.joins:
+        by_key = [_rules_of_new_key(state)]
+    else:
+        own = own_facts(key.row.share_id for key in state.in_stage("idle"))
+        by_key = [own.get(key.row.share_id, {}).get("policies", []) for key in state.keys]
+    rules = signatures.sign_rules(state.digest, by_key)
+    if _is_too_large(state, rules):
+        state.halt(state.own_refusal("too_large"))
+    else:
+        state.keep_rules(state.own, rules)
+
+
+def _rules_of_new_key(state: PlanState) -> list[dict[str, object]]:
+    terms = state.plan.terms
+    user = ApiUser.objects.filter(id=state.plan.owner_id or terms.get("user_id")).first() or ApiUser()
+    return policies_with_rules(KeyShare(user=user, policy_id=terms.get("policy_id")))
+
+
+def make_parties(state: PlanState) -> None:
+    """Create a party for each idle key that this vertex joins. An attempt that has stored a share uses its party up."""
+    lacking = [key for key in state.in_stage("idle") if key.seen.share != KeyShare.State.CREATED]
+    if not lacking:
+        return
+    owner = ApiUser.objects.select_for_update(no_key=True).filter(id=state.plan.owner_id).first()
+    unused = KeyShare.objects.filter(user=owner, gid=None, state=KeyShare.State.CREATED).count()
+    hashes: dict[UUID | None, str] = {}
+    shown = dict(MovedKey.objects.filter(move=state.plan.id).values_list("id", "facts__key_id"))
+    for number, key in enumerate(lacking):
+        row, about = key.row, state.content.keys[key.index]
+        if row.policy_id not in hashes:
+            hashes[row.policy_id] = policy_hash(row.policy)
+        if owner is None or hashes[row.policy_id] != row.policy_hash:
+            state.leave_out(key, state.own_refusal("changed", "its owner or policy has changed since the approval"))
+        elif unused + number >= settings.VERTEX_MAX_UNUSED_KEYS:
+            state.leave_out(key, state.own_refusal("busy", "its owner has too many keys without a share"))
+        else:
+            first = shown.get(row.moved_id) if not row.attempts else None
+            share = KeyShare(id=UUID(first) if first else uuid4(), user=owner, policy_id=row.policy_id)
+            share.scheme, share.name = about.scheme, about.name
+            key_store(share, actor=state.plan.asked_by)
+            MovedKey.objects.filter(pk=row.moved_id).update(share=share)
+            state.update(key, share_id=share.id, room="")
+            key.seen = key.seen._replace(share=share.state)
+            state.seat(key, {state.own: signatures.sign_seat(state.digest, key.index, share.identity)})

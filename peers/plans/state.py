@@ -1,0 +1,233 @@
+"""A stored plan with its keys, as one step reads and changes it."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import cached_property
+from typing import Any, Literal
+from uuid import UUID
+
+import msgspec
+from django.db import transaction
+
+from audit import services as audit
+from keys import clock
+from keys.models import KeyShare, ProtocolSession
+from keys.sessions.services import UNSTARTED
+from peers.letters.fields import Letter
+from peers.letters.plan_kinds import Cause, Rules, Seat, Stage
+from peers.models import Plan, PlannedKey
+from peers.plans import queries
+from peers.plans.causes import Refusal, worded
+from peers.plans.content import Content, digest_of, parse
+from peers.plans.members import Members
+from reshare.models import MovedKey, Reshare
+
+# An attempt goes from `starting` (no session yet) through `joining`, `running` and, in a move, `stored` to `complete`.
+# A step turns `complete` into `done`, and `failed` into `idle`.
+KeyStage = Literal["idle", "starting", "joining", "running", "stored", "complete", "failed", "done", "left_out"]
+IN_FLIGHT = ("starting", "joining", "running", "stored")
+_R = Reshare.State
+
+
+class Heard(msgspec.Struct, omit_defaults=True):
+    """The last position of another vertex. Only the driver has more than `stage`. Times are Unix seconds."""
+
+    stage: Stage = "unknown"
+    decision: UUID | None = None
+    busy: list[int] = []
+    done: list[int] = []
+    at: float = 0
+    asked_at: float = 0
+    asked: str = ""  # the hash of the last question
+    unreachable: bool = False
+
+
+@dataclass
+class KeyState:
+    """A key of a plan, and its last attempt at this vertex."""
+
+    row: PlannedKey
+    seen: queries.Seen
+    kind: str
+
+    @property
+    def index(self) -> int:
+        return self.row.index
+
+    @property
+    def refusal(self) -> Refusal | None:
+        return msgspec.convert(self.row.refusal, Refusal | None)  # type: ignore[no-any-return]
+
+    @property
+    def stage(self) -> KeyStage:
+        """The key's stage. A reshare that seemed aborted can still prove complete."""
+        attempt = self._attempt() if self.row.room and not self.row.done else None
+        if self.row.done or attempt == "complete":
+            return "done" if self.row.done else "complete"
+        if attempt is not None and not self.row.error:
+            return attempt
+        return "idle" if self.row.refusal is None else "left_out"
+
+    def _attempt(self) -> KeyStage:
+        seen = self.seen
+        if seen.session is None:
+            return "starting"
+        if seen.session in UNSTARTED:
+            return "joining"
+        if self.kind == "key":
+            failed = seen.session == ProtocolSession.State.FAILED
+            return "complete" if seen.share == KeyShare.State.ACTIVE else "failed" if failed else "running"
+        if seen.reshare in (_R.COMPLETE, _R.CLEAN):
+            return "complete"
+        if seen.reshare in (_R.FAILED, _R.ABORTED, _R.SUPERSEDED):
+            return "failed"
+        if self.kind == "refresh":  # as with a room, its call ends once the new share is stored
+            stored = seen.run == Reshare.Run.THROUGH and seen.new_share_id is not None
+            return "complete" if stored else "failed" if seen.run == Reshare.Run.FAILED else "running"
+        return "running" if seen.reshare in (_R.WAITING, _R.RUNNING) else "stored"
+
+
+@dataclass
+class PlanState:
+    """A plan at one moment. `letters` (each with its recipient) and `afterwards` wait for the commit.
+
+    `answers` is the vertex whose question this step answers, and whether it wants this vertex's seats.
+    """
+
+    plan: Plan
+    members: Members
+    now: datetime
+    letters: list[tuple[str, Letter]] = field(default_factory=list)
+    afterwards: list[Callable[[], object]] = field(default_factory=list)
+    answers: tuple[str, bool] | None = None
+
+    @cached_property
+    def content(self) -> Content:
+        return parse(self.plan.text)
+
+    @cached_property
+    def digest(self) -> bytes:
+        return digest_of(self.plan.text)
+
+    @cached_property
+    def keys(self) -> list[KeyState]:
+        return [KeyState(row, seen, self.plan.kind) for row, seen in queries.keys_with_attempts(self.plan.id)]
+
+    @cached_property
+    def heard(self) -> dict[str, Heard]:
+        """The position of each other vertex of the plan."""
+        stored = msgspec.convert(self.plan.positions, dict[str, Heard])
+        return {each: stored.get(each) or Heard() for each in self.content.members if each != self.own}
+
+    @cached_property
+    def seats(self) -> dict[int, dict[str, Seat]]:
+        """The seats of each key, by vertex. They are long, so most steps don't read them."""
+        return msgspec.convert(dict(self.plan.keys.values_list("index", "seats")), dict[int, dict[str, Seat]])
+
+    @cached_property
+    def rules(self) -> dict[str, Rules]:
+        """The rules that vertices pass on."""
+        return msgspec.convert(self.plan.rules, dict[str, Rules])
+
+    @property
+    def own(self) -> str:
+        return self.members.own
+
+    @property
+    def drives(self) -> bool:
+        return self.plan.driver == self.own
+
+    @property
+    def joins(self) -> bool:
+        """True if this vertex gets its first share of the keys."""
+        return self.own not in self.content.old
+
+    @property
+    def present(self) -> list[str]:
+        """The vertices that take part, this one included."""
+        return [each for each in self.content.members if each not in self.plan.absent]
+
+    @property
+    def others(self) -> list[str]:
+        """The other vertices that take part."""
+        return [each for each in self.present if each != self.own]
+
+    @property
+    def stop(self) -> Refusal | None:
+        """The reason why no further attempt may begin."""
+        return msgspec.convert(self.plan.stop, Refusal | None)  # type: ignore[no-any-return]
+
+    def in_stage(self, *stages: KeyStage) -> list[KeyState]:
+        """Return the keys that are in one of these stages."""
+        return [key for key in self.keys if key.stage in stages]
+
+    def own_refusal(self, code: str, text: str = "", about: str | None = None) -> Refusal:
+        """Return a refusal by this vertex. `text` replaces the code's sentence here."""
+        refusal = worded(Cause(self.own, code, about), self.members)
+        return Refusal(refusal.cause, text) if text else refusal
+
+    def changed(self) -> None:
+        """Record that something has happened, so that the next steps follow soon."""
+        self.plan.changed_at = self.now
+
+    def halt(self, refusal: Refusal) -> None:
+        """Let no further attempt begin. The first reason stays."""
+        if self.plan.stop is None and self.plan.ended_at is None:
+            self.plan.stop = msgspec.to_builtins(refusal)
+            self.changed()
+
+    def update(self, key: KeyState, **fields: Any) -> None:
+        """Store fields of a key."""
+        PlannedKey.objects.filter(pk=key.row.pk).update(**fields)
+        for name, value in fields.items():
+            setattr(key.row, name, value)
+        self.changed()
+
+    def leave_out(self, key: KeyState, refusal: Refusal) -> None:
+        """Start no further attempt at an idle key. Its move then no longer covers it."""
+        self.update(key, refusal=msgspec.to_builtins(refusal))
+        if key.row.moved_id is not None:
+            MovedKey.objects.filter(pk=key.row.moved_id, refused="").update(refused=refusal.text[:300])
+
+    def seat(self, key: KeyState, seats: dict[str, Seat]) -> None:
+        """Store verified seats of a key."""
+        if (merged := self.seats[key.index] | seats) != self.seats[key.index]:
+            self.seats[key.index] = merged
+            self.update(key, seats=msgspec.to_builtins(merged))
+
+    def keep_rules(self, vertex: str, rules: Rules) -> None:
+        """Store the verified rules of a vertex."""
+        self.rules[vertex] = rules
+        self.plan.rules = msgspec.to_builtins(self.rules)
+
+
+def read(plan: Plan) -> PlanState:
+    """Return a plan's state, for reading."""
+    return PlanState(plan, Members.read(), clock.now())
+
+
+@contextmanager
+def changing(plan_id: UUID) -> Iterator[PlanState | None]:
+    """Lock a plan, and store its changes at the block's end. Yield None if there is no such plan.
+
+    Locks are taken in this order: the plan, its move, its decision, shares, policies, the event log.
+    """
+    with transaction.atomic(), audit.recorded_last():
+        plan = Plan.objects.select_for_update(no_key=True).defer("rules").filter(id=plan_id).first()
+        if plan is None:
+            yield None
+            return
+        state, before = read(plan), _fields(plan)
+        yield state
+        if "heard" in vars(state):
+            plan.positions = msgspec.to_builtins(state.heard)
+        changes = [name for name, value in _fields(plan).items() if name not in before or before[name] != value]
+        if changes:
+            plan.save(update_fields=changes)
+
+
+def _fields(plan: Plan) -> dict[str, Any]:
+    names = (each.attname for each in Plan._meta.concrete_fields)
+    return {name: vars(plan)[name] for name in names if name in vars(plan)}

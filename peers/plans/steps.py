@@ -1,0 +1,123 @@
+"""One step of a plan, in a worker: read its state, change it in one transaction, then send letters and join rooms."""
+
+from collections.abc import Callable
+from datetime import timedelta
+from typing import cast
+from uuid import UUID
+
+import msgspec
+from celery import shared_task
+from django.conf import settings
+
+from mpc.hashing import TH
+from peers.letters.kinds import Content
+from peers.letters.sending import send
+from peers.models import Plan
+from peers.plans import driving, ending, own_part, waking
+from peers.plans.state import IN_FLIGHT, PlanState, changing
+from relay.client import RelayRefused, RelayUnavailable
+from vertex.liveness import reconciled
+
+
+@shared_task(name=waking.TASK)
+def step_task(plan_id: str, after: int | None = None) -> None:
+    """Take a plan's next step. With `after`, do that only if the plan has taken exactly so many steps."""
+    open_plan = Plan.objects.filter(id=UUID(plan_id), ended_at=None)
+    if reconciled() and (open_plan if after is None else open_plan.filter(steps=after)).exists():
+        step(UUID(plan_id))
+
+
+def step(plan_id: UUID, news: Callable[[PlanState], None] = lambda state: None) -> bool:
+    """Take a plan's next step. `news` first applies a letter. Return False if there is no such plan."""
+    with changing(plan_id) as state:
+        if state is None:
+            return False
+        plan, was_stopped = state.plan, state.plan.stop is not None
+        if plan.ended_at is None:
+            own_part.advance(state)
+        news(state)
+        if plan.ended_at is None:
+            _continue(state)
+            if state.drives and (plan.ended_at is not None or (plan.stop is not None and not was_stopped)):
+                state.letters += [(each, ending.end_letter(state)) for each in state.heard]
+        if not state.drives or state.answers is not None:
+            _report(state)
+        pause = _schedule(state)
+    _deliver(state)
+    for work in state.afterwards:
+        work()
+    if plan.kind == "refresh" and plan.ended_at is None and own_part.ask_policies(plan_id):
+        waking.wake(plan_id)
+    elif pause is not None:
+        waking.wake_later(plan, pause)
+    return True
+
+
+def _continue(state: PlanState) -> None:
+    if state.drives:
+        driving.open_if_checked(state)
+    own_part.advance(state)
+    if state.drives and state.plan.stop is None:
+        driving.start_attempts(state)
+    if not state.in_stage("idle", *IN_FLIGHT) and not (state.drives and driving.is_closing(state)):
+        ending.end(state)
+    elif state.drives:
+        driving.ask(state)
+
+
+def _report(state: PlanState) -> None:
+    """Send this vertex's position to the driver if it has changed, or if the driver has been silent for long.
+
+    A driver that has ended the plan answers with `End`, in case its first one was lost.
+    """
+    plan, position = state.plan, own_part.position(state, with_seats=False)
+    at_rest = position.done if not position.busy and not state.in_stage("idle") else []
+    parties = [key.row.share_id for key in state.keys] if state.joins else []
+    news = [position.stage, position.decision, position.left_out, at_rest, parties]
+    reported = TH("position", msgspec.json.encode(news)).hex()
+    silent = plan.ended_at is None and (state.now - plan.heard_at).total_seconds() > 2 * driving.longest_pause()
+    if state.answers is not None:
+        vertex, wants_seats = state.answers
+        state.letters.append((vertex, own_part.position(state, with_seats=wants_seats or reported != plan.reported)))
+    elif reported != plan.reported or silent:
+        state.letters.append((plan.driver, own_part.position(state, with_seats=state.joins)))
+    plan.reported = reported
+
+
+def _schedule(state: PlanState) -> float | None:
+    """Set the time of the next step. Return its delay if the periodic sweep would be too slow for it."""
+    plan, sweep = state.plan, settings.VERTEX_SWEEP
+    plan.steps += 1
+    if plan.ended_at is not None:
+        return None
+    running = state.drives and (bool(state.in_stage(*IN_FLIGHT)) or driving.is_closing(state))
+    pause = driving.pause_of(state, driving.QUICK if running else sweep)
+    quick = pause < sweep
+    plan.due_at = state.now + timedelta(seconds=pause + sweep * quick)
+    if plan.stop is None and state.now < plan.deadline:
+        plan.due_at = min(plan.due_at, plan.deadline)
+    return pause if quick else None
+
+
+def _deliver(state: PlanState) -> None:
+    """Send a step's letters. Later steps repeat what gets lost."""
+    peers, waiting = state.members.peers, [each for each in state.letters if state.members.is_active(each[0])]
+    unreachable: set[str] = set()
+    while waiting:
+        batch = dict(reversed(waiting))  # the first letter to each vertex
+        waiting = [(vertex, letter) for vertex, letter in waiting if batch[vertex] is not letter]
+        try:
+            contents = {peers[vertex].name: cast("Content", letter) for vertex, letter in batch.items()}
+            unsent = send(contents, relay=state.plan.relay)
+        except (RelayRefused, RelayUnavailable):  # the relay's client logs it
+            return
+        unreachable |= {vertex for vertex in batch if unsent.get(peers[vertex].name) == "letterbox_not_found"}
+    if state.drives and any(not state.heard[vertex].unreachable for vertex in unreachable):
+        _mark_unreachable(state.plan.id, unreachable)
+
+
+def _mark_unreachable(plan_id: UUID, vertices: set[str]) -> None:
+    with changing(plan_id) as state:
+        if state is not None and state.plan.ended_at is None:
+            for vertex in vertices:
+                state.heard[vertex].unreachable = True

@@ -1,0 +1,35 @@
+"""The tasks that make workers continue plans."""
+
+from functools import partial
+from uuid import UUID
+
+from django.conf import settings
+from django.db.models.functions import Now
+
+from peers.models import Plan
+from peers.plans import queries
+from peers.signing.requests import after_commit
+from vertex.celery import app
+
+TASK = "peers.plan_step"
+
+
+def wake(plan_id: UUID) -> None:
+    """Have a worker take a plan's next step, after the commit. If the task is lost, the step comes when it is due."""
+    after_commit(partial(app.send_task, TASK, args=[str(plan_id)], queue="life"))
+
+
+def wake_later(plan: Plan, seconds: float) -> None:
+    """Have a worker take a plan's next step after this time, unless another step comes first."""
+    app.send_task(TASK, args=[str(plan.id), plan.steps], queue="life", countdown=seconds)
+
+
+def wake_all() -> None:
+    """Make the next step of each open plan due. Call this outside of transactions."""
+    Plan.objects.filter(ended_at=None).update(due_at=Now())
+
+
+def sweep() -> None:
+    """Have workers take the steps that are due."""
+    for plan_id in queries.take_due_plans(again_in=5 * settings.VERTEX_SWEEP):
+        wake(plan_id)

@@ -1,0 +1,62 @@
+"""The approval of a peer's keys with terms, and standing approvals."""
+
+from uuid import UUID
+
+from django.db import transaction
+from drf_spectacular.utils import extend_schema
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from keys.views import decisions
+from keys.views.authentication import principal_in
+from keys.views.base import OperatorDecision, ReaderView, valid
+from peers.plans import standing
+from peers.plans.decisions import NewKey, PlannedMove, terms_set
+from peers.plans.members import Members
+from peers.plans.terms import Terms
+from peers.views.plan_serializers import ApproveSerializer, StandingApprovalListAnswer
+from vertex.errors import ApiError
+from vertex.openapi import Empty, refuses
+
+
+class Approve(decisions.Approve):
+    """POST /decisions/{id}/approve"""
+
+    @refuses("not_found", "already_voted", "policy_validation_failed", "policy_not_found", "user_id_not_exists")
+    @extend_schema(request=ApproveSerializer, responses={200: decisions.ApprovedAnswer})
+    def post(self, request: Request, decision_id: str) -> Response:
+        """Approve a request or a proposal. If two operators must decide, the second one does it at the console. Other
+        terms make a new decision, whose id the answer has."""
+        decision = decisions.open_decision(request, decision_id)
+        if decision.kind not in (NewKey.name, PlannedMove.name):
+            return super().post(request, decision_id)
+        fields = valid(ApproveSerializer, request.data)
+        with transaction.atomic():
+            if terms := {name: fields[name] for name in Terms.__struct_fields__ if name in fields}:
+                decision = terms_set(subject=decision.subject, actor=principal_in(request).actor, **terms)
+            return self.approve(request, decision, fields)
+
+
+class StandingApprovals(ReaderView):
+    """GET /standing-approvals"""
+
+    @extend_schema(responses=StandingApprovalListAnswer)
+    def get(self, request: Request) -> Response:
+        """List the standing approvals, under which peers make keys without a further decision."""
+        members, rows = Members.read(), standing.all_standing().order_by("created_at")
+        return Response({"results": [standing.standing_line(row, members) for row in rows]})
+
+
+class StandingApprovalView(OperatorDecision):
+    """DELETE /standing-approvals/{id}"""
+
+    @refuses("not_found", "policy_validation_failed")
+    @extend_schema(responses={200: Empty})
+    def delete(self, request: Request, standing_approval_id: str) -> Response:
+        """End a standing approval. Operators then decide about each further key."""
+        try:
+            wanted = UUID(standing_approval_id)
+        except ValueError as error:
+            raise ApiError("not_found", "there is no such standing approval") from error
+        standing.standing_end(standing_id=wanted, actor=principal_in(request).actor)
+        return Response({})

@@ -1,0 +1,161 @@
+"""The routes that make, refresh and move keys. A call that names no room and no parties goes through the peers."""
+
+from collections.abc import Callable
+from datetime import datetime
+from typing import Any
+
+from drf_spectacular.utils import OpenApiResponse, PolymorphicProxySerializer, extend_schema
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from keys.models import KeyShare, Operation
+from keys.selectors import key_of, with_share_ids
+from keys.serializers.answers import KeyIdAnswer
+from keys.services.expected_key import after_comparison
+from keys.services.keygen import keygen_request
+from keys.shares.permissions import possible_errors
+from keys.views.authentication import principal_in, user_in
+from keys.views.base import ApiView, ProtocolCall, UserView, perform_call, valid
+from peers.models import Plan
+from peers.plans import orders, progress, requests
+from peers.plans.requests import Caller
+from peers.views import plan_serializers as named
+from peers.views.operations import check_user_or_operator
+from reshare import move_views
+from reshare.serializers import MoveAnswer
+from reshare.services import start_reshare
+from reshare.services.move_keys import move_detail
+from vertex.errors import ApiError
+from vertex.openapi import IDEMPOTENCY_KEY, protocol_call, refuses
+
+_THROUGH_PEERS = ("bad_n_and_t_params", "executor_result", "policy_validation_failed", "reshare_conflict")
+_OF_OLD_KEYS = (*_THROUGH_PEERS, "key_id_not_exists", *possible_errors("reshare"))
+_ASKED = OpenApiResponse(named.MoveAcceptedAnswer, description="The move has been asked for")
+
+
+def _share(**call: Any) -> KeyShare:
+    return key_of(user=call["user"], key_id=call["key_id"], scheme=call["scheme"])
+
+
+def _compared_share(request: Request, scheme: str, fields: dict[str, Any]) -> KeyShare:
+    """Return the share that a call names, if all that the call states about it is true."""
+    asked = with_share_ids(principal_in(request), fields, scheme=scheme)
+    return after_comparison(_share)(user=user_in(request), scheme=scheme, **asked)  # type: ignore[return-value]
+
+
+def _accepted(request: Request, action: str, start: Callable[[Caller], object]) -> Response:
+    """Answer a call that asks for moves with 202, because operators must decide first."""
+
+    def begin(operation: Operation, deadline: datetime) -> None:
+        start(Caller(operation.caller, operation))
+
+    answer = perform_call(request, action=action, start=begin, at_once=True)
+    if answer.status_code == 202:
+        plans = Plan.objects.filter(operation=answer.data["operation_id"]).order_by("created_at")
+        if not (ids := list(map(str, plans.values_list("id", flat=True)))):
+            raise ApiError("not_ready", "the same call is just being made: repeat it", retry_after=1)
+        answer.data |= {"move_id": ids[0], "move_ids": ids}
+    return answer
+
+
+class Keygen(ProtocolCall):
+    """POST /{scheme}/keygen"""
+
+    @protocol_call(
+        named.KeygenSerializer, named.KeygenAnswer, "key_id_not_exists", *_THROUGH_PEERS, *possible_errors("keygen")
+    )
+    def post(self, request: Request) -> Response:
+        """Generate a key with the other parties. Without a room, this vertex asks its peers, whose operators decide.
+        With one, all parties call at once. The call is answered once the key is `active`."""
+        fields = valid(named.KeygenSerializer, request.data)
+        if "room_uuid" in fields:
+            return self.perform(request, "keygen", keygen_request, fields)
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            requests.key_request(Caller(operation.caller, operation), scheme=self.scheme, **fields)
+
+        return perform_call(request, action=f"{self.scheme}.keygen", start=start, unfinished=progress.unfinished_error)
+
+
+class Refresh(ProtocolCall):
+    """POST /{s}/refresh"""
+
+    @protocol_call(named.RefreshSerializer, KeyIdAnswer, *_OF_OLD_KEYS)
+    def post(self, request: Request) -> Response:
+        """Refresh the shares of a key. The quorum and the public key stay the same. Without a room, this vertex asks
+        its peers. With one, all parties call at once."""
+        fields = valid(named.RefreshSerializer, request.data)
+        if "room_uuid" in fields:
+            return self.perform(request, "refresh", after_comparison(start_reshare.refresh_request), fields)
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            share = _compared_share(request, self.scheme, fields)
+            requests.refresh_request(Caller(operation.caller, operation), share=share, deadline=deadline)
+
+        return perform_call(request, action=f"{self.scheme}.refresh", start=start, unfinished=progress.unfinished_error)
+
+
+class NewQuorum(UserView):
+    """POST /{s}/reshare"""
+
+    @refuses(*_OF_OLD_KEYS)
+    @extend_schema(
+        request=named.NewQuorumSerializer,
+        parameters=[IDEMPOTENCY_KEY],
+        responses={200: named.ResharedAnswer, 202: _ASKED},
+    )
+    def post(self, request: Request) -> Response:
+        """Give a key a new quorum. This vertex asks its peers, and the operators of each vertex decide once. The
+        operation ends when the new quorum can sign. Only a repeated call is answered with its result."""
+        fields = valid(named.NewQuorumSerializer, request.data)
+        quorum = {name: fields.pop(name) for name in ("parties", "new_threshold", "absent")}
+
+        def start(caller: Caller) -> None:
+            requests.reshare_request(caller, share=_compared_share(request, self.scheme, fields), **quorum)
+
+        return _accepted(request, f"{self.scheme}.new-quorum", start)
+
+
+class Moves(move_views.Moves):
+    """GET, POST /moves"""
+
+    @refuses(*_OF_OLD_KEYS, "not_ready")
+    @extend_schema(
+        request=named.MoveSerializer,
+        parameters=[IDEMPOTENCY_KEY],
+        responses={
+            200: PolymorphicProxySerializer("MoveOrMoved", [MoveAnswer, named.MovedAnswer], None),
+            202: _ASKED,
+        },
+    )
+    def post(self, request: Request) -> Response:
+        """Ask to move many keys, about which operators decide once. With `from` and `to`, this vertex asks its peers
+        and reshares the keys. With `keys`, ask each vertex, and then reshare each key in a room."""
+        fields = valid(named.MoveSerializer, request.data)
+        if "keys" in fields:
+            return self.with_rooms(request, fields)
+
+        def start(caller: Caller) -> None:
+            ids = with_share_ids(principal_in(request), fields.get("key_ids", []))
+            shares = KeyShare.objects.filter(user=user_in(request)).defer("sealed_share").order_by("created_at")
+            found = list(shares.filter(id__in=ids) if ids else shares.filter(state__in=requests.IN_USE))
+            if len(found) < len(ids):
+                raise ApiError("key_id_not_exists", "key_ids: a key does not exist, or is listed twice")
+            change = {"leaving": fields["from"], "joining": fields["to"], "absent": fields["absent"]}
+            requests.replacement_request(caller, shares=found, every=not ids, **change)
+
+        return _accepted(request, "move", start)
+
+
+class ContinueMove(ApiView):
+    """POST /moves/{id}/continue"""
+
+    @refuses("not_found", "already_voted", "bad_n_and_t_params", "you_have_to_be_admin")
+    @extend_schema(request=named.ContinueSerializer, responses={200: MoveAnswer})
+    def post(self, request: Request, move_id: str) -> Response:
+        """Let this vertex drive a move, because its initiator is gone, or go on without leaving vertices. Any party of
+        the old quorum can do this. The operators' decisions stay valid."""
+        check_user_or_operator(request)
+        move, fields = move_views.find_move(request, move_id), valid(named.ContinueSerializer, request.data)
+        orders.plan_continue(plan_id=move.id, actor=principal_in(request).actor, **fields)
+        return Response(move_detail(move))
