@@ -1,0 +1,81 @@
+"""Made-up vertices that sign plans, seats and rules as real ones do, and keys of which they hold parties."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from secrets import token_bytes
+from typing import Any
+from unittest.mock import patch
+
+from keys.models import KeyShare, PartyIdentity
+from keys.services import party_lists
+from mpc.identity import Identity
+from peers.letters.plan_kinds import Rules, Seat
+from peers.models import Peer
+from peers.own_keys import OwnKeys
+from peers.plans import signatures
+from peers.plans.content import Content, Key, digest_of
+from peers.plans.members import fingerprint
+from tests.peers.made import new_keys, new_peer
+
+Policies = Sequence[Mapping[str, Any]]
+
+
+def new_party() -> Identity:
+    return Identity(token_bytes(32))
+
+
+def digest(content: Content) -> bytes:
+    return digest_of(content.encode())
+
+
+@dataclass
+class MadeKey:
+    """A key without secret shares. `parties` has the party of each other vertex, and `share` is this vertex's."""
+
+    stated: Key
+    threshold: int
+    parties: dict[str, Identity]
+    share: KeyShare | None
+
+
+@dataclass
+class Other:
+    """A peer, with its private keys. It passes `policies` on for each key."""
+
+    peer: Peer
+    keys: OwnKeys
+    policies: Policies = field(default_factory=list)
+
+    @classmethod
+    def accepted(cls, name: str) -> "Other":
+        keys = new_keys()
+        return cls(new_peer(name, keys), keys)
+
+    @property
+    def id(self) -> str:
+        """The fingerprint by which plans name this peer."""
+        return fingerprint(self.peer.identity_key)
+
+    @contextmanager
+    def _signing(self) -> Iterator[None]:
+        with patch.object(signatures, "own_keys", lambda: self.keys):
+            yield
+
+    def signature(self, text: str) -> str:
+        """Return this peer's signature as the initiator of a plan."""
+        with self._signing():
+            return signatures.sign_plan(digest_of(text))
+
+    def seat(self, content: Content, index: int, party: Identity) -> Seat:
+        """Return this peer's seat with a party in one key of a plan."""
+        row = PartyIdentity(public=party.public)
+        with patch.object(party_lists, "identity_open", lambda row: party):
+            membership = party_lists.sign_membership(row, self.peer.identity_key)
+        with self._signing(), patch.object(signatures, "membership", lambda row: membership):
+            return signatures.sign_seat(digest(content), index, row)
+
+    def rules(self, content: Content) -> Rules:
+        """Return the signed policies that this peer passes on."""
+        with self._signing():
+            return signatures.sign_rules(digest(content), [self.policies] * len(content.keys))
