@@ -33,7 +33,7 @@ class Key(Struct, frozen=True, omit_defaults=True):
 
 
 class Content(Struct, frozen=True):
-    """What the initiator asks for. All keys go from the vertices `old` to the vertices `new`.
+    """The initiator's request. All keys go from the vertices `old` to the vertices `new`.
 
     `old` lacks the vertices that the initiator doesn't know. These take no part.
     """
