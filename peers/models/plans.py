@@ -1,4 +1,7 @@
-"""Plans, their keys, and standing approvals of new keys."""
+"""Plans, their keys, and standing approvals of new keys.
+
+References to calls and shares have no constraint, because an earlier release must be able to delete old ones.
+"""
 
 import uuid
 
@@ -22,7 +25,9 @@ class Plan(models.Model):
     signature = models.TextField(default="", blank=True)  # at the initiator, empty until a worker has signed
     asked_by = models.CharField(max_length=200)  # a peer, or this vertex's API user or operator
     token = models.CharField(max_length=16, default="", blank=True)  # the public id of the API key that asked
-    operation = models.ForeignKey(Operation, null=True, on_delete=models.SET_NULL, related_name="plans")
+    operation = models.ForeignKey(
+        Operation, null=True, on_delete=models.SET_NULL, db_constraint=False, related_name="plans"
+    )
     move = models.OneToOneField(Move, null=True, on_delete=models.CASCADE, related_name="plan")
     # The vertex that collects the answers and starts the attempts. A vertex that takes over raises `turn`.
     driver = models.CharField(max_length=64)
@@ -68,7 +73,9 @@ class PlannedKey(models.Model):
     index = models.PositiveSmallIntegerField()
     moved = models.OneToOneField(MovedKey, null=True, on_delete=models.CASCADE, related_name="+")
     # This vertex's old share. At a vertex without one, the key that a worker creates after the approval.
-    share = models.ForeignKey(KeyShare, null=True, on_delete=models.SET_NULL, related_name="planned")
+    share = models.ForeignKey(
+        KeyShare, null=True, on_delete=models.SET_NULL, db_constraint=False, related_name="planned"
+    )
     # The policy of a key that is still to be created, and the hash of its content at the approval.
     policy = models.ForeignKey(Policy, null=True, on_delete=models.SET_NULL, related_name="+")
     policy_hash = models.CharField(max_length=64, default="", blank=True)

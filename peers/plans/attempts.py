@@ -18,7 +18,7 @@ from peers.plans.causes import Refused
 from peers.plans.facts import keygen_id
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState
 from peers.plans.storing import open_moves_of
-from reshare.models import MovedKey, Reshare
+from reshare.models import Reshare
 from reshare.services import start_reshare
 from vertex.errors import ApiError
 
@@ -50,7 +50,7 @@ def accept(state: PlanState, attempt: Attempt) -> None:
     seating.take_seats(state, key, attempt.seats)
     parties = _new_parties(state, key)
     seating.remember_holders(state, key)
-    MovedKey.objects.filter(pk=key.row.moved_id).update(new_parties=sorted(parties))
+    key.moved.update(new_parties=sorted(parties))
     state.update(key, room=room, error="", attempts=key.row.attempts + 1, tried_at=state.now)
     key.seen = key.seen._replace(session=None, session_id=None, reshare=None, run=None, error=None, filled=False)
     state.afterwards.append(partial(_join, state, key, parties))
@@ -79,7 +79,7 @@ def _new_parties(state: PlanState, key: KeyState) -> list[str]:
 
 def _join(state: PlanState, key: KeyState, parties: list[str]) -> None:
     """Open the session of an attempt. If that is refused, record the reason, and inform the others in the room."""
-    share = KeyShare.objects.select_related("user").defer("sealed_share").get(id=key.row.share_id)
+    share = KeyShare.objects.select_related("user").defer("sealed_share").get(id=key.share_id)
     room = room_of(state, key.row.room, key)
     try:
         with report_refusal(room, share.user):

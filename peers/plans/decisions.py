@@ -46,7 +46,7 @@ def _about(state: PlanState) -> dict[str, Any]:
 def _question(statement: dict[str, Any], offer: Offer) -> Question:
     owner = offer.owner
     involved = audit.owner_actors(owner.owner_name if owner is not None else None)
-    return Question(statement | {"terms": offer.statement()}, owner and owner.id, involved, offer.condition)
+    return Question(statement | {"terms": offer.statement()}, owner.id if owner else None, involved, offer.condition)
 
 
 def _accept(state: PlanState, decision: Decision) -> Offer:

@@ -86,7 +86,7 @@ def _error(state: PlanState) -> ApiError:
 def _made(state: PlanState) -> dict[str, Any]:
     """Return the result of a call about one key. A vertex that has left names its old share."""
     key = state.keys[0]
-    share = KeyShare.objects.only("scheme", "public_key").get(id=key.seen.new_share_id or key.row.share_id)
+    share = KeyShare.objects.only("scheme", "public_key").get(id=key.seen.new_share_id or key.share_id)
     if state.plan.kind == "refresh":
         return {"key_id": str(share.id)}
     result = {"key_id": str(share.id), "public_key": public_key_hex(share.scheme, share.public_key)}

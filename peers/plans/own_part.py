@@ -17,7 +17,7 @@ from peers.plans.decisions import kind_of
 from peers.plans.standing import use_standing
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
 from peers.plans.succession import hand_over
-from reshare.models import Move, MovedKey
+from reshare.models import Move
 from reshare.orders.moves import CHANGED
 from vertex.errors import ApiError
 
@@ -196,7 +196,7 @@ def _complete(state: PlanState, key: KeyState) -> None:
         return
     if state.joins:
         _drop_declined_rules(state, key, share_id)
-    elif (change := MovedKey.objects.values_list("facts__callers", flat=True).get(pk=key.row.moved_id))["leaving"]:
+    elif (change := key.moved.values_list("facts__callers", flat=True).get())["leaving"]:
         hand_over(state, share_id, **change, actor=move.approved_by or "system")
 
 

@@ -101,10 +101,10 @@ def make_parties(state: PlanState) -> None:
     lacking = [key for key in state.in_stage("idle") if key.seen.share != KeyShare.State.CREATED]
     if not lacking:
         return
-    owner = ApiUser.objects.select_for_update(no_key=True).filter(id=state.plan.owner_id).first()
+    owner = ApiUser.objects.select_for_update(no_key=True).filter(id__in=[state.plan.owner_id]).first()
     unused = KeyShare.objects.filter(user=owner, gid=None, state=KeyShare.State.CREATED).count()
     hashes: dict[UUID | None, str] = {}
-    shown = dict(MovedKey.objects.filter(move=state.plan.id).values_list("id", "facts__key_id"))
+    shown: dict[int | None, str] = dict(MovedKey.objects.filter(move=state.plan.id).values_list("id", "facts__key_id"))
     for number, key in enumerate(lacking):
         row, about = key.row, state.content.keys[key.index]
         if row.policy_id not in hashes:
@@ -118,7 +118,7 @@ def make_parties(state: PlanState) -> None:
             share = KeyShare(id=UUID(first) if first else uuid4(), user=owner, policy_id=row.policy_id)
             share.scheme, share.name = about.scheme, about.name
             key_store(share, actor=state.plan.asked_by)
-            MovedKey.objects.filter(pk=row.moved_id).update(share=share)
+            key.moved.update(share=share)
             state.update(key, share_id=share.id, room="")
             key.seen = key.seen._replace(share=share.state)
             state.seat(key, {state.own: signatures.sign_seat(state.digest, key.index, share.identity)})

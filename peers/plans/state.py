@@ -5,11 +5,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
-from typing import Any, Literal
+from typing import Any, Literal, cast
 from uuid import UUID
 
 import msgspec
 from django.db import transaction
+from django.db.models import QuerySet
 
 from audit import services as audit
 from keys import clock
@@ -27,7 +28,7 @@ from reshare.models import MovedKey, Reshare
 # An attempt goes from `starting` (no session yet) through `joining`, `running` and, in a move, `stored` to `complete`.
 # A step turns `complete` into `done`, and `failed` into `idle`.
 KeyStage = Literal["idle", "starting", "joining", "running", "stored", "complete", "failed", "done", "left_out"]
-IN_FLIGHT = ("starting", "joining", "running", "stored")
+IN_FLIGHT: tuple[KeyStage, ...] = ("starting", "joining", "running", "stored")
 _R = Reshare.State
 
 
@@ -57,8 +58,18 @@ class KeyState:
         return self.row.index
 
     @property
+    def moved(self) -> QuerySet[MovedKey]:
+        """The key's row in its move, or nothing if the plan is no move."""
+        return MovedKey.objects.none() if self.row.moved_id is None else MovedKey.objects.filter(pk=self.row.moved_id)
+
+    @property
+    def share_id(self) -> UUID:
+        """The id of the share with which this vertex takes part. A key has one from its first attempt on."""
+        return cast("UUID", self.row.share_id)
+
+    @property
     def refusal(self) -> Refusal | None:
-        return msgspec.convert(self.row.refusal, Refusal | None)  # type: ignore[no-any-return]
+        return msgspec.convert(self.row.refusal, Refusal | None)
 
     @property
     def stage(self) -> KeyStage:
@@ -157,7 +168,7 @@ class PlanState:
     @property
     def stop(self) -> Refusal | None:
         """The reason why no further attempt may begin."""
-        return msgspec.convert(self.plan.stop, Refusal | None)  # type: ignore[no-any-return]
+        return msgspec.convert(self.plan.stop, Refusal | None)
 
     def in_stage(self, *stages: KeyStage) -> list[KeyState]:
         """Return the keys that are in one of these stages."""
@@ -188,8 +199,7 @@ class PlanState:
     def leave_out(self, key: KeyState, refusal: Refusal) -> None:
         """Start no further attempt at an idle key. Its move then no longer covers it."""
         self.update(key, refusal=msgspec.to_builtins(refusal))
-        if key.row.moved_id is not None:
-            MovedKey.objects.filter(pk=key.row.moved_id, refused="").update(refused=refusal.text[:300])
+        key.moved.filter(refused="").update(refused=refusal.text[:300])
 
     def seat(self, key: KeyState, seats: dict[str, Seat]) -> None:
         """Store verified seats of a key."""

@@ -33,7 +33,7 @@ class Successions:
         return {"leaving": lost, "joining": [name for name in self._joining if lost and name not in granted]}
 
     def _granted(self, policy_id: UUID | None) -> list[str]:
-        if policy_id not in self._callers:
+        if policy_id is not None and policy_id not in self._callers:
             policy = Policy.objects.get(pk=policy_id)
             self._callers[policy_id] = effective_callers(policy, policy.rules.all())
         return self._callers[policy_id]
