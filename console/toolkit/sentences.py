@@ -66,7 +66,7 @@ _RESHARE = {
     "abort_late": "This vertex voted to abort {subject}, because the time was over",
     "answer": "This vertex answered a proposal to carry on {subject}",
     "propose": "This vertex proposed to carry on {subject}",
-    "give_up": "This vertex gave up its share of {subject}, as its user wanted",
+    "give_up": "This vertex gave up its share of {subject}, as its owner wanted",
     "book": "The deletion of the old share was entered in the ledger, for {subject}",
     # Other events
     "began": "{subject} began",
@@ -96,7 +96,7 @@ SENTENCES: dict[str, str] = {
     "api_key.revoked": "{actor} revoked the API key {subject}",
     "approval.approved": "{actor} approved a call ({action}) with {subject}",
     "approval.asked": "{actor} asked for the approval of a call ({action}) with {subject}",
-    "approval.denied": "{actor} denied a call ({action}) with {subject}",
+    "approval.denied": "{actor} rejected a call ({action}) with {subject}",
     "approval.used": "{actor} made the approved call ({action}) with {subject}",
     "audit.cut": "The event log lacks events that this vertex has shared with others: the database was restored or cut",
     "audit.head_conflict": "The event log of {subject} contradicts what that party signed before",

@@ -18,6 +18,7 @@ class Preference:
 
     respond_async: bool
     seconds: float
+    wait: int | None = None  # the seconds that the caller has stated, without the settings' limit
 
 
 NO_WAIT = Preference(respond_async=False, seconds=0)  # for calls that need no worker

@@ -1,6 +1,7 @@
 """Helpers that many views share. They turn a request into a `Call`, and its answer into a response."""
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from datetime import datetime
 from functools import cache
 from typing import Any, TypeVar, cast
@@ -133,8 +134,8 @@ def perform_call(
 
     With `at_once`, the call is asynchronous whatever its caller prefers.
     """
-    preference = Preference(respond_async=True, seconds=settings.VERTEX_ASYNC_TIMEOUT) if at_once else None
-    call = _call_in(request, action, preference or preference_in(request))
+    preference = preference_in(request)
+    call = _call_in(request, action, replace(preference, respond_async=True) if at_once else preference)
     return _response(performing.perform(call, start=start, cancel=cancel, unfinished=unfinished, answer_key=answer_key))
 
 
@@ -151,14 +152,15 @@ def preference_in(request: Request) -> Preference:
     parts = [part.strip().lower() for part in request.META.get("HTTP_PREFER", "").split(",")]
     respond_async = "respond-async" in parts
     limit: float = settings.VERTEX_ASYNC_TIMEOUT if respond_async else settings.VERTEX_SYNC_TIMEOUT
+    wait = None
     for part in parts:
         name, _, value = part.partition("=")
         if name.strip() == "wait":
             value = value.strip()
             if not (value.isascii() and value.isdigit() and len(value) < 10 and int(value)):
                 raise ApiError("bad_request_params", "Prefer: wait= must be a whole number of seconds, at least 1")
-            limit = min(limit, int(value))
-    return Preference(respond_async, limit)
+            wait = min(wait or int(value), int(value))
+    return Preference(respond_async, min(limit, wait or limit), wait)
 
 
 def _call_in(request: Request, action: str, preference: Preference) -> Call:

@@ -10,6 +10,7 @@ from django.db import transaction
 from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
+from audit.services.decisions import DECISION_KINDS
 from audit.services.people import PROPOSE, check_permission
 from keys.models import ApiUser
 from keys.policies.callers import lock_callers
@@ -146,10 +147,11 @@ def terms_of(subject: str) -> Terms | None:
 
 
 @transaction.atomic
-def terms_set(*, subject: str, actor: str, **changes: Any) -> Decision:
+def terms_set(*, subject: str, actor: str, seen: bytes | None = None, **changes: Any) -> Decision:
     """Change fields of the terms, and return the open decision. An answer about other terms no longer counts.
 
-    Raise ApiError if this decision has no terms, or if operators could not approve these.
+    Raise ApiError if this decision has no terms, if operators could not approve these, or if `seen` is not the hash of
+    the facts before the change.
     """
     check_permission(actor, PROPOSE)
     with changing(UUID(subject)) as state:
@@ -158,6 +160,9 @@ def terms_set(*, subject: str, actor: str, **changes: Any) -> Decision:
                 "this decision has no terms. Only a vertex that gets its first share chooses owner, rules and callers"
             )
             raise ApiError("bad_request_params", text)
+        question = DECISION_KINDS[kind_of(state.plan)].question if seen is not None else None
+        if question is not None and audit.statement_hash(question(subject, {}).statement) != seen:
+            raise ApiError("bad_request_params", "the facts have changed since you saw them: read the current ones")
         apply_terms(state, msgspec.structs.replace(terms, **changes))
     plan = state.plan
     wake(plan.id)

@@ -5,7 +5,7 @@ A request that can't work is refused here, before any operator is asked.
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import timedelta
 from typing import Any
 from uuid import UUID, uuid4
 
@@ -37,10 +37,14 @@ MAX_OPEN = 100  # open plans of one user or operator
 
 @dataclass(frozen=True)
 class Caller:
-    """The operator or the API user that asks. A user's call has an `operation`, which is not stored yet."""
+    """The operator or the API user that asks. A user's call has an `operation`, which is not stored yet.
+
+    `life` is the time in which operators can decide and attempts can begin.
+    """
 
     actor: str
     operation: Operation | None = None
+    life: timedelta = LIFE
 
 
 def key_request(
@@ -75,14 +79,14 @@ def reshare_request(
         return _store(caller, "move", members, [(change, [key_in_plan(share)])])[0].plan
 
 
-def refresh_request(caller: Caller, *, share: KeyShare, deadline: datetime) -> Plan:
+def refresh_request(caller: Caller, *, share: KeyShare) -> Plan:
     """Ask all vertices of a key for new shares."""
     members = Members.read()
     with transaction.atomic(), audit.recorded_last():
         _raise_first(_obstacles([share], paused=True))
         holders = quorums.Holders(members, [share])
         change = holders.change(share, holders.of(share)[0], share.threshold or 0, (), keeps_all=True)
-        return _store(caller, "refresh", members, [(change, [key_in_plan(share)])], deadline=deadline)[0].plan
+        return _store(caller, "refresh", members, [(change, [key_in_plan(share)])])[0].plan
 
 
 def replacement_request(
@@ -142,7 +146,6 @@ def _store(
     members: Members,
     parts: Sequence[tuple[Quorums, list[Key]]],
     *,
-    deadline: datetime | None = None,
     left_out: dict[str, str] | None = None,
 ) -> list[PlanState]:
     """Store the call and one plan for each part, and have a worker begin them after the commit."""
@@ -150,8 +153,7 @@ def _store(
     if Plan.objects.filter(asked_by=caller.actor, ended_at=None).count() + len(parts) > MAX_OPEN:
         text = f"you would have more than {MAX_OPEN} open requests: wait until operators have decided, or cancel some"
         raise ApiError("too_many_requests", text)
-    latest = clock.now() + LIFE
-    deadline = min(deadline or latest, latest)
+    deadline = clock.now() + min(caller.life, LIFE)
     fields: dict[str, Any] = {"asked_by": caller.actor, "driver": members.own}
     if (operation := caller.operation) is None:
         check_permission(caller.actor, PROPOSE)

@@ -26,14 +26,16 @@ class Approve(decisions.Approve):
     @extend_schema(request=ApproveSerializer, responses={200: decisions.ApprovedAnswer})
     def post(self, request: Request, decision_id: str) -> Response:
         """Approve a request or a proposal. If two operators must decide, the second one does it at the console. Other
-        terms make a new decision, whose id the answer has."""
+        terms make a new decision, whose id the answer has. `statement_hash` is that of the facts before."""
         decision = decisions.open_decision(request, decision_id)
         if decision.kind not in (NewKey.name, PlannedMove.name):
             return super().post(request, decision_id)
         fields = valid(ApproveSerializer, request.data)
         with transaction.atomic():
             if terms := {name: fields[name] for name in Terms.__struct_fields__ if name in fields}:
-                decision = terms_set(subject=decision.subject, actor=principal_in(request).actor, **terms)
+                seen, actor = fields.get("statement_hash"), principal_in(request).actor
+                decision = terms_set(subject=decision.subject, actor=actor, seen=seen, **terms)
+                fields["statement_hash"] = seen and bytes(decision.statement_hash)
             return self.approve(request, decision, fields)
 
 

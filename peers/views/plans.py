@@ -1,7 +1,7 @@
 """The routes that make, refresh and move keys. A call that names no room and no parties goes through the peers."""
 
 from collections.abc import Callable
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from drf_spectacular.utils import OpenApiResponse, PolymorphicProxySerializer, extend_schema
@@ -15,9 +15,10 @@ from keys.services.expected_key import after_comparison
 from keys.services.keygen import keygen_request
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, ProtocolCall, UserView, perform_call, valid
+from keys.views.base import ApiView, ProtocolCall, UserView, perform_call, preference_in, valid
 from peers.models import Plan
 from peers.plans import orders, progress, requests
+from peers.plans.content import LIFE
 from peers.plans.requests import Caller
 from peers.views import plan_serializers as named
 from peers.views.operations import check_user_or_operator
@@ -26,7 +27,7 @@ from reshare.serializers import MoveAnswer
 from reshare.services import start_reshare
 from reshare.services.move_keys import move_detail
 from vertex.errors import ApiError
-from vertex.openapi import IDEMPOTENCY_KEY, protocol_call, refuses
+from vertex.openapi import IDEMPOTENCY_KEY, PREFER, protocol_call, refuses
 
 _THROUGH_PEERS = ("bad_n_and_t_params", "executor_result", "policy_validation_failed", "reshare_conflict")
 _OF_OLD_KEYS = (*_THROUGH_PEERS, "key_id_not_exists", *possible_errors("reshare"))
@@ -43,11 +44,18 @@ def _compared_share(request: Request, scheme: str, fields: dict[str, Any]) -> Ke
     return after_comparison(_share)(user=user_in(request), scheme=scheme, **asked)  # type: ignore[return-value]
 
 
+def _caller(request: Request, operation: Operation, *, goes_on: bool = False) -> Caller:
+    """Return a call's user, with the time that `Prefer` gives its plan. With `goes_on`, it outlasts a waiting call."""
+    wanted = preference_in(request)
+    seconds = None if goes_on and not wanted.respond_async else wanted.wait
+    return Caller(operation.caller, operation, timedelta(seconds=seconds) if seconds else LIFE)
+
+
 def _accepted(request: Request, action: str, start: Callable[[Caller], object]) -> Response:
     """Answer a call that asks for moves with 202, because operators must decide first."""
 
     def begin(operation: Operation, deadline: datetime) -> None:
-        start(Caller(operation.caller, operation))
+        start(_caller(request, operation))
 
     answer = perform_call(request, action=action, start=begin, at_once=True)
     if answer.status_code == 202:
@@ -72,7 +80,7 @@ class Keygen(ProtocolCall):
             return self.perform(request, "keygen", keygen_request, fields)
 
         def start(operation: Operation, deadline: datetime) -> None:
-            requests.key_request(Caller(operation.caller, operation), scheme=self.scheme, **fields)
+            requests.key_request(_caller(request, operation, goes_on=True), scheme=self.scheme, **fields)
 
         return perform_call(request, action=f"{self.scheme}.keygen", start=start, unfinished=progress.unfinished_error)
 
@@ -90,7 +98,8 @@ class Refresh(ProtocolCall):
 
         def start(operation: Operation, deadline: datetime) -> None:
             share = _compared_share(request, self.scheme, fields)
-            requests.refresh_request(Caller(operation.caller, operation), share=share, deadline=deadline)
+            life = timedelta(seconds=preference_in(request).seconds)  # as with a room
+            requests.refresh_request(Caller(operation.caller, operation, life), share=share)
 
         return perform_call(request, action=f"{self.scheme}.refresh", start=start, unfinished=progress.unfinished_error)
 
@@ -101,7 +110,7 @@ class NewQuorum(UserView):
     @refuses(*_OF_OLD_KEYS)
     @extend_schema(
         request=named.NewQuorumSerializer,
-        parameters=[IDEMPOTENCY_KEY],
+        parameters=[PREFER, IDEMPOTENCY_KEY],
         responses={200: named.ResharedAnswer, 202: _ASKED},
     )
     def post(self, request: Request) -> Response:
@@ -122,7 +131,7 @@ class Moves(move_views.Moves):
     @refuses(*_OF_OLD_KEYS, "not_ready")
     @extend_schema(
         request=named.MoveSerializer,
-        parameters=[IDEMPOTENCY_KEY],
+        parameters=[PREFER, IDEMPOTENCY_KEY],
         responses={
             200: PolymorphicProxySerializer("MoveOrMoved", [MoveAnswer, named.MovedAnswer], None),
             202: _ASKED,

@@ -57,8 +57,8 @@ class Supersede(AttemptDecisionKind):
     name = "supersede"
     title = "Let another reshare supersede this one"
     meaning = (
-        "The next reshare may deal this share again although this attempt has not ended. Enough old parties must "
-        "still hold their shares, and each needs this decision of its own operators. The new shares of this attempt "
+        "The next reshare may deal this share again although this one has not ended. Enough old parties must "
+        "still hold their shares, and each needs this decision of its own operators. The new shares of this reshare "
         "are discarded once the other one is complete."
     )
     order = OrderKind.SUPERSEDE
@@ -73,11 +73,11 @@ class Supersede(AttemptDecisionKind):
 
 class Carry(AttemptDecisionKind):
     name = "carry"
-    title = "Carry this attempt on"
+    title = "Carry this reshare on"
     meaning = (
-        "This attempt is committed, because enough parties have confirmed. It is proposed again under a higher "
+        "This reshare is committed, because enough parties have confirmed. It is proposed again under a higher "
         "ballot. The other old parties answer automatically, even if they have erased their shares. Then every party "
-        "may erase its share for this attempt, and the remaining parties can complete it."
+        "may erase its share for this reshare, and the remaining parties can complete it."
     )
     order = OrderKind.CARRY
 
@@ -127,8 +127,8 @@ class Discard(AttemptDecisionKind):
     name = "discard"
     title = "Destroy the parked share"
     meaning = (
-        "Enough parties have aborted this attempt. Its new share is kept in case other parties have completed the "
-        "attempt. A destroyed share can't be recovered, so it can't replace old shares that are lost later."
+        "Enough parties have aborted this reshare. Its new share is kept in case other parties have completed the "
+        "reshare. A destroyed share can't be recovered, so it can't replace old shares that are lost later."
     )
     order = OrderKind.DROP
 
