@@ -148,6 +148,11 @@ def caller_removed() -> Act:
     return lambda: callers.remove_caller(name="b", actor="admin")
 
 
+def callers_replaced() -> Act:
+    policy = Policy.objects.create(name="p", callers=["c"])
+    return transaction.atomic(lambda: callers.replace_callers(policy, remove=["c"], add=["d"], actor="admin"))
+
+
 POLICY_CALLS: dict[str, Callable[[], Act]] = {
     "webhook.created": lambda: webhook,
     "webhook.deleted": webhook_deleted,
@@ -165,6 +170,7 @@ POLICY_CALLS: dict[str, Callable[[], Act]] = {
     "policy.denied": lambda: deletion_checked(share_with_rule(new_rule("allowed_actions", actions=["sign"]))),
     "policy.grants_removed": grants_removed,
     "policy.caller_removed": caller_removed,
+    "policy.callers_replaced": callers_replaced,
     "decision.asked": call_asked,
     "decision.taken": call_decided,
     "decision.rejected": call_rejected,

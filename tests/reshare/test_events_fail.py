@@ -65,6 +65,7 @@ from tests.decided import PERMIT, SIGNING
 from tests.keys.accounts.authenticator import Authenticator
 from tests.mpc.simulator import identity, key
 from tests.peers.acts import PEER_CHANGES
+from tests.peers.plans.acts import PLAN_CHANGES
 from tests.reshare.acts_of_policies import POLICY_CALLS
 from tests.reshare.attempts import OLD, Attempt, new_share, old_quorum, old_share, public
 from tests.reshare.full_disk import PASSWORD, WORKER_EVENTS, Act, FullDisk, new_operator, new_user
@@ -493,6 +494,7 @@ CALLS: dict[str, Callable[[], Act]] = {
     "move.paused": move_paused,
     **POLICY_CALLS,
     **PEER_CHANGES,
+    **PLAN_CHANGES,
 }
 # These calls change the keystore before they record their event. That is safe. A ban or a decommission only destroys
 # keys that must not be used any more. A stored share is found again when the call is repeated.

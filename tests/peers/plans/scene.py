@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from secrets import token_bytes
-from typing import Any, Literal
+from typing import Any, Literal, Self
 from unittest.mock import Mock
 from uuid import uuid4
 
@@ -219,21 +219,19 @@ class Scene:
         audit.reject(kind=self.decision(plan).kind, subject=str(plan.id), answer=audit.OperatorAnswer(actor, "no"))
         self.step(plan)
 
+    def capture(self, monkeypatch: pytest.MonkeyPatch) -> Self:
+        """Keep this vertex's letters and refusals of rooms, and drop its tasks."""
 
-def new_scene(monkeypatch: pytest.MonkeyPatch) -> Scene:
-    """Return a scene that keeps what this vertex sends. The settings must name a keystore."""
-    made = Scene()
+        def send(contents: Mapping[str, Any], *, relay: str | None = None) -> dict[str, str]:
+            self.sent += contents.items()
+            return {}
 
-    def send(contents: Mapping[str, Any], *, relay: str | None = None) -> dict[str, str]:
-        made.sent += contents.items()
-        return {}
-
-    monkeypatch.setattr(steps, "send", send)
-    monkeypatch.setattr(opening, "send_if_possible", lambda peer, content, relay: send({peer: content}))
-    monkeypatch.setattr(attempts, "send_refusal", lambda room, *_, **__: made.declined.append(room.uuid))
-    monkeypatch.setattr(answering, "reconciled", lambda: True)
-    monkeypatch.setattr(waking, "app", Mock())
-    return made
+        monkeypatch.setattr(steps, "send", send)
+        monkeypatch.setattr(opening, "send_if_possible", lambda peer, content, relay: send({peer: content}))
+        monkeypatch.setattr(attempts, "send_refusal", lambda room, *_, **__: self.declined.append(room.uuid))
+        monkeypatch.setattr(answering, "reconciled", lambda: True)
+        monkeypatch.setattr(waking, "app", Mock())
+        return self
 
 
 @pytest.fixture
@@ -241,4 +239,4 @@ def scene(db: None, settings: Settings, tmp_path: Path, monkeypatch: pytest.Monk
     """The scene, in which one operator or the admin token decides."""
     settings.VERTEX_NAME, settings.VERTEX_KEYSTORE = OWN, str(tmp_path / "keystore")
     settings.VERTEX_TWO_PERSON = False
-    return new_scene(monkeypatch)
+    return Scene().capture(monkeypatch)
