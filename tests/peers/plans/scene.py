@@ -187,7 +187,7 @@ class Scene:
             plan = requests.key_request(caller, scheme="ecdsa", parties=list(new), threshold=2, name="new wallet")
         elif kind == "refresh":
             caller = self.caller("ecdsa.refresh", shares[0].user)
-            plan = requests.refresh_request(caller, share=shares[0], deadline=timezone.now() + LIFE)
+            plan = requests.refresh_request(caller, share=shares[0])
         else:
             caller = self.caller("move", shares[0].user)
             [plan], _ = requests.replacement_request(caller, shares=shares, leaving="c", joining="d", every=False)
