@@ -11,7 +11,8 @@ from tests.client.vertices import ADMIN_TOKEN, DECISION, Cluster, refusal
 
 TAKEN = DECISION | {"decision_id": "old", "state": "taken"}
 STANDING = {"standing_approval_id": "s", "peer": "a", "scheme": "ecdsa", "parties": ["a", "b"], "threshold": 2}
-STANDING |= {"user_id": "u", "policy_id": None, "keys_a_day": 9, "keys_today": 1, "created_at": DECISION["created_at"]}
+STANDING |= {"in_force": True, "user_id": "u", "policy_id": None, "keys_a_day": 9, "keys_today": 1}
+STANDING |= {"created_at": DECISION["created_at"]}
 ROUTES = {
     "/decisions": {"results": [TAKEN, DECISION], "next": None},
     "/decisions/own": DECISION,
@@ -28,7 +29,7 @@ COMMANDS = {
     "decisions show own": (5, "statement hash ab12"),
     "decisions approve own --yes": (1, "decision own is approved"),
     "decisions reject own --yes": (1, "decision own is rejected"),
-    "standing-approvals list": (2, "s a ecdsa 2 of a, b 1 of 9"),
+    "standing-approvals list": (2, "s a ecdsa 2 of a, b 1 of 9 yes"),
     "standing-approvals end s": (1, "the standing approval has ended"),
 }
 
@@ -85,8 +86,9 @@ def test_unclear_answer_is_not_sent(words: list[str], code: int, message: str, r
 
 
 def test_first_of_two_operators_is_sent_to_the_console(run: Any) -> None:
-    ran = run(Cluster(a={"/decisions/own/approve": DECISION}), "decisions", "approve", "own", "--yes")
-    assert ran.stdout == "another operator must approve decision own in the console\n"
+    proposed = DECISION | {"decision_id": "new", "statement": {"terms": {"callers": ["a"]}}}
+    ran = run(Cluster(a={"/decisions/own/approve": proposed}), "decisions", "approve", "own", "--yes")
+    assert ran.stdout == 'terms: {"callers": ["a"]}\nanother operator must approve decision new in the console\n'
 
 
 def test_refusal_names_the_vertex(run: Any) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 import httpx
 import pytest
 from vertex_client import Vertex, config
-from vertex_client.cli import failures, through
+from vertex_client.cli import cancelling, failures, through
 
 from tests.client.test_cli_peers import EXAMPLE, KEY_ID, PEER, PUBLIC, error, posts
 from tests.client.test_cli_peers import vertex as with_a_key
@@ -16,6 +16,7 @@ from tests.client.vertices import (
     API_KEY,
     Cluster,
     accepted,
+    key_share,
     ok,
     operation,
     outcomes,
@@ -226,9 +227,49 @@ def test_moves_are_listed_with_the_names_of_peers(run: Any) -> None:
     assert json.loads(run(cluster, "--json", "moves").stdout)[0]["move_id"] == "m"
 
 
-def test_cancel_of_a_move_that_has_begun_speaks_of_no_signature(run: Any) -> None:
-    ran = run(Cluster(a={"/operations/0a/cancel": operation(action="move")}), "cancel", "0a")
-    assert (ran.exit_code, "sign" in ran.stdout) == (failures.TIMEOUT, False)
+CANCELLED = {"err_type": "executor_result", "err_msg": "no key has moved: it was cancelled by admin"}
+# For each case: the operation after the call, the seconds to wait for its end, the exit code, and a part of the output.
+CANCELLATIONS = {
+    "a worker ends it": (operation(action="move", state="failed", error=CANCELLED), 10, 0, "no key has moved"),
+    "keys have moved": (operation(action="move", state="done"), 10, failures.FAILED, "keys have moved"),
+    "a reshare runs": (operation(action="move"), 0, failures.TIMEOUT, "has begun, and goes on"),
+}
+
+
+@pytest.mark.parametrize(("later", "seconds", "code", "text"), CANCELLATIONS.values(), ids=CANCELLATIONS)
+def test_cancel_waits_for_the_end_of_a_move(
+    later: Any, seconds: int, code: int, text: str, run: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cancelling, "POLL", 0)
+    monkeypatch.setattr(cancelling, "ENDS_WITHIN", seconds)
+    ran = run(Cluster(a=vertex(later, **{"/operations/0a/cancel": operation(action="move")})), "cancel", "0a")
+    assert (ran.exit_code, text in ran.stdout) == (code, True)
+
+
+STORED = key_share(state="quarantined")
+# For each case: the states of the new share, more words, and the exit code.
+REFRESHES = {
+    "it can sign after a restart": ([STORED, httpx.ConnectError("down"), key_share()], [], 0),
+    "it is aborted": ([STORED, key_share(state="parked")], [], failures.ENDED),
+    "the time is over": ([STORED], ["--timeout", "0"], failures.TIMEOUT),
+    "the token was revoked": ([STORED, refusal(401, "access_denied")], [], failures.TIMEOUT),
+}
+
+
+@pytest.mark.parametrize(("states", "words", "code"), REFRESHES.values(), ids=REFRESHES)
+def test_refresh_succeeds_only_once_the_new_share_can_sign(states: Any, words: Any, code: int, run: Any) -> None:
+    stored = operation(action="ecdsa.refresh", state="done", result={"key_id": "new"})
+    ran = run(Cluster(a=vertex(stored, **{"/keys/new": list(states)})), "refresh", PUBLIC, *words)
+    assert (ran.exit_code, ran.stdout, "cancel" in ran.stderr) == (code, "" if code else "key_id new\n", False)
+
+
+@pytest.mark.parametrize("command", [MOVE, "watch m"])
+def test_wait_for_a_leaver_ends_with_the_way_around_it(command: str, run: Any) -> None:
+    move = planned_move("checking", "waiting", vertices=outcomes(b="silent", c="unreachable"))
+    cluster = Cluster(a=vertex(operation(move_ids=["m"]), **{"/moves/m": move, "/operations/m": NO_SUCH}))
+    lines = run(cluster, *command.split(), "--timeout", "0").stderr.splitlines()
+    assert "waits for an answer of b; c, which can't be reached" in lines
+    assert "→ if c is gone: vertex-client continue m --absent c" in lines
 
 
 @pytest.mark.parametrize("command", ["refresh example:ecdsa", f"{MOVE} example:ecdsa example:bip340", "watch 0a"])

@@ -323,8 +323,12 @@ def test_documented_answers_can_be_read(name: str) -> None:
     operation = OPENAPI["paths"][next(matching)][method.lower()]
     for status in {"200", "202"} & operation["responses"].keys():
         for content in operation["responses"][status]["content"].values():
-            answer = example(content["schema"])
-            if "operation_id" not in answer:  # skip 202 answers, which have no result to read
+            schema = content["schema"]
+            if (name, status) == ("move_keys", "200"):  # the first alternative is the answer to `ask_move`
+                schema = OPENAPI["components"]["schemas"]["MoveOrMoved"]["oneOf"][1]
+            answer = example(schema)
+            # Most 202 answers have no result to read.
+            if "operation_id" not in answer or name in ("change_quorum", "move_keys"):
                 call.read(answer)
 
 
@@ -403,5 +407,5 @@ def test_admin_routes_are_called_with_the_admin_token() -> None:
     }
     ours = {normal(line): call.as_admin for call, line, _ in TABLE.values()}
     assert "POST /keys/{}/lift-bans" in demanded
-    for_users_too = {"POST /operations/{}/cancel"}
+    for_users_too = {"POST /operations/{}/cancel", "POST /moves/{}/continue"}
     assert {line for line in demanded & ours.keys() if not ours[line]} == for_users_too

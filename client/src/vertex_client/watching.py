@@ -23,6 +23,8 @@ OPEN_STAGES = frozenset({"waiting", "moving", "stored", "committed"})
 # What is missing from the vertices with each outcome.
 MISSING = {
     "silent": "an answer of {}",
+    "unreachable": "{}, which can't be reached",
+    "suspended": "{}, which is suspended here",
     "approval": "the approval of the operators of {}",
     "paused": "the operators of {} to end their pause",
 }

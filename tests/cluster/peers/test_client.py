@@ -2,6 +2,8 @@
 
 import json
 import re
+import subprocess
+import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -18,6 +20,7 @@ from tests.cluster.peers.companies import NAMES, Companies
 from tests.cluster.test_client_peers import README, admin, command, verify
 
 PATIENCE = ("--timeout", "90")
+VERIFY_MOVES = (sys.executable, "-m", "reshare.verify_moves")
 
 
 @pytest.fixture
@@ -130,13 +133,16 @@ def test_other_party_continues_a_move_and_proves_it(cluster: Companies, a: Verte
         until(lambda: len(waiting(b)), 1)
         assert move_id in command(b, "moves").stdout
         assert cluster.admins["b"].ok(f"POST /moves/{move_id}/continue", {})["plan"]["driver"] == "b"
+        assert command(b, "continue", move_id, "--no-watch").stdout == f"this vertex drives the move {move_id}\n"
         with approving(cluster):
-            ran = command(b, "continue", move_id, *PATIENCE)
+            ran = command(b, "watch", move_id, *PATIENCE)
         assert (ran.exit_code, ran.stdout) == (0, "keys: 1 moved\n"), ran.stderr
     *_, last = a.watch(str(asked.operation_id), timeout=90)
     assert (last.operation.result["moved"], holders(a, key.public_key)) == ([key.public_key], ["a", "b", "d"])
     assert command(a, "proof", str(tmp_path / "proof"), "--at", "vertex").exit_code == 0
     assert [json.loads(line)["move_id"] for line in (tmp_path / "proof").read_text().splitlines()] == [move_id] * 2
+    checked = subprocess.run([*VERIFY_MOVES, tmp_path / "proof"], capture_output=True, text=True, check=False)
+    assert (checked.returncode, checked.stderr) == (0, ""), checked.stdout
 
 
 @pytest.mark.parametrize("scheme", SCHEMES)
@@ -145,4 +151,6 @@ def test_reshare_of_each_scheme_is_accepted_and_can_be_cancelled(cluster: Compan
     body = {"key_id": party.key_id, "parties": ["a", "b", "c"], "new_threshold": 2}
     answer = party.user.call(f"POST /{scheme}/reshare", body)
     assert answer.status == 202, answer.body
-    assert party.user.ok(f"POST /operations/{answer.body['operation_id']}/cancel", {})["state"] == "failed"
+    operation = f"/operations/{answer.body['operation_id']}"
+    party.user.ok(f"POST {operation}/cancel", {})
+    until(lambda: party.user.ok(f"GET {operation}")["state"], "failed")

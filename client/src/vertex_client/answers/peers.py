@@ -64,17 +64,19 @@ class PeerChange:
 class StandingApproval:
     """The operators' approval of up to `keys_a_day` new keys of one kind, which `peer` may ask for.
 
-    `user_id` and `policy_id` are the owner and the policy that each key gets at this vertex."""
+    `user_id` and `policy_id` are the owner and the policy that each key gets at this vertex. `keys_today` counts the
+    last 24 hours. `in_force` is False while the policy differs from the approved one, or a party is no active peer."""
 
     standing_approval_id: str
     peer: str
     scheme: str
     parties: tuple[str, ...]
     threshold: int
-    user_id: str | None
+    user_id: str
     policy_id: str | None
     keys_a_day: int
     keys_today: int
+    in_force: bool
     created_at: datetime
 
 

@@ -1,5 +1,6 @@
 """The command `cancel`, for a call through one vertex that still waits."""
 
+import time
 from dataclasses import replace
 from typing import Annotated
 
@@ -14,6 +15,9 @@ from vertex_client.cli.show import as_json
 from vertex_client.config import example_of
 from vertex_client.errors import VertexError
 from vertex_client.vertex import Vertex
+
+POLL = 0.2  # seconds between two requests for the operation's state
+ENDS_WITHIN = 10.0  # seconds to wait until a worker has ended a cancelled request for a key or a move
 
 
 def cancel(
@@ -44,12 +48,21 @@ def cancel(
 def _send(session: Session, vertex: Vertex, call: Call[Operation]) -> Operation:
     """Send the call. In a test cluster, the operation may belong to the owner of the example keys."""
     try:
-        return vertex.send(call)
+        return _cancel(vertex, call)
     except VertexError as error:
         if error.err_type != "not_found" or session.cluster is None or not (example := example_of(session.cluster)):
             raise
     with example[0] as owner:
-        return owner.send(call)
+        return _cancel(owner, call)
+
+
+def _cancel(vertex: Vertex, call: Call[Operation]) -> Operation:
+    """Cancel an operation, and return it. Only a signature ends at once, so wait a little for the end of the others."""
+    operation, deadline = vertex.send(call), time.monotonic() + ENDS_WITHIN
+    while operation.finished_at is None and not operation.action.endswith("sign") and time.monotonic() < deadline:
+        time.sleep(POLL)
+        operation = vertex.send(replace(Vertex.operation(operation.operation_id), as_admin=call.as_admin))
+    return operation
 
 
 def _outcome(operation: Operation) -> tuple[str, int]:
@@ -61,6 +74,8 @@ def _outcome(operation: Operation) -> tuple[str, int]:
         return "a part of the call has begun, and goes on: `vertex-client watch` shows its end", TIMEOUT
     if operation.finished_at is None:
         return "the call is being signed, which may succeed within seconds: repeat the command to see its end", TIMEOUT
+    if operation.action == "move":
+        return "the move has ended, and some or all of its keys have moved: `vertex-client watch` shows which", FAILED
     if not operation.action.endswith("batch-sign"):
         return "the call has succeeded already, so nothing was cancelled", FAILED
     if operation.result is None:

@@ -137,7 +137,7 @@ def reject(
 
 @standing.command("list", cls=NameLists)
 def list_standing(context: typer.Context, at: AtOne = None) -> None:
-    """List the standing approvals, with the number of keys that each has allowed today."""
+    """List the standing approvals, with the number of keys that each has lately allowed."""
     session: Session = context.obj
     with _vertex(session, at) as vertex:
         found = vertex.standing_approvals().results
@@ -177,7 +177,10 @@ def _ask(vertex: Vertex, typed: str, question: str) -> Decision:
 def _print_answer(session: Session, decision: Decision) -> None:
     if session.json:
         session.line(as_json(vars(decision)))
-    elif decision.state == "proposed":
+        return
+    if decision.state != "rejected" and "terms" in decision.statement:  # the vertex has filled in the defaults
+        session.line(printable(f"terms: {json.dumps(decision.statement['terms'], ensure_ascii=False)}"))
+    if decision.state == "proposed":
         session.line(printable(f"another operator must approve decision {decision.decision_id} in the console"))
     else:
         state = "approved" if decision.state in ("taken", "used") else decision.state
@@ -208,6 +211,9 @@ def _decisions_table(decisions: Iterable[Decision]) -> Table:
 def _standing_table(approvals: Iterable[StandingApproval]) -> Table:
     def row(each: StandingApproval) -> tuple[str, ...]:
         quorum = f"{each.threshold} of {', '.join(each.parties)}"
-        return each.standing_approval_id, each.peer, each.scheme, quorum, f"{each.keys_today} of {each.keys_a_day}"
+        used = f"{each.keys_today} of {each.keys_a_day}"
+        return each.standing_approval_id, each.peer, each.scheme, quorum, used, "yes" if each.in_force else "no"
 
-    return text_table(("standing approval", "peer", "scheme", "quorum", "keys today"), map(row, approvals))
+    return text_table(
+        ("standing approval", "peer", "scheme", "quorum", "keys in 24 h", "in force"), map(row, approvals)
+    )

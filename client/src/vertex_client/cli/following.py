@@ -1,11 +1,13 @@
 """The output about a request through one vertex: whose step is missing, the result, and the exit code."""
 
+import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NoReturn
 
 import typer
 
+from vertex_client import waiting
 from vertex_client.answers import Move, PeerOutcome
 from vertex_client.arguments import printable
 from vertex_client.calls import without_none
@@ -22,6 +24,8 @@ PLAN_PEER_STEPS = {
     "rejected": "ask its operators for the reason",
     "silent": "ask its operators whether it runs. If it leaves the quorum, --absent goes on without it",
 } | {outcome: PEER_STEPS[outcome] for outcome in ("unreachable", "clock", "suspended")}
+UNHEARD = frozenset({"silent", "unreachable", "suspended"})
+ERASING = "waits for the deletion of the old shares; `vertex-client status` shows whose"
 
 
 @dataclass
@@ -41,20 +45,45 @@ class Follower:
 
     def operation(self, operation_id: str) -> None:
         """Print an operation's progress until its end, then its result. Exit unless all has succeeded."""
-        last, advice = None, self.ways_on(operation_id)
+        last, advice, started = None, self.ways_on(operation_id), time.monotonic()
         try:
             for last in self.chosen.vertex.watch(operation_id, timeout=self.timeout):
                 if last.operation.finished_at is None:
                     if not self._shown and not self.session.json:
                         self._say(f"operation {operation_id} goes on, also if you end this command", *advice)
                     self._show(_operation_data(last))
+            if last is not None and last.operation.action.endswith(".refresh") and last.operation.result:
+                advice = advice[:1]  # it can't be cancelled any more
+                self._wait_for_new_share(last.operation.result["key_id"], started)
         except VertexError as error:
             steps = ["check the id and the vertex"] if last is None else _steps(error)
             self._fail(error, steps, FAILED if last is None else _code(error.peers, last.moves), operation_id)
         except (StillPending, KeyboardInterrupt) as stopped:
-            self._leave(stopped, advice, operation_id)
+            self._leave(stopped, [*self._without_leavers(last.moves if last else ()), *advice], operation_id)
         if last is not None:
             self.print_result(last.operation.result, _operation_data(last))
+
+    def _wait_for_new_share(self, key_id: str, started: float) -> None:
+        """Wait until a refreshed share can sign. Its operation ends earlier, when the new shares are stored."""
+        pause, state = waiting.FIRST_POLL, "quarantined"
+        while True:
+            try:
+                state = self.chosen.vertex.key(key_id).state
+            except VertexError as error:
+                if not waiting.is_passing(error):
+                    raise StillPending(f"the new shares are stored, but their state can't be read ({error})") from error
+            if state in ("parked", "discarded"):
+                aborted = VertexError("failed", "the refresh was aborted, and the old shares stay in use")
+                self._fail(aborted, [], ENDED, None)
+            if state != "quarantined":
+                return
+            if self.timeout is not None and time.monotonic() - started >= self.timeout:
+                raise StillPending(f"the refresh {ERASING}")
+            if not self.session.json and self._shown != ERASING:
+                self._shown = ERASING
+                self._say(ERASING)
+            time.sleep(pause)
+            pause = min(waiting.LONGEST_POLL, pause * 2)
 
     def print_result(self, result: Any, data: Mapping[str, Any] | None = None) -> None:
         """Print an operation's result. `data` is its last progress. Exit if the result names keys that have failed."""
@@ -75,7 +104,8 @@ class Follower:
                 self._show(_move_data(last))
         except (StillPending, KeyboardInterrupt) as stopped:
             operation_id = last.plan.operation_id if last is not None and last.plan is not None else None
-            self._leave(stopped, [watch, *(self.ways_on(operation_id)[1:] if operation_id else [])], operation_id)
+            cancel = self.ways_on(operation_id)[1:] if operation_id else []
+            self._leave(stopped, [*self._without_leavers([last] if last else ()), watch, *cancel], operation_id)
         if last is None:
             return
         plan, failures = last.plan, _failures([last])
@@ -84,13 +114,21 @@ class Follower:
                 self.session.line(printable(line))
         if plan is not None and plan.state == "failed":
             error = VertexError("failed", plan.reason or "the move has failed", peers=plan.vertices)
-            self._fail(error, [], _code(plan.vertices, [last]), plan.operation_id)
+            self._fail(error, [], _code((), [last]), plan.operation_id)
         if last.state == "rejected" or failures:
             raise typer.Exit(REJECTED if last.state == "rejected" else FAILED)
 
     def ways_on(self, operation_id: str) -> list[str]:
         """Return the advice with the commands that watch and cancel an operation."""
         return [f"to {verb} it: {self._command(verb, operation_id)}" for verb in ("watch", "cancel")]
+
+    def _without_leavers(self, moves: Iterable[Move]) -> Iterator[str]:
+        """Yield the advice for each move that waits for an answer of leaving vertices."""
+        for move in moves:
+            if move.plan is not None and not is_over(move):
+                lagging = (each.name for each in move.plan.vertices if each.outcome in UNHEARD)
+                if names := ",".join(name for name in lagging if name in move.plan.leaving):
+                    yield f"if {names} is gone: {self._command('continue', move.move_id, '--absent', names)}"
 
     def _command(self, *words: str) -> str:
         return self.session.command(*words, *(["--admin"] if self.admin else []), at=self.chosen.at)
@@ -122,13 +160,14 @@ class Follower:
 
 def _steps(error: VertexError) -> list[str]:
     """Return what to do after an operation has failed. The same Idempotency-Key would get the same failure."""
-    condition = "if you still want it" if error.err_msg.startswith("cancelled by") else "once the cause is removed"
+    condition = "if you still want it" if "cancelled by" in error.err_msg else "once the cause is removed"
     return [f"the request has ended: {condition}, ask again, without its --idempotency-key"]
 
 
 def _code(vertices: Iterable[PeerOutcome], moves: Sequence[Move]) -> int:
     """Return the exit code for a request that has failed."""
-    if any(each.outcome == "rejected" for each in vertices):
+    planned = [each for move in moves if move.plan is not None for each in move.plan.vertices]  # with this vertex
+    if any(each.outcome == "rejected" for each in [*vertices, *planned]):
         return REJECTED
     return ENDED if any(key.rid for move in moves for key in move.keys) else FAILED
 

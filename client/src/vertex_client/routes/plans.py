@@ -47,7 +47,9 @@ class PlanRoutes:
 
     @Route
     def refresh_key(self, scheme: Scheme, key_id: str, *, idempotency_key: str | None = None) -> Call[KeyId]:
-        """Make new shares for the same quorum. Returns this vertex's new share. `key_id` can be the public key."""
+        """Make new shares for the same quorum. `key_id` can be the public key.
+
+        Returns this vertex's new share, which can't sign until the old shares are erased."""
         return _ask(path(scheme, "refresh"), KeyId, idempotency_key, key_id=key_id)
 
     @Route

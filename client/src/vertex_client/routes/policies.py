@@ -212,7 +212,7 @@ class PolicyRoutes:
     ) -> Call[Decision]:
         """Approve a decision (admin). If the vertex requires two people, another operator must approve it too.
 
-        `terms` are for a decision by which this vertex gets a share.
+        `terms` are for a decision by which this vertex gets a share. Other terms make a new decision, with a new id.
         With `approval_id` instead of `decision_id`, approve a call from `approvals`. The answer is then a plain dict.
         """
         body = without_none(reason=reason, statement_hash=statement_hash) | _terms(terms)
