@@ -89,6 +89,9 @@ class DecisionKind(ABC):
     def carry_out(self, decision: Decision) -> None:
         """Make the approved change. By default do nothing, because some changes are made by a later API call."""
 
+    def lock(self, subject: str) -> None:
+        """Lock the rows that others lock before the decision, ahead of a rejection. By default there are none."""
+
     def may_reject(self, subject: str) -> bool:
         """Return whether operators can reject the change although no proposal is open."""
         return False
@@ -193,6 +196,7 @@ def reject(*, kind: str, subject: str, answer: OperatorAnswer) -> Decision | Non
     Raise `already_voted` if there is nothing to reject.
     """
     check_permission(answer.actor, PROPOSE)
+    DECISION_KINDS[kind].lock(subject)
     decision = _open().select_for_update().filter(kind=kind, subject=subject).first()
     if decision is None and not DECISION_KINDS[kind].may_reject(subject):
         raise ApiError("already_voted", "there is nothing left to reject: this was decided already")

@@ -45,6 +45,7 @@ class Migration(migrations.Migration):
                 ('turn', models.PositiveIntegerField(default=0)),
                 ('relay', models.CharField(max_length=300, null=True)),
                 ('absent', models.JSONField(default=list)),
+                ('unseated', models.JSONField(default=dict)),
                 ('positions', models.JSONField(default=dict)),
                 ('rules', models.JSONField(default=dict)),
                 ('terms', models.JSONField(default=dict)),

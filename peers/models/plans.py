@@ -34,6 +34,8 @@ class Plan(models.Model):
     turn = models.PositiveIntegerField(default=0)
     relay = models.CharField(max_length=300, null=True)  # the driver's relay, or null for the default one
     absent = models.JSONField(default=list)
+    # The vertices that had signed no party when operators were asked, and the true holders' names.
+    unseated = models.JSONField(default=dict)
     positions = models.JSONField(default=dict)  # a `peers.plans.state.Heard` for each other vertex
     rules = models.JSONField(default=dict)  # the signed `Rules` that each vertex passes on
     # The owner, policy and callers that operators choose if this vertex gets a share (`peers.plans.terms.Terms`).

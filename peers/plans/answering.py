@@ -23,6 +23,8 @@ from reshare.models import Move
 from vertex.liveness import reconciled
 
 MAX_OPEN = 100  # plans of one peer that are open, or have just ended without an approval
+MAX_IN_VAIN = 10_000  # keys in the plans of one peer that have ended without an approval within a day
+MAX_TEXT = 400_000  # characters of a plan
 _ENDED_COUNT = timedelta(minutes=10)
 
 
@@ -77,8 +79,7 @@ def _store(received: Received, sender: str, letter: Ask) -> bool:
     """Store a peer's plan. Return False if the peer must ask again later, because it has too many open ones."""
     members = Members.read()
     content = _verified(received, sender, letter, members)
-    if members.own in content.old:
-        _check_sender_holds(content, sender, letter, members)
+    unproven = _unproven_keys(content, sender, letter, members) if members.own in content.old else set()
     asked_by = members.peers[content.initiator].actor
     try:
         with transaction.atomic(), audit.recorded_last():
@@ -87,10 +88,12 @@ def _store(received: Received, sender: str, letter: Ask) -> bool:
                 return True
             if _counted(asked_by, received) >= MAX_OPEN:
                 return False
+            if _keys_in_vain(asked_by, received) > MAX_IN_VAIN:
+                raise Refused("busy")
             if Move.objects.filter(id=content.id).exists():
                 raise Refused("invalid")
             fields = {"signature": letter.signature, "asked_by": asked_by, "driver": sender, "relay": received.relay}
-            plan_store(content, letter.text, members, absent=sorted(set(letter.absent)), **fields)
+            plan_store(content, letter.text, members, unproven=unproven, absent=sorted(set(letter.absent)), **fields)
     except IntegrityError as error:  # another initiator has just used this id
         raise Refused("invalid") from error
     return True
@@ -102,8 +105,15 @@ def _counted(asked_by: str, received: Received) -> int:
     return recent.filter(Q(ended_at=None) | in_vain).count()
 
 
+def _keys_in_vain(asked_by: str, received: Received) -> int:
+    today = Plan.objects.filter(asked_by=asked_by, created_at__gt=received.now - timedelta(days=1))
+    return today.filter(approved_at=None, move__approved_at=None, ended_at__isnull=False, keys__isnull=False).count()
+
+
 def _verified(received: Received, sender: str, letter: Ask, members: Members) -> Content:
     """Return a plan that its initiator has signed, and whose vertices are all this one or active peers."""
+    if len(letter.text) > MAX_TEXT:
+        raise Refused("invalid")
     try:
         content = parse(letter.text)
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
@@ -124,17 +134,19 @@ def _verified(received: Received, sender: str, letter: Ask, members: Members) ->
     return content
 
 
-def _check_sender_holds(content: Content, sender: str, letter: Ask, members: Members) -> None:
-    """Raise Refused unless the sender proves a party of each key that it has not left out.
+def _unproven_keys(content: Content, sender: str, letter: Ask, members: Members) -> set[int]:
+    """Return the keys of which the sender proves no party. Raise Refused unless it has left them out, and not all.
 
-    Otherwise a peer could learn from the answer whether this vertex holds a key.
+    The answer must not reveal whether this vertex holds such a key, or the key's rules.
     """
     seats, pem, digest = letter.seats.get(sender, {}), members.pem(sender), digest_of(letter.text)
+    unproven = set(range(len(content.keys)))
     for index, key in enumerate(content.keys):
-        seat = seats.get(index)
-        holds = seat is not None and seat.party in key.parties and signatures.is_seat_of(pem, digest, index, seat)
-        if not holds and index not in letter.left_out:
-            raise Refused("invalid")
+        if (seat := seats.get(index)) and seat.party in key.parties and signatures.is_seat_of(pem, digest, index, seat):
+            unproven.remove(index)
+    if not unproven <= letter.left_out.keys() or len(unproven) == len(content.keys):
+        raise Refused("invalid")
+    return unproven
 
 
 def _follow(state: PlanState, received: Received, sender: str, turn: int, absent: Collection[str]) -> bool:
@@ -147,6 +159,8 @@ def _follow(state: PlanState, received: Received, sender: str, turn: int, absent
     absent = sorted({*plan.absent, *absent})
     if {state.own, sender} & set(absent) or not works_without(state.content, absent):
         raise Refused("invalid")
+    if absent != plan.absent and not state.content.may_dismiss(sender):
+        return False
     if (plan.driver, plan.absent) != (sender, absent):
         state.changed()
     plan.driver, plan.turn, plan.absent, plan.relay, plan.heard_at = sender, turn, absent, received.relay, state.now
@@ -164,7 +178,7 @@ def _on_question(received: Received, sender: str, letter: Ask, state: PlanState)
         if vertex in state.heard:
             state.heard[vertex].stage, state.heard[vertex].decision = stage, None
     for key in state.in_stage("idle"):
-        if key.index in letter.left_out and _may_end(state, sender):
+        if key.index in letter.left_out:
             state.leave_out(key, worded(letter.left_out[key.index], state.members))
     if letter.open and state.plan.opened_at is None and state.plan.stop is None:
         _open(state, letter)
@@ -190,14 +204,16 @@ def _on_position(sender: str, letter: Position, state: PlanState) -> None:
         return
     if plan.ended_at is not None:
         if letter.cause is None and len({*letter.done, *letter.left_out}) < len(state.keys):
-            state.letters.append((sender, ending.end_letter(state)))
+            state.letters.append((sender, ending.end_letter(state, sender)))
         return
     if sender in plan.absent:
         return
-    if letter.turn > plan.turn and letter.driver in state.others and state.content.may_drive(letter.driver or ""):
+    taken_over = letter.turn > plan.turn and (sender == letter.driver or sender in state.content.new)
+    if taken_over and letter.driver in state.others and state.content.may_drive(letter.driver or ""):
         plan.driver, plan.turn, plan.heard_at = letter.driver or "", letter.turn, state.now
     else:
-        plan.turn = max(plan.turn, letter.turn)  # this vertex's database may have been restored
+        if letter.driver == state.own:
+            plan.turn = max(plan.turn, letter.turn)  # this vertex's database may have been restored
         driving.record(state, sender, letter)
 
 
@@ -206,25 +222,23 @@ def _on_start(received: Received, sender: str, letter: Start, state: PlanState) 
         state.answers = sender, False
         return
     is_ready = state.plan.ended_at is None and own_part.stage_of(state) == "ready"
-    for attempt in {each.index: each for each in letter.attempts}.values():
+    refusals = []
+    for attempt in {each.index: each for each in letter.attempts if each.index < len(state.keys)}.values():
         try:
-            if not is_ready or attempt.index >= len(state.keys):
+            if not is_ready:
                 raise Refused("not_approved")
             attempts.accept(state, attempt)
         except Refused as refused:
-            attempts.decline(state, attempt)
-            state.afterwards.append(partial(_record_refusal, received, letter, refused))
-            state.answers = sender, True
-
-
-def _may_end(state: PlanState, sender: str) -> bool:
-    """Return whether a vertex may end a plan or leave keys out. A leaver may not, unless it has asked for the plan."""
-    content = state.content
-    return sender not in state.plan.absent and (sender == content.initiator or sender in content.new)
+            refusals.append((attempt, refused))
+    for attempt, _ in refusals[: driving.AT_ONCE]:
+        attempts.decline(state, attempt)
+    if refusals:
+        state.afterwards.append(partial(_record_refusal, received, letter, refusals[0][1]))
+        state.answers = sender, True
 
 
 def _on_end(sender: str, letter: End, state: PlanState) -> None:
-    if state.content.may_drive(sender) and _may_end(state, sender) and letter.turn >= state.plan.turn:
+    if state.content.may_drive(sender) and sender not in state.plan.absent and letter.turn >= state.plan.turn:
         if (heard := state.heard.get(letter.cause.vertex)) is not None and letter.cause.code == "rejected":
             heard.stage = "rejected"
         if state.in_stage("idle", "starting", "joining"):

@@ -30,6 +30,7 @@ _CODES = {
     "late": (_FAILED, "it was not finished in time"),
     "cancelled": (_FAILED, "it was cancelled at {vertex}"),
     "revoked": ("access_denied", "the API key that asked at {vertex} was revoked, or has expired"),
+    "went_on": (_FAILED, "{vertex} has moved keys without this vertex: ask it for the outcome, and copy its receipts"),
     "ended": (_FAILED, "{vertex} has ended it"),
 }
 

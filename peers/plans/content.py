@@ -72,6 +72,10 @@ class Content(Struct, frozen=True):
         """Return whether this vertex may ask the others."""
         return vertex == self.initiator or (self.kind == "move" and vertex in self.old)
 
+    def may_dismiss(self, vertex: str) -> bool:
+        """Return whether this vertex may declare leaving ones absent. Otherwise one leaver could silence the others."""
+        return vertex == self.initiator or vertex in self.new
+
     def passes_rules(self, vertex: str) -> bool:
         """Return whether this vertex passes its rules on to the joining ones."""
         return bool(self.joining) and (vertex == self.initiator or vertex in self.old)

@@ -5,6 +5,7 @@ from typing import Any
 from uuid import UUID
 
 import msgspec
+from django.conf import settings
 from django.db import transaction
 
 from audit import services as audit
@@ -18,7 +19,7 @@ from peers.models import Plan
 from peers.plans import facts
 from peers.plans.standing import standing_create
 from peers.plans.state import PlanState, changing, read
-from peers.plans.terms import Offer, Terms
+from peers.plans.terms import Offer, Terms, waiver_condition
 from peers.plans.waking import wake
 from reshare.models import Move
 from reshare.orders.move_decision import MoveKeys
@@ -89,6 +90,9 @@ class NewKey(DecisionKind):
             state.plan.approved_at = state.plan.due_at = state.now
             wake(state.plan.id)
 
+    def lock(self, subject: str) -> None:
+        _locked(subject)
+
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
         wake(UUID(subject))  # the step finds the rejected decision
 
@@ -103,17 +107,21 @@ class PlannedMove(MoveKeys):
             return question
         _check_open(state, begun=move.state == Move.State.PAUSED)
         shown = list(move.keys.filter(refused="").order_by("id").values_list("facts", flat=True))
-        callers = {
+        callers: dict[str, Any] = {
             change: sorted({name for key in shown for name in key.get("callers", {}).get(change, ())})
             for change in ("leaving", "joining")
         }
+        callers["sign_anything"] = any(key.get("callers", {}).get("sign_anything") for key in shown)
         keys = [{"name": key["name"], "public_key": key["public_key"]} for key in shown]
         statement = question.statement | {"plan": _about(state) | {"keys": keys, "callers": callers}}
         if state.joins and move.state == Move.State.WAITING:
             return _question(statement, Offer(state))
         owners = ApiUser.objects.filter(shares__moves__move=move).values_list("owner__username", flat=True).distinct()
         involved = frozenset[str]().union(*map(audit.owner_actors, owners))
-        return Question(statement, question.user_id, involved, question.condition)
+        waiver = waiver_condition(callers["joining"]) if callers["sign_anything"] and settings.VERTEX_TWO_PERSON else ""
+        return Question(
+            statement, question.user_id, involved, ", and ".join(filter(None, (question.condition, waiver)))
+        )
 
     def carry_out(self, decision: Decision) -> None:
         super().carry_out(decision)
@@ -127,6 +135,9 @@ class PlannedMove(MoveKeys):
                 move.user = state.plan.owner
                 return
         super().prepare(move, decision)
+
+    def lock(self, subject: str) -> None:
+        _locked(subject)
 
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
         super().reject(subject, answer)

@@ -21,8 +21,10 @@ from vertex.errors import ApiError
 _WHAT = {"key": "the key was not made", "move": "no key has moved", "refresh": "the shares were not refreshed"}
 
 
-def end_letter(state: PlanState) -> End:
-    """Return the letter by which the driver ends a plan at the other vertices."""
+def end_letter(state: PlanState, recipient: str) -> End:
+    """Return the letter by which the driver ends a plan at another vertex."""
+    if recipient in state.plan.absent and state.in_stage("done"):
+        return End(state.plan.id, state.plan.turn, Cause(state.own, "went_on"))
     refusal = progress.refusal_of(state)
     return End(state.plan.id, state.plan.turn, refusal.cause if refusal is not None else Cause(state.own, "ended"))
 
@@ -74,6 +76,8 @@ def _answer(operation_id: UUID, state: PlanState) -> None:
 def _error(state: PlanState) -> ApiError:
     refusal = progress.refusal_of(state) or state.own_refusal("ended")
     text, cause = f"{_WHAT[state.plan.kind]}: {refusal.text}", refusal.cause
+    if cause.code == "went_on":
+        text = refusal.text
     if cause.code == "late":
         text += f" ({progress.missing_of(state)})"
     if cause.vertex in state.content.leaving and cause.vertex != state.own:

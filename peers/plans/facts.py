@@ -37,13 +37,17 @@ def title_of(key: Key) -> str:
 def quorums_of(state: PlanState) -> dict[str, Any]:
     """Return who asks, stays, leaves and joins, the thresholds, and the deadline."""
     plan, names = state.content, state.members.names
-    strangers = [STRANGER] * plan.unnamed
+    unseated = state.plan.unseated or {"vertices": [], "names": [STRANGER] * plan.unnamed}
+    leaving, absent = (
+        [*names(each for each in vertices if each not in unseated["vertices"]), *unseated["names"]]
+        for vertices in (plan.leaving, state.plan.absent)
+    )
     return {
         "initiator": state.members.name(plan.initiator),
         "staying": names(each for each in plan.old if each in plan.new),
-        "leaving": names(plan.leaving) + strangers,
+        "leaving": leaving,
         "joining": names(plan.joining),
-        "absent": names(state.plan.absent) + strangers,
+        "absent": absent,
         "old_threshold": plan.old_threshold,
         "new_threshold": plan.new_threshold,
         "until": f"{state.plan.deadline.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",

@@ -5,18 +5,22 @@ from datetime import timedelta
 from uuid import UUID
 
 from django.conf import settings
-from django.db.models.functions import Now
+from django.db import transaction
+from django.db.models import CharField, Exists, OuterRef
+from django.db.models.functions import Cast, Now
 
 from audit import services as audit
+from audit.models import Decision
 from peers.letters.plan_kinds import MAX_TURN
 from peers.models import Plan
 from peers.plans.content import LIFE, old_needed, works_without
 from peers.plans.quorums import check_may_be_absent
 from peers.plans.state import Heard, changing
 from peers.plans.waking import wake
+from reshare.models import Move
 from vertex.errors import ApiError
 
-_BATCH = 200
+_BATCH, _MOVES = 200, 10
 
 
 def plan_continue(*, plan_id: UUID, absent: Collection[str] = (), actor: str) -> None:
@@ -35,6 +39,8 @@ def plan_continue(*, plan_id: UUID, absent: Collection[str] = (), actor: str) ->
                 "bad_request_params", "this vertex joins: only a party of the old quorum can continue a move"
             )
         away = {members.named(name, "absent") for name in absent}
+        if away - set(plan.absent) and not content.may_dismiss(state.own):
+            raise ApiError("bad_request_params", "absent: this vertex leaves too. Continue at a vertex that stays")
         for vertex in away:
             check_may_be_absent(members, vertex, content.old, content.new)
         if not works_without(content, away | set(plan.absent)):
@@ -59,11 +65,20 @@ def plan_cancel(*, plan_id: UUID, actor: str, reason: str = "") -> None:
         wake(plan_id)
 
 
+@transaction.atomic
 def delete_old_plans() -> int:
-    """Delete ended plans of new keys and refreshes, once nobody can send them again. Return their number."""
+    """Delete ended plans once nobody can send them again. Return their number.
+
+    A move stays if one of this vertex's operators has answered it.
+    """
     kept = max(timedelta(seconds=settings.VERTEX_OPERATION_LIFE), 2 * LIFE)
-    old = Plan.objects.filter(kind__in=("key", "refresh"), created_at__lt=Now() - kept, ended_at__isnull=False)
-    ids = list(old.values_list("id", flat=True)[:_BATCH])
+    old = Plan.objects.filter(created_at__lt=Now() - kept, ended_at__isnull=False)
+    decisions = Decision.objects.filter(kind="move", subject=Cast(OuterRef("id"), CharField()))
+    unanswered = old.filter(kind="move", move__approved_at=None).exclude(Exists(decisions.exclude(decided_by=None)))
+    ids = list(old.filter(kind__in=("key", "refresh")).values_list("id", flat=True)[:_BATCH])
+    if moves := list(unanswered.values_list("id", flat=True)[:_MOVES]):
+        Decision.objects.filter(kind="move", subject__in=list(map(str, moves))).delete()
+        Move.objects.filter(id__in=moves).delete()
     if ids:
         Plan.objects.filter(id__in=ids).delete()
-    return len(ids)
+    return len(ids) + len(moves)

@@ -14,6 +14,7 @@ from peers.letters.plan_kinds import Position, Stage
 from peers.models import Plan
 from peers.plans import attempts, facts, seating, signatures
 from peers.plans.decisions import kind_of
+from peers.plans.members import STRANGER
 from peers.plans.standing import use_standing
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
 from peers.plans.succession import hand_over
@@ -90,19 +91,23 @@ def open_plan(state: PlanState) -> None:
     """Fix the facts on which operators decide, now that the old quorum has signed its seats and rules."""
     plan, old = state.content, [each for each in state.content.old if each in state.present]
     holders = holders_of({facts.keygen_id(party) for key in plan.keys for party in key.parties})
-    keeping = set(state.members.names(plan.new))
+    keeping, unverified, names = set(state.members.names(plan.new)), set[str](), set[str]()
     for key in state.in_stage("idle"):
         seats = state.seats[key.index]
         unseated = set(plan.keys[key.index].parties) - {seat.party for seat in seats.values()}
         # A vertex of the new quorum must not pass for an absent one, whose share is never deleted.
-        hidden = any(holders.get(facts.keygen_id(party)) in keeping for party in unseated)
-        if hidden or not all(vertex in seats for vertex in old):
+        holding = {holders.get(facts.keygen_id(party)) or STRANGER for party in unseated}
+        if holding & keeping or not all(vertex in seats for vertex in old):
             state.leave_out(key, state.own_refusal("invalid"))
+        else:
+            unverified, names = unverified | (set(plan.old) - seats.keys()), names | holding
+    if not state.joins:  # the initiator's word on who holds these parties proves nothing
+        state.plan.unseated = {"vertices": sorted(unverified), "names": sorted(names)}
     if state.plan.move is not None:
         _leave_out_replaced(state)
         facts.store_key_facts(state)
     state.plan.opened_at = state.now
-    state.plan.save(update_fields=["opened_at", *(["rules"] if "rules" in vars(state) else [])])
+    state.plan.save(update_fields=["opened_at", "unseated", *(["rules"] if "rules" in vars(state) else [])])
     state.changed()
 
 

@@ -83,7 +83,7 @@ def refresh_request(caller: Caller, *, share: KeyShare) -> Plan:
     """Ask all vertices of a key for new shares."""
     members = Members.read()
     with transaction.atomic(), audit.recorded_last():
-        _raise_first(_obstacles([share], paused=True))
+        _raise_first(_obstacles([share], every_move=True))
         holders = quorums.Holders(members, [share])
         change = holders.change(share, holders.of(share)[0], share.threshold or 0, (), keeps_all=True)
         return _store(caller, "refresh", members, [(change, [key_in_plan(share)])])[0].plan
@@ -121,7 +121,7 @@ def replacement_request(
         return [each.plan for each in _store(caller, "move", members, parts, left_out=left_out)], left_out
 
 
-def _obstacles(shares: Sequence[KeyShare], *, paused: bool = False) -> dict[UUID, ApiError]:
+def _obstacles(shares: Sequence[KeyShare], *, every_move: bool = False) -> dict[UUID, ApiError]:
     """Lock these shares. Return the reason for each that is in a reshare or in a move, or can't be dealt."""
     ids = [share.id for share in shares]
     locked = list(
@@ -129,7 +129,7 @@ def _obstacles(shares: Sequence[KeyShare], *, paused: bool = False) -> dict[UUID
     )
     moves = {
         share: ApiError("reshare_conflict", f"the move {move} of this key is open: wait for it, or reject or pause it")
-        for share, move in open_moves_of(locked, paused=paused).items()
+        for share, move in open_moves_of(locked, every=every_move).items()
     }
     return moves | conflicts_of(locked)
 

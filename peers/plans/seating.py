@@ -11,6 +11,7 @@ import msgspec
 from django.conf import settings
 
 from keys.models import ApiUser, KeyShare
+from keys.policies.changes import lock_policy
 from keys.policies.content import policies_with_rules
 from keys.services.create import key_store
 from mpc.wire import MAX_RULES_BYTES
@@ -108,7 +109,7 @@ def make_parties(state: PlanState) -> None:
     for number, key in enumerate(lacking):
         row, about = key.row, state.content.keys[key.index]
         if row.policy_id not in hashes:
-            hashes[row.policy_id] = policy_hash(row.policy)
+            hashes[row.policy_id] = policy_hash(lock_policy(row.policy_id) if row.policy_id else None)
         if owner is None or hashes[row.policy_id] != row.policy_hash:
             state.leave_out(key, state.own_refusal("changed", "its owner or policy has changed since the approval"))
         elif unused + number >= settings.VERTEX_MAX_UNUSED_KEYS:

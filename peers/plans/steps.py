@@ -39,7 +39,7 @@ def step(plan_id: UUID, news: Callable[[PlanState], None] = lambda state: None) 
         if plan.ended_at is None:
             _continue(state)
             if state.drives and (plan.ended_at is not None or (plan.stop is not None and not was_stopped)):
-                state.letters += [(each, ending.end_letter(state)) for each in state.heard]
+                state.letters += [(each, ending.end_letter(state, each)) for each in state.heard]
         if not state.drives or state.answers is not None:
             _report(state)
         pause = _schedule(state)
@@ -82,6 +82,8 @@ def _report(state: PlanState) -> None:
     elif reported != plan.reported or silent:
         state.letters.append((plan.driver, own_part.position(state, with_seats=state.joins)))
     plan.reported = reported
+    if silent:
+        plan.heard_at = state.now  # or the answer would cause the next report
 
 
 def _schedule(state: PlanState) -> float | None:

@@ -1,6 +1,6 @@
 """The storing of a new plan, with its keys and its move. The initiator and its peers check their shares alike."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
@@ -44,20 +44,30 @@ def conflicts_of(shares: Sequence[KeyShare]) -> dict[UUID, ApiError]:
     return found
 
 
-def open_moves_of(shares: Sequence[KeyShare], *, paused: bool = True) -> dict[UUID, UUID]:
-    """Return a move for each of these shares whose move waits for operators, or is approved and has not happened."""
-    now, states = clock.now(), [Move.State.APPROVED, *([Move.State.PAUSED] if paused else [])]
+def open_moves_of(shares: Sequence[KeyShare], *, every: bool = True) -> dict[UUID, UUID]:
+    """Return a move for each of these shares whose move waits for operators, or is approved and has not happened.
+
+    Without `every`, paused moves don't count. Nor do the waiting ones of peers, or a peer could block its own removal.
+    """
+    now, states = clock.now(), [Move.State.APPROVED, *([Move.State.PAUSED] if every else [])]
     waits = Q(move__state=Move.State.WAITING, move__created_at__gt=now - audit.PROPOSAL_LIFE)
+    if not every:
+        waits &= Q(move__plan__isnull=True) | ~Q(move__plan__asked_by__startswith="peer:")
     approved = Q(move__state__in=states, move__approved_at__gt=now - APPROVAL_LIFE)
     keys = MovedKey.objects.filter(waits | approved, share__in=shares, refused="")
     keys = keys.exclude(attempts__state__in=(Reshare.State.COMPLETE, Reshare.State.CLEAN))
     return dict(keys.values_list("share_id", "move_id"))
 
 
-def plan_store(content: Content, text: str, members: Members, **fields: Any) -> PlanState:
-    """Store a plan in the caller's transaction. Keys with which this vertex can't take part are left out."""
+def plan_store(
+    content: Content, text: str, members: Members, *, unproven: Collection[int] = (), **fields: Any
+) -> PlanState:
+    """Store a plan in the caller's transaction. Keys with which this vertex can't take part are left out.
+
+    The keys with the indexes `unproven` count as unknown.
+    """
     now, deadline = clock.now(), datetime.fromtimestamp(content.not_after, UTC)
-    shares, codes = _own_shares(content, members)
+    shares, codes = _own_shares(content, members, unproven)
     move = _move_with(content, shares) if content.kind == "move" else None
     times = {"heard_at": now, "changed_at": now, "due_at": now, "deadline": deadline}
     plan = Plan.objects.create(id=content.id, kind=content.kind, text=text, move=move, **times, **fields)
@@ -77,7 +87,9 @@ def plan_store(content: Content, text: str, members: Members, **fields: Any) -> 
     return state
 
 
-def _own_shares(content: Content, members: Members) -> tuple[list[KeyShare | None], dict[int, str]]:
+def _own_shares(
+    content: Content, members: Members, unproven: Collection[int]
+) -> tuple[list[KeyShare | None], dict[int, str]]:
     """Return this vertex's old share of each key, and the cause for each key with which it can't take part."""
     held: dict[str | None, list[KeyShare]] = {}
     if content.kind != "key":
@@ -86,7 +98,10 @@ def _own_shares(content: Content, members: Members) -> tuple[list[KeyShare | Non
             held.setdefault(bytes(share.gid or b"").hex(), []).append(share)
     if members.own not in content.old:
         return [None] * len(content.keys), {n: "holds" for n, key in enumerate(content.keys) if key.gid in held}
-    shares = [_same_share(content, key, held.get(key.gid, [])) for key in content.keys]
+    shares = [
+        None if n in unproven else _same_share(content, key, held.get(key.gid, []))
+        for n, key in enumerate(content.keys)
+    ]
     found = [share for share in shares if share is not None]
     causes = dict.fromkeys(conflicts_of(found), "conflict")
     if content.kind == "refresh":

@@ -1,6 +1,7 @@
 """The replacement of the leaving peers by the joining ones in the `callers` of a key that has moved."""
 
 from collections.abc import Collection
+from typing import Any
 from uuid import UUID, uuid4
 
 from django.db.models import QuerySet
@@ -24,23 +25,30 @@ class Successions:
     def __init__(self, state: PlanState) -> None:
         self._stays = state.own in state.content.new
         self._joining = state.members.names(state.content.joining)
-        self._callers: dict[UUID | None, list[str]] = {None: []}
+        self._grants: dict[UUID, tuple[list[str], bool]] = {}
 
-    def of(self, share: KeyShare, leaving: Collection[str]) -> dict[str, list[str]]:
-        """Return the callers that a key loses and gets. A joining peer gets nothing unless a leaving one may ask."""
-        granted = {name for each in (share.policy_id, share.user.default_policy_id) for name in self._granted(each)}
+    def of(self, share: KeyShare, leaving: Collection[str]) -> dict[str, Any]:
+        """Return the callers that a key loses and gets, and whether the new ones can have anything signed.
+
+        A joining peer gets nothing unless a leaving one may ask.
+        """
+        grants = [self._granted(each) for each in (share.policy_id, share.user.default_policy_id) if each is not None]
+        granted = {name for callers, _ in grants for name in callers}
         lost = sorted(granted.intersection(leaving)) if self._stays else []
-        return {"leaving": lost, "joining": [name for name in self._joining if lost and name not in granted]}
+        joining = [name for name in self._joining if lost and name not in granted]
+        return {"leaving": lost, "joining": joining, "sign_anything": bool(joining) and any(w for _, w in grants)}
 
-    def _granted(self, policy_id: UUID | None) -> list[str]:
-        if policy_id is not None and policy_id not in self._callers:
+    def _granted(self, policy_id: UUID) -> tuple[list[str], bool]:
+        if policy_id not in self._grants:
             policy = Policy.objects.get(pk=policy_id)
-            self._callers[policy_id] = effective_callers(policy, policy.rules.all())
-        return self._callers[policy_id]
+            self._grants[policy_id] = effective_callers(policy, policy.rules.all()), policy.callers_sign_anything
+        return self._grants[policy_id]
 
 
-def hand_over(state: PlanState, share_id: UUID, *, leaving: list[str], joining: list[str], actor: str) -> None:
-    """Replace callers for a key's new share, if a leaving peer is still one.
+def hand_over(
+    state: PlanState, share_id: UUID, *, leaving: list[str], joining: list[str], sign_anything: bool, actor: str
+) -> None:
+    """Replace callers for a key's new share, if a leaving peer is still one. Operators have read `sign_anything`.
 
     A policy that only this move's keys have is changed, so that later rules of it still reach them. Its leaving callers
     stay until all these keys have moved. Otherwise the key gets a copy, because no other key may get a new caller.
@@ -52,6 +60,8 @@ def hand_over(state: PlanState, share_id: UUID, *, leaving: list[str], joining: 
     granting = [each for each in policies if set(leaving) & set(effective_callers(each, each.rules.all()))]
     if not granting:
         return
+    if any(each.callers_sign_anything for each in policies) and not sign_anything:
+        joining = []
     if granting[0].id == share.policy_id and _only_serves(state, granting[0]):
         moved = state.plan.keys.filter(done=True).values("share__identity")
         waiting = _keys_with(granting[0]).exclude(identity__in=moved).exists()

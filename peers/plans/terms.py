@@ -46,6 +46,11 @@ def policy_hash(policy: Policy | None) -> str:
     return audit.statement_hash({"policy": content_of(policy) if policy is not None else None}).hex()
 
 
+def waiver_condition(callers: Sequence[str]) -> str:
+    """Return the sentence that operators confirm before these peers get the waiver."""
+    return f"confirm that {', '.join(callers)} can have anything signed, because no rule has to judge it"
+
+
 @dataclass
 class Offer:
     """The effect that a plan's terms would have now."""
@@ -151,9 +156,7 @@ class Offer:
     @property
     def condition(self) -> str:
         """The sentence that each operator must confirm, or empty text."""
-        if not self.waiver:
-            return ""
-        return f"confirm that {', '.join(self.callers)} can have anything signed, because no rule has to judge it"
+        return waiver_condition(self.callers) if self.waiver else ""
 
     def accept(self, actor: str) -> None:
         """Create the owner and the policies, and record them for the keys that a worker will create."""
