@@ -51,6 +51,12 @@ class _KeygenByNames(RequestSerializer):
     parties = NamesField(help_text="Without a room: the names of all vertices of the key, this one included.")
     threshold = QuorumField()
     name = NameField(required=False, default="", max_length=MAX_NAME, help_text="Without a room: the key's name.")
+    num_parties = QuorumField(required=False, allow_null=True)
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        if attrs.pop("num_parties", None) not in (None, len(attrs["parties"])):
+            raise serializers.ValidationError({"num_parties": "Leave this out, or name so many vertices in `parties`."})
+        return attrs
 
 
 class _MoveByNames(_Absent):
@@ -88,12 +94,18 @@ class _TwoWays(RequestSerializer):
         return fields
 
     def run_validation(self, data: Any = serializers.empty) -> Any:
-        if not isinstance(data, dict) or data.keys() & self.marks:
-            return self.with_rooms().run_validation(data)
-        names = self.by_names()
+        with_rooms, names = self.with_rooms(), self.by_names()
+        if not isinstance(data, dict) or self.is_marked(data):
+            return with_rooms.run_validation(data)
+        if data.keys() & (names.fields.keys() - with_rooms.fields.keys()):  # the advice of this way fits better
+            names.check_names(data)
         # A misspelt mark must not turn a call with a room into one through the peers.
-        self.with_rooms().check_names({name: value for name, value in data.items() if name not in names.fields})
+        with_rooms.check_names({name: value for name, value in data.items() if name not in names.fields})
         return names.run_validation(data)
+
+    def is_marked(self, data: dict[str, Any]) -> bool:
+        """Return whether a body is meant for the way with rooms."""
+        return bool(data.keys() & self.marks)
 
 
 class KeygenSerializer(_TwoWays):
@@ -118,12 +130,24 @@ class MoveSerializer(_TwoWays):
     marks = frozenset({"keys", "party_lists"})
     further_schema = {"anyOf": [{"required": ["keys"]}, {"required": ["from", "to"]}]}
 
+    def is_marked(self, data: dict[str, Any]) -> bool:
+        keys = data.get("keys")
+        means_key_ids = "from" in data and isinstance(keys, list) and any(isinstance(each, str) for each in keys)
+        return super().is_marked(data) and not means_key_ids
+
 
 @extend_schema_serializer(exclude_fields=("threshold", "new_threshold", "keygen_ids", "others_keygen_ids"))
 class RefreshSerializer(rooms.RefreshSerializer):
     """A reshare to the same quorum."""
 
     room_uuid = StrictUUIDField(required=False, help_text="Without it, this vertex asks its peers.")
+
+    def to_internal_value(self, data: Any) -> Any:
+        if isinstance(data, dict) and "room_uuid" not in data:
+            text = "A refresh keeps the quorum, and needs all of its vertices. The route `reshare` changes it."
+            if errors := {name: [text] for name in ("parties", "absent") if data.get(name)}:
+                raise serializers.ValidationError(errors)
+        return super().to_internal_value(data)
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         calls.check_way(attrs)
