@@ -54,7 +54,7 @@ document.addEventListener("DOMContentLoaded", () => {
             }
             return part;
         });
-        setTimeout(again, part.dataset.refresh * 1000);
+        if (part.dataset.refresh) setTimeout(again, part.dataset.refresh * 1000);
     };
     setTimeout(again, part.dataset.refresh * 1000);
 });
