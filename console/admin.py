@@ -9,12 +9,14 @@ from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
 from console.pages.moves import MoveAdmin
 from console.pages.peers import PeerAdmin
 from console.pages.people import ApiKeyAdmin, ApiUserAdmin, OperatorAdmin
+from console.pages.plans import PlanAdmin
 from console.pages.policies import PolicyAdmin
 from console.pages.reshares import ReshareAdmin
 from console.pages.rules import RuleAdmin
 from console.pages.sessions import ProtocolSessionAdmin
 from console.pages.shares import KeyShareAdmin
 from console.pages.stopping import StopAdmin
+from console.pages.terms import register_pages
 from console.pages.webhooks import WebhookDeliveryAdmin, WebhookEndpointAdmin
 from console.summaries import register_summarisers
 
@@ -29,6 +31,7 @@ __all__ = [
     "MoveAdmin",
     "OperatorAdmin",
     "PeerAdmin",
+    "PlanAdmin",
     "PolicyAdmin",
     "ProtocolSessionAdmin",
     "ReshareAdmin",
@@ -40,6 +43,7 @@ __all__ = [
 ]
 
 register_summarisers()
+register_pages()
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

@@ -1,32 +1,46 @@
-"""Console pages about moves: the progress of each key, and a button that pauses the move."""
+"""Console pages about moves: what each waits for, the progress of its keys, and the orders of one operator."""
 
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from django.contrib import admin, messages
+from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import PermissionDenied
-from django.db.models import Count, QuerySet
+from django.db.models import Count, OuterRef, QuerySet, Subquery
+from django.db.models.fields.json import KeyTransform
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
-from django.template.response import TemplateResponse
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
 from unfold.decorators import display
 
-from audit.peer_names import holders_of
 from audit.services.people import PROPOSE
+from console.pages import plans
 from console.pages.decisions import decision_url
+from console.toolkit import plan_words
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
-from console.toolkit.vertices import Vertices
-from reshare.models import Move
+from console.toolkit.labels import badge, counted
+from console.toolkit.parties import change_text
+from console.toolkit.reshare_progress import MovedKeys
+from console.toolkit.vertices import Vertices, known_digits
+from peers.models import Plan
+from peers.plans import facts
+from peers.plans.content import works_without
+from peers.plans.orders import plan_continue
+from peers.plans.state import PlanState, read
+from reshare.models import Move, MovedKey
 from reshare.orders import moves
 from reshare.orders.move_decision import MoveKeys
 from reshare.services.move_keys import move_detail
 from vertex.errors import ApiError
 
 _SHOWN = 200  # maximum number of keys that the page lists
+_DECIDE = {Move.State.WAITING.value: "Decide about this move", Move.State.PAUSED.value: "Continue this paused move"}
 
 
 @admin.register(Move)
 class MoveAdmin(GrowingAdmin):
-    empty_text = "API users can ask to move many keys to another vertex at once. Then operators decide here."
+    empty_text = "“Change quorum” on a key's page and “Replace this peer” on a peer's page ask for a move."
     list_display = ["title", "user", "state_badge", "created_at"]
     list_filter = ["state"]
     search_fields = ["id"]
@@ -34,54 +48,127 @@ class MoveAdmin(GrowingAdmin):
     list_select_related = ["user"]
     ordering = ["-created_at"]
 
+    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
+        found = super().get_changelist_instance(request)
+        first = MovedKey.objects.filter(move=OuterRef("pk")).order_by("id")
+        quorums = {each: Subquery(first.values_list(KeyTransform(each, "facts"))[:1]) for each in ("old", "new")}
+        rows = Move.objects.filter(id__in=[row.id for row in found.result_list]).annotate(**quorums)
+        changes, known = {pk: (old, new) for pk, old, new in rows.values_list("pk", "old", "new")}, known_digits()
+        for row in found.result_list:
+            old, new = changes[row.id]
+            row.change = _change([{"old": old, "new": new}], Vertices(row.vertices, known)) if old and new else ""
+        return found
+
     def get_queryset(self, request: HttpRequest) -> QuerySet[Move]:
         return super().get_queryset(request).annotate(number=Count("keys"))
 
     @display(description="move")
-    def title(self, move: Any) -> str:
-        return f"{move.number} keys"
+    def title(self, move: Any) -> SafeString:
+        colon = ": " if move.change else ""
+        return format_html('<span class="vx-summary">{}{}{}</span>', counted(move.number, "key"), colon, move.change)
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Show the progress of a move. A POST pauses the move."""
+        """Show the progress of a move. A POST pauses, continues or cancels it."""
         move = self.get_object(request, object_id)
         if not self.has_view_permission(request, move):
             raise PermissionDenied
         if move is None:
             raise Http404
-        if request.method == "POST":
-            return self._pause(request, move)
-        detail = move_detail(move)
-        left = [key for key in detail["keys"] if key["stage"] != "moved" or key["waits_for"]]
-        vertices, shown = Vertices(move.vertices), left[:_SHOWN]
-        peers = holders_of({party for key in shown for party in key["waits_for_parties"]})
-        for key in shown:
-            key["waits_for"] = sorted(
-                vertices.of_parties(key["waits_for_parties"], key["facts"]["old"]["parties"], peers)
-            )
-        context = {
-            **self.admin_site.each_context(request),
-            "title": "Move",
-            "opts": self.opts,
-            "media": self.media,
-            "move": move,
-            "detail": detail,
-            "vertices": vertices.listed(),
-            "left": shown,
-            "more": max(0, len(left) - _SHOWN),
-            "decision_url": decision_url(MoveKeys.name, str(move.id)),
-            "may_decide": request.user.has_perm(PROPOSE),
-        }
-        return TemplateResponse(request, "console/move.html", context)
-
-    @staticmethod
-    def _pause(request: HttpRequest, move: Move) -> HttpResponse:
+        plan = Plan.objects.filter(move=move).defer("rules").first()
+        if request.method != "POST":
+            live = _live(move, read(plan) if plan is not None else None)
+            return plans.progress_page(self, request, "request_progress", title="Move", **live)
         if not request.user.has_perm(PROPOSE):
             raise PermissionDenied
         try:
-            moves.pause(move, actor=actor_of(request))
-            messages.success(request, "Paused. Reshares that are committed go on.")
+            _order(request, move, plan)
         except ApiError as error:
-            messages.error(request, f"Nothing was changed: {error}.")
+            messages.error(request, f"Nothing was changed: {error.message.removeprefix('absent: ')}.")
         return HttpResponseRedirect(request.path)
+
+
+def _order(request: HttpRequest, move: Move, plan: Plan | None) -> None:
+    """Carry out an operator's order. Raise ApiError if it is refused."""
+    change = request.POST.get("change", "pause")
+    if change == "pause":
+        moves.pause(move, actor=actor_of(request))
+        messages.success(request, "Paused. Reshares that are committed go on.")
+    elif change == "continue":
+        absent = request.POST.getlist("absent")
+        plan_continue(plan_id=move.id, absent=absent, actor=actor_of(request))
+        without = f", without {', '.join(absent)}" if absent else ""
+        messages.success(request, f"This vertex continues the move{without}.")
+    elif change == "cancel" and plan is not None:
+        plans.cancel(request, plan)
+    else:
+        raise PermissionDenied
+
+
+def _change(keys: Sequence[Mapping[str, Any]], vertices: Vertices) -> SafeString:
+    """Return who leaves and who joins, given the facts of a move's keys."""
+
+    def only_in(one: str, other: str) -> list[str | None]:
+        pairs = ((key[one], key[other]["parties"]) for key in keys)
+        names = {name for quorum, others in pairs for party, name in quorum["parties"].items() if party not in others}
+        return list(map(vertices.name_of, sorted(names.union(*(key[one].get("joining", ()) for key in keys)))))
+
+    # Until all vertices have checked a plan, the facts lack the parties that stay.
+    if any("joining" in key["new"] and not key["new"]["parties"] for key in keys):
+        return format_html("{}", "")
+    thresholds = [(key["old"]["threshold"], key["new"]["threshold"]) for key in keys]
+    return change_text(only_in("old", "new"), only_in("new", "old"), thresholds)
+
+
+def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
+    """Return the variables for a move's page. Keys with work left come first."""
+    detail, vertices = move_detail(move), Vertices(move.vertices)
+    keys = sorted(detail["keys"], key=lambda key: (key["stage"] == "moved", not key["waits_for"]))
+    shown = MovedKeys(move, keys[:_SHOWN], vertices)
+    about = facts.quorums_of(state) if state is not None else {"absent": []}
+    missing = shown.missing(plan_words.known(about["absent"]))
+    stages = [f"{number} {'left out' if stage == 'refused' else stage}" for stage, number in detail["stages"].items()]
+    unfinished = any(key["stage"] not in ("moved", "refused") for key in keys) and move.state != Move.State.REJECTED
+    live = {
+        "label": "Move",
+        "move": move,
+        "stages": ", ".join(stages),
+        "keys": shown.lines(),
+        "more": max(0, len(keys) - _SHOWN),
+        "is_clean": all(key["stage"] == "moved" and not key["waits_for"] for key in keys),
+        "may_pause": move.state == Move.State.APPROVED and (unfinished or bool(missing)),
+        "refresh": (3 if len(keys) <= _SHOWN else 15) if unfinished or missing else 0,
+        "decision_url": decision_url(MoveKeys.name, str(move.id)),
+        "decide": _DECIDE.get(move.state, ""),
+        "digits": vertices.listed(),
+        "ids": [("id of the move", str(move.id))],
+    }
+    if state is not None:
+        return live | plans.progress_of(state, missing) | _of_plan(state, about, live)
+    change = _change([key["facts"] for key in keys], vertices)
+    waits = ["the approval of this vertex's operators"] if live["decide"] and unfinished else []
+    return live | {
+        "heading": format_html("Move of {}: {}.", counted(len(keys), "key"), change),
+        "state": badge(move.state),
+        "asked_by": move.user.name if move.user is not None else "",
+        "missing": plan_words.missing_text([*waits, *missing]),
+    }
+
+
+def _of_plan(state: PlanState, about: Mapping[str, Any], live: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the variables that only a move through one vertex has, or that differ for it."""
+    plan, content = state.plan, state.content
+    leavers = [each for each in content.leaving if each in state.others and each in state.members.peers]
+    spared = [each for each in leavers if works_without(content, [*plan.absent, each])]
+    is_paused = plan.move is not None and plan.move.state == Move.State.PAUSED
+    return {
+        "label": f"Move. This vertex {facts.role_of(content, state.own)}",
+        "quorums": format_html("{} → {}", plan_words.old_quorum(about), plan_words.new_quorum(about)),
+        "absent": plan_words.listed(about["absent"]),
+        "refresh": live["refresh"] or (3 if plan.ended_at is None else 0),
+        "decision_url": live["decision_url"] if plan.decision is not None else "",
+        "decide": live["decide"] if is_paused or (plan.stop is None and plan.ended_at is None) else "",
+        "may_take_over": not state.joins and not state.drives,
+        "spared": state.members.names(spared) if not state.joins else [],
+    }

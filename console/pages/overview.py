@@ -19,6 +19,7 @@ from audit.services import DeleteShare
 from audit.services.decisions import DECISION_KINDS
 from audit.services.people import PROPOSE
 from console.pages.decisions import agreement_on, current_question, decision_url
+from console.pages.plans import lines_of
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Chart, bar_chart
 from console.toolkit.labels import Text
@@ -28,6 +29,7 @@ from console.toolkit.summaries import Case, readings_of
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers
+from peers.models import Plan
 from reshare.models import Reshare
 from reshare.selectors import progress
 
@@ -81,6 +83,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "title": "Overview",
         "decisions": decisions,
         "late": _late(),
+        "requests": lines_of(Plan.objects.filter(ended_at=None).order_by("created_at")[:_SHOWN]),
         "reshares": _running(),
         "stopped": Stop.objects.first(),
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],

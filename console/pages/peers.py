@@ -8,27 +8,33 @@ from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
-from django.urls import reverse
+from django.urls import URLPattern, path, reverse
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
+from audit.names import uuids_in
 from audit.searching import cleaned
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
+from console.pages import requests
 from console.pages.cards import CardForm, large_digits
 from console.pages.decisions import decision_url, links
 from console.toolkit.admins import ReadOnlyAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.labels import badge
+from console.toolkit.parties import quorum_text
+from console.toolkit.plan_words import known
 from console.toolkit.sentences import names_for, sentence
-from keys.models import Policy
+from keys.models import Policy, Scheme
 from keys.policies.callers import effective_callers
 from keys.stopping import MAX_REASON
 from peers import selectors
 from peers.alarms import UNFINISHED
 from peers.cards import own_card, read_card
 from peers.models import Peer
+from peers.plans.members import Members
+from peers.plans.standing import all_standing, standing_end, standing_line
 from peers.services.accepting import peer_request
 from peers.services.suspending import ResumePeer, peer_remove, peer_suspend
 from vertex.errors import ApiError
@@ -44,6 +50,14 @@ def _why_no_effect(policy: Policy, *, is_used: bool) -> str:
     return "" if is_used else "No key in use and no user has it."
 
 
+def _standing_approvals(peer: Peer) -> list[tuple[Any, dict[str, Any], SafeString]]:
+    """Return each standing approval of a peer, with its facts and its quorum."""
+    rows = list(all_standing().filter(peer=peer).order_by("created_at"))
+    members = Members.read() if rows else None
+    lines = [standing_line(row, members) | {"scheme": Scheme(row.scheme).label} for row in rows if members]
+    return [(row, x, quorum_text(row.threshold, known(x["parties"]))) for row, x in zip(rows, lines, strict=True)]
+
+
 @admin.register(Peer)
 class PeerAdmin(ReadOnlyAdmin):
     empty_text = "Send your card to the operators of another vertex, and accept theirs."
@@ -52,6 +66,16 @@ class PeerAdmin(ReadOnlyAdmin):
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Peer]:
         return selectors.all_peers()
+
+    def get_urls(self) -> list[URLPattern]:
+        replace = self.admin_site.admin_view(self.replace_view)
+        return [path("<str:object_id>/replace/", replace, name="peers_peer_replace"), *super().get_urls()]
+
+    def replace_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
+        """Show the form that moves all keys of a peer to another."""
+        if (peer := self.get_object(request, object_id)) is None:
+            raise Http404
+        return requests.replace_peer(self, request, peer)
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Show the peers and this vertex's card. Lead an operator who has pasted a card to the decision about it."""
@@ -93,7 +117,8 @@ class PeerAdmin(ReadOnlyAdmin):
             raise Http404
         if request.method != "POST":
             return TemplateResponse(request, "console/peer.html", self._context(request, peer))
-        change = {"suspend": self._suspend, "remove": self._remove}.get(request.POST.get("change", ""))
+        changes = {"suspend": self._suspend, "remove": self._remove, "end_standing": self._end_standing}
+        change = changes.get(request.POST.get("change", ""))
         if change is None or not request.user.has_perm(PROPOSE):
             raise PermissionDenied
         try:
@@ -106,6 +131,16 @@ class PeerAdmin(ReadOnlyAdmin):
         reason = request.POST.get("reason", "").replace("\0", "")[:MAX_REASON]  # no reason may prevent a suspension
         peer_suspend(name=peer.name, actor=actor_of(request), reason=reason)
         messages.success(request, "The peer is suspended.")
+        return HttpResponseRedirect(request.path)
+
+    @staticmethod
+    def _end_standing(request: HttpRequest, peer: Peer) -> HttpResponse:
+        row = peer.standing_approvals.filter(id__in=uuids_in([request.POST.get("standing", "")])).first()
+        if row is None:
+            messages.error(request, "Nothing was changed: this peer has no such standing approval any more.")
+        else:
+            standing_end(standing_id=row.id, actor=actor_of(request))
+            messages.success(request, "The standing approval has ended. Operators decide about each further key.")
         return HttpResponseRedirect(request.path)
 
     @staticmethod
@@ -135,6 +170,7 @@ class PeerAdmin(ReadOnlyAdmin):
             "letters": sorted((why.replace("_", " "), n) for why, n in peer.activity.letters_refused.items()),
             "policies": [(policy, _why_no_effect(policy, is_used=is_used)) for policy, is_used in policies],
             "keys": selectors.keys_shared_with(peer, among=_SEARCHED)[: _SHOWN + 1],
+            "standing": _standing_approvals(peer),
             "shown": _SHOWN,
             "searched": _SEARCHED,
             "history": [(event.time, sentence(event, names)) for event in events],

@@ -15,7 +15,7 @@ from django.core.exceptions import PermissionDenied
 from django.db.models import Q, QuerySet
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
-from django.urls import reverse
+from django.urls import URLPattern, path, reverse
 from django.utils.html import format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
@@ -25,8 +25,9 @@ from audit.peer_names import keygen_ids_in
 from audit.searching import bytes_of, pattern, stored_id, whole_pattern
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
-from console.pages import attaching, callers, spending
+from console.pages import attaching, callers, requests, spending
 from console.pages.decisions import links
+from console.pages.plans import lines_of
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import ring
@@ -41,6 +42,7 @@ from keys.selectors import public_key_hex
 from keys.services import reactivation
 from keys.shares import bans
 from mpc.identity import encode_keygen_id
+from peers.models import Plan
 from vertex.errors import ApiError
 
 MAX_PARTY_NAME = PartyName._meta.get_field("name").max_length or 0
@@ -79,7 +81,9 @@ class PartyRow:
 
 @admin.register(KeyShare)
 class KeyShareAdmin(GrowingAdmin):
-    empty_text = "API users create and generate keys: make a user under “API users”, and give its key to your software."
+    empty_text = "Make a key with your peers under “New key”, or let your software make one as an API user."
+    who_adds = requests.WHO_ASKS
+    change_list_template = "console/keys.html"
     list_display = ["title", "state_badge", "quorum", "user", "policy", "generation", "public", "created_at"]
     list_filter = ["state", "scheme"]
     search_fields = ["id", "user", "policy"]
@@ -95,6 +99,30 @@ class KeyShareAdmin(GrowingAdmin):
         if len(public) in (32, 33):  # a BIP340 key is shown without its first byte
             return found | Q(public_key__in=[public, b"\2" + public, b"\3" + public])
         return found | _named(text)
+
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view
+        return [
+            path("<uuid:key_id>/quorum/", view(self.quorum_view), name="keys_keyshare_quorum"),
+            path("<uuid:key_id>/refresh/", view(self.refresh_view), name="keys_keyshare_refresh"),
+            *super().get_urls(),
+        ]
+
+    def has_add_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm(PROPOSE)
+
+    def add_view(
+        self, request: HttpRequest, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        return requests.new_key(self, request)
+
+    def quorum_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
+        """Show the form that asks for a key's new quorum."""
+        return requests.change_quorum(self, request, key_id)
+
+    def refresh_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
+        """Show the page that asks for new shares of a key."""
+        return requests.refresh(self, request, key_id)
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
@@ -146,6 +174,7 @@ class KeyShareAdmin(GrowingAdmin):
             "signed": spending.with_payments(signed),
             "history": [(event.time, sentence(event, names)) for event in history],
             "may_propose": request.user.has_perm(PROPOSE),
+            "requests": lines_of(Plan.objects.filter(keys__share=share, ended_at=None).order_by("created_at")),
             "bans": banned,
             "restored": reactivation.pending_reactivation(share),
             "choices": links({bans.KIND: str(share.id), reactivation.KIND: str(share.id)}),

@@ -1,7 +1,7 @@
 """The summarisers, which put each kind of decision into words. `console.toolkit.summaries` explains their results."""
 
 from console.pages.cards import card_summary
-from console.summaries import access, calls, moves, policies, reshares, shares
+from console.summaries import access, calls, moves, plans, policies, reshares, shares
 from console.toolkit.summaries import register
 from keys.policies.approvals import CALLS
 
@@ -14,6 +14,8 @@ def register_summarisers() -> None:
     for name in reshares.ORDERS:
         register(name, reshares.order_summary, load=reshares.load_reshares)
     register("move", moves.move_summary, load=moves.load_moves)
+    register("move", plans.planned_move_summary, load=plans.load_plans, having="plan")
+    register("new_key", plans.new_key_summary, load=plans.load_plans)
     register("policy_of_key", policies.policy_of_key_summary)
     register("policy_of_user", policies.policy_of_user_summary)
     register("remove_rule", policies.remove_rule_summary)

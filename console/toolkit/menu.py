@@ -10,6 +10,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "audit.Decision": "Decisions",
         "keys.KeyShare": "Keys",
         "peers.Peer": "Peers",
+        "peers.Plan": "New keys and refreshes",
         "reshare.Reshare": "Reshares",
         "reshare.Move": "Moves",
         "audit.Deletion": "Old shares",

@@ -355,4 +355,4 @@ def test_move_shows_vertices_under_the_names_of_peers(
     html = html_of("reshare_move_change", move.id)
     assert "<dt>gamma (peer, calls itself c)</dt>" in html
     assert "<dt>gamma (not a peer)</dt>" in html
-    assert "<td>alpha, beta (peer), gamma (peer)</td>" in html
+    assert "Old shares: pending at alpha (this vertex), beta and gamma" in strip_tags(html)

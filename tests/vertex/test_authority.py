@@ -24,6 +24,7 @@ ONE_AT_THE_CONSOLE = {
     "keys.ApiUser delete_users",
     "keys.ApiUser save_model",
     "keys.ConsoleSession end",
+    "keys.KeyShare refresh_view",
     "keys.Operator disable",
     "keys.Policy add_rule_view",
     "keys.Policy add_view",
@@ -33,6 +34,7 @@ ONE_AT_THE_CONSOLE = {
     "keys.WebhookDelivery retry",
     "keys.WebhookEndpoint remove",
     "peers.Peer change_view",
+    "peers.Plan change_view",
     "reshare.Move change_view",
 }
 DECIDED_AT_THE_CONSOLE = {
@@ -40,13 +42,16 @@ DECIDED_AT_THE_CONSOLE = {
     "audit.Decision change_view",
     "audit.Deletion change_view",
     "keys.ApiUser make_key",
+    "keys.KeyShare add_view",
     "keys.KeyShare change_view",
+    "keys.KeyShare quorum_view",
     "keys.Operator enable",
     "keys.Operator remove_passkeys",
     "keys.Policy change_view",
     "keys.Policy of_key_view",
     "keys.Policy of_user_view",
     "peers.Peer changelist_view",
+    "peers.Peer replace_view",
     "reshare.Reshare change_view",
 }
 AT_THE_CONSOLE = {"operator_groups", "remove_passkeys"}  # kinds of decisions that no route of the API proposes

@@ -1,0 +1,201 @@
+"""The progress of requests through one vertex, and the pages of those for a new key or a refresh."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from django.contrib import admin, messages
+from django.contrib.admin.views.main import ChangeList
+from django.core.exceptions import PermissionDenied
+from django.db.models import Exists, OuterRef, QuerySet
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+from django.urls import reverse
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+from unfold.decorators import display
+
+from audit.models import Decision
+from audit.names import names_of
+from audit.services.people import PROPOSE
+from console.pages.decisions import decision_url
+from console.pages.policy_pages import page_url, render
+from console.toolkit import plan_words
+from console.toolkit.admins import GrowingAdmin, names_on
+from console.toolkit.decision_form import actor_of
+from console.toolkit.labels import Text, badge
+from console.toolkit.reshare_progress import missing_in_reshare
+from console.toolkit.sentences import actor_name
+from keys import clock
+from keys.models import KeyShare
+from keys.selectors import public_key_hex
+from keys.stopping import MAX_REASON
+from peers.models import Plan, PlannedKey
+from peers.plans import facts, progress
+from peers.plans.decisions import NewKey
+from peers.plans.members import Members
+from peers.plans.orders import plan_cancel
+from peers.plans.state import PlanState, read
+from reshare.models import Reshare
+
+_STAGES = {
+    "idle": ("waiting", "warn"),
+    "left_out": ("left out", "bad"),
+    "failed": ("failed", "bad"),
+    "complete": ("done", "good"),
+    "done": ("done", "good"),
+}
+
+
+def progress_url(plan: Plan) -> str:
+    """Return the address of the page that shows a plan's progress."""
+    return reverse("admin:reshare_move_change", args=[plan.id]) if plan.kind == "move" else page_url(plan)
+
+
+def _states(plans: Iterable[Plan]) -> list[PlanState]:
+    rows = list(plans)
+    members, now = Members.read() if rows else None, clock.now()
+    return [PlanState(plan, members, now) for plan in rows if members is not None]
+
+
+def lines_of(plans: QuerySet[Plan]) -> list[dict[str, Any]]:
+    """Return the variables for `console/parts/request_line.html`: what each plan changes, and what it waits for."""
+    lines = []
+    for state in _states(plans.select_related("move").defer("rules")):
+        plan = state.plan
+        missing = plan_words.missing_text(plan_words.missing_answers(progress.outcomes_of(state)))
+        detail = "It has ended." if plan.ended_at or plan.stop else missing or "No answer or approval is missing."
+        heading = plan_words.heading_of(state)
+        lines.append({"heading": heading, "detail": detail, "since": plan.created_at, "url": progress_url(plan)})
+    return lines
+
+
+def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str, Any]:
+    """Return the variables for `console/parts/request_progress.html` that all plans have."""
+    plan, phase, outcomes = state.plan, progress.phase_of(state), progress.outcomes_of(state)
+    is_open = plan.ended_at is None and plan.stop is None
+    refusal = progress.refusal_of(state) if phase == "failed" else state.stop
+    answers = plan_words.missing_answers(outcomes) if is_open else []
+    return {
+        "heading": plan_words.heading_of(state),
+        "phase": phase,
+        "state": plan_words.phase_badge(phase),
+        "asked_by": actor_name(plan.asked_by, names_of([plan.asked_by])),
+        "plan": plan,
+        "is_open": is_open,
+        "reason": refusal.text if refusal is not None and state.in_stage("left_out", "idle") else "",
+        "end_is_reported": refusal is not None and refusal.cause.vertex != state.own and not state.drives,
+        "missing": plan_words.missing_text([*answers, *also_missing]),
+        "reporter": "" if state.drives else state.members.name(plan.driver),
+        "is_reported": bool(answers) and not state.drives,
+        # The last answers of a plan that is done may never arrive, and no longer matter.
+        "answers": plan_words.vertex_rows(state, outcomes) if phase != "done" else [],
+    }
+
+
+def cancel(request: HttpRequest, plan: Plan) -> None:
+    """Cancel a plan as the signed-in operator, and leave a message about the outcome."""
+    if plan.ended_at is not None or plan.stop is not None:
+        messages.error(request, "Nothing was changed: this request has ended already.")
+        return
+    reason = request.POST.get("reason", "").replace("\0", "")[:MAX_REASON]
+    plan_cancel(plan_id=plan.id, actor=actor_of(request), reason=reason)
+    messages.success(request, "Cancelled. What has begun goes on, because a delay could cost a key.")
+
+
+def progress_page(model_admin: GrowingAdmin, request: HttpRequest, template: str, **context: Any) -> HttpResponse:
+    """Return a page of progress, or only the part of it that the browser fetches again."""
+    context["may_decide"] = request.user.has_perm(PROPOSE)
+    if "X-Vertex-Refresh" in request.headers:
+        return TemplateResponse(request, "console/parts/request_progress.html", context)
+    return render(request, model_admin, template, **context)
+
+
+@admin.register(Plan)
+class PlanAdmin(GrowingAdmin):
+    """The requests for a new key or a refresh. Those for a new quorum are listed as moves."""
+
+    empty_text = "Requests for a new key or a refresh appear here, from this vertex and from its peers."
+    list_display = ["title", "state_badge", "asker", "created_at"]
+    search_fields = ["id"]
+    search_help_text = "Id of a request"
+    ordering = ["-created_at"]
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[Plan]:
+        done = PlannedKey.objects.filter(plan=OuterRef("pk"), done=True)
+        plans = super().get_queryset(request).filter(kind__in=("key", "refresh"))
+        return plans.defer("rules").annotate(is_done=Exists(done))
+
+    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
+        found = super().get_changelist_instance(request)
+        for row, state in zip(found.result_list, _states(found.result_list), strict=True):
+            row.heading = plan_words.heading_of(state)
+        return found
+
+    def ids_in(self, plan: Plan) -> Iterable[str]:
+        return [plan.asked_by]
+
+    @display(description="request")
+    def title(self, plan: Any) -> SafeString:
+        return format_html('<span class="vx-summary">{}</span>', plan.heading)
+
+    @display(description="state")
+    def state_badge(self, plan: Any) -> SafeString:
+        return badge("waits" if plan.ended_at is None else "done" if plan.is_done else "failed")
+
+    @display(description="asked by")
+    def asker(self, plan: Plan) -> Text:
+        return actor_name(plan.asked_by, names_on(plan))
+
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """Show the progress of a request. A POST cancels it."""
+        plan = self.get_object(request, object_id)
+        if not self.has_view_permission(request, plan):
+            raise PermissionDenied
+        if plan is None:
+            raise Http404
+        if request.method != "POST":
+            return progress_page(self, request, "request_progress", title="Request", **_live(read(plan)))
+        if request.POST.get("change") != "cancel" or not request.user.has_perm(PROPOSE):
+            raise PermissionDenied
+        cancel(request, plan)
+        return HttpResponseRedirect(request.path)
+
+
+def _live(state: PlanState) -> dict[str, Any]:
+    """Return the progress of a new key or a refresh. A refresh is done before its old shares are erased."""
+    plan, key, about = state.plan, state.keys[0], state.content.keys[0]
+    share = KeyShare.objects.defer("sealed_share").filter(id=key.seen.new_share_id or key.row.share_id).first()
+    attempts = Reshare.objects.filter(session=key.seen.session_id).select_related("identity")
+    reshare = attempts.first() if key.seen.session_id else None
+    missing = missing_in_reshare(reshare) if reshare is not None else ""
+    is_made = share is not None and (plan.kind == "refresh" or key.stage == "done")
+    line = {
+        "name": facts.title_of(about),
+        "url": page_url(share) if share is not None and is_made else "",
+        "public_key": public_key_hex(share.scheme, share.public_key) if share is not None and is_made else "",
+        "stage": badge(*_STAGES.get(key.stage, ("running", "busy"))),
+        "missing": missing,
+        "reshare_url": page_url(reshare) if reshare is not None else "",
+        "reason": key.row.error if key.stage == "idle" else "",
+    }
+    return (
+        progress_of(state)
+        | _decision(plan)
+        | {
+            "label": "New key" if plan.kind == "key" else "Refresh",
+            "keys": [line],
+            "refresh": 3 if plan.ended_at is None or missing else 0,
+            "ids": [("id of the request", str(plan.id))],
+        }
+    )
+
+
+def _decision(plan: Plan) -> dict[str, Any]:
+    """Return the link to this vertex's decision. A refresh has one only if a rule holds it for an operator."""
+    if plan.decision is None:
+        return {}
+    waits = plan.approved_at is None and plan.ended_at is None and plan.stop is None
+    url = decision_url(NewKey.name, str(plan.id)) if plan.kind == "key" else page_url(Decision(id=plan.decision))
+    return {"decision_url": url, "decide": "Decide about this request" if waits else ""}

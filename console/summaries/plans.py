@@ -1,0 +1,206 @@
+"""The summaries of the decisions about a new key and about a move through one vertex."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Any
+
+from django.urls import reverse
+from django.utils.html import format_html, format_html_join
+
+from audit.names import uuids_in
+from console.summaries.moves import key_facts
+from console.summaries.words import policies_text
+from console.toolkit.labels import Fact, Text, bold, counted, whole
+from console.toolkit.parties import vertex_label
+from console.toolkit.plan_words import listed, move_text, new_key_text, new_quorum, old_quorum
+from console.toolkit.summaries import Case, Summary
+from console.toolkit.terms_form import in_console_words
+from peers.models import Plan
+from reshare.models import Move
+
+Statement = Mapping[str, Any]
+_OPEN_KEYS = 20  # a longer list of keys is folded
+_UNUSUAL = {
+    "keys_with_exported_copies": "Copies of this vertex's shares were exported, and are not erased with them",
+    "keys_that_a_policy_refuses_to_move": "A policy refuses the move",
+    "keys_that_need_a_leaving_vertex": "A vertex that leaves must take part",
+}
+_NO_RULES = "keys_without_rules"
+_SHOWN = ("plan", "terms", "vertices", "policies")
+_OF_MOVES = ("keys", "quorums", "user", "keys_whose_quorum_changes_its_size", _NO_RULES, *_UNUSUAL)
+
+
+def load_plans(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
+    """Return who has asked for each plan, whether it is still stored, and whether its move is paused."""
+    plans = Plan.objects.filter(id__in=uuids_in([case.subject for case in cases]))
+    states = {str(plan_id): state for plan_id, state in plans.values_list("id", "move__state")}
+    return {
+        case.subject: {
+            "asked_by": case.statement.get("plan", {}).get("asked_by", ""),
+            "stored": case.subject in states,
+            "paused": states.get(case.subject) == Move.State.PAUSED,
+        }
+        for case in cases
+    }
+
+
+def new_key_summary(case: Case) -> Summary:
+    """Return the summary of the decision to take a share of a new key."""
+    statement, plan = case.statement, case.statement["plan"]
+    [key] = plan["keys"]
+    wish = format_html("make the {}", new_key_text(plan, key["scheme"], key["name"]))
+    if keys_a_day := statement["terms"]["keys_a_day"]:
+        wish = format_html("{}, and up to {} like it a day", wish, counted(keys_a_day, "key"))
+    return Summary(
+        wish,
+        "Each of these vertices gets a share, and what the key signs can't be taken back.",
+        list(_warnings_about_terms(statement)),
+        [("quorum", new_quorum(plan)), *_terms(statement), *_progress(case, "peers_plan")],
+        _ids(case),
+        replaces=_SHOWN,
+        asked_by=plan["asked_by"],
+        until=datetime.fromisoformat(plan["until"]),
+    )
+
+
+def planned_move_summary(case: Case) -> Summary:
+    """Return the summary of the decision about a move through one vertex, as this vertex's part makes it matter."""
+    plan, paused = case.statement["plan"], case.is_open and case.loaded["paused"]
+    change = move_text(plan, [key["name"] for key in plan["keys"]])
+    return Summary(
+        format_html("{} {}", "continue the paused move of" if paused else "move", change),
+        _final(plan),
+        list(_warnings(case.statement)),
+        _facts(case),
+        _ids(case),
+        replaces=(*_SHOWN, *_OF_MOVES),
+        asked_by="" if paused else plan["asked_by"],
+        until=None if paused else datetime.fromisoformat(plan["until"]),
+    )
+
+
+def _final(plan: Statement) -> Text:
+    one = len(plan["keys"]) == 1
+    shares, are, keys = ("share", "is", "this key") if one else ("shares", "are", "these keys")
+    if plan["role"] == "joins":
+        return f"This vertex gets a share of {keys}, and the old shares are erased, which can't be undone."
+    if plan["role"] == "leaves":
+        return f"This vertex's {shares} {are} erased, and it no longer signs with {keys}, which can't be undone."
+    erased = f"old {shares} {are} erased, which can't be undone."
+    if not plan["joining"]:
+        return f"This vertex's {erased}"
+    gets = "gets" if len(plan["joining"]) == 1 else "get"
+    return format_html("{} {} a share of {}, and this vertex's {}", listed(plan["joining"]), gets, keys, erased)
+
+
+def _warnings(statement: Statement) -> Iterator[Text]:
+    plan = statement["plan"]
+    old, new = plan["old_threshold"], plan["new_threshold"]
+    if new < old:
+        yield f"The threshold falls: {new} vertices can then sign, where {old} are needed now."
+    if new == len(plan["staying"]) + len(plan["joining"]) and old < len(plan["staying"]) + len(plan["leaving"]):
+        yield f"All {new} vertices must then sign together. If one loses its share, nobody can sign."
+    if len(plan["joining"]) >= new:
+        yield "The vertices that join can then sign without any of the present ones."
+    if plan["absent"]:
+        text = "Absent: {}. An absent vertex keeps its old share, which can't sign with the new shares."
+        yield format_html(text, listed(plan["absent"]))
+    for entry, text in _UNUSUAL.items():
+        if entry in statement:
+            yield f"{text}: {counted(_number(statement[entry]), 'key')}."
+    if "terms" in statement:
+        yield from _warnings_about_terms(statement)
+    elif _NO_RULES in statement and plan["role"] == "stays":
+        yield f"No rule limits what is signed: {counted(_number(statement[_NO_RULES]), 'key')}."
+
+
+def _warnings_about_terms(statement: Statement) -> Iterator[Text]:
+    terms, keys = statement["terms"], len(statement["plan"]["keys"])
+    for problem in terms["problems"]:
+        text = in_console_words(problem.removeprefix("callers: ").removeprefix("callers_sign_anything: "))
+        yield f"These terms can't be approved: {text}."
+    if terms["callers_sign_anything"] and terms["callers"]:
+        yield format_html(
+            "With the waiver, {} can have anything signed that no rule refuses.", listed(terms["callers"])
+        )
+    if statement["policies"] and not terms["take_rules"]:
+        yield "The rules that the other vertices pass on won't apply here."
+    if not any(terms[each] and terms[each]["rules"] for each in ("policy", "default_policy")):
+        some = _number(statement[_NO_RULES]) if _NO_RULES in statement else 0
+        if without := some if statement["policies"] and terms["take_rules"] else keys:
+            yield f"No rule limits what is signed: {counted(without, 'key')}."
+    if closed := terms["keys_without_callers"]:
+        yield f"No peer can ask this vertex to sign, because no rule judges what is signed: {counted(closed, 'key')}."
+    if terms["keys_a_day"]:
+        yield (
+            "This is a standing approval: no operator is asked about further keys like this one. "
+            "A rule's limits count for each key, unless it counts all keys together."
+        )
+
+
+def _number(names: str) -> int:
+    """Return the number with which a statement's list of keys begins."""
+    return int(names.partition(":")[0])
+
+
+def _facts(case: Case) -> Iterator[Fact]:
+    statement, plan = case.statement, case.statement["plan"]
+    yield "quorum now", old_quorum(plan)
+    yield "quorum afterwards", new_quorum(plan)
+    lines = format_html_join("", "<li>{} {}</li>", ((bold(k["name"]), whole(k["public_key"])) for k in plan["keys"]))
+    keys = format_html('<ul class="vx-keys">{}</ul>', lines)
+    if len(plan["keys"]) > _OPEN_KEYS:
+        keys = format_html("<details><summary>{}</summary>{}</details>", counted(len(plan["keys"]), "key"), keys)
+    yield "keys", keys
+    if case.is_open:
+        yield from (fact for fact in key_facts(case.subject) if fact[0] == "left out")
+    yield from ((entry.replace("_", " "), statement[entry]) for entry in _UNUSUAL if entry in statement)
+    if "terms" in statement:
+        yield from _terms(statement)
+    else:
+        yield "owner", statement["user"] or "none"
+        if plan["role"] == "stays":
+            yield "peers that may ask for signatures", _change_of_callers(plan["callers"])
+        yield "policies", policies_text(statement["policies"])
+    if _NO_RULES in statement and statement["policies"]:
+        yield "keys that come without rules" if plan["role"] == "joins" else "keys without rules", statement[_NO_RULES]
+    yield from _progress(case, "reshare_move")
+
+
+def _change_of_callers(callers: Statement) -> Text:
+    if not callers["leaving"]:
+        return "They stay as they are."
+    if not callers["joining"]:
+        return format_html("{} can no longer ask.", listed(callers["leaving"]))
+    return format_html(
+        "Where {} may ask now, {} may ask instead.", listed(callers["leaving"]), listed(callers["joining"])
+    )
+
+
+def _terms(statement: Statement) -> Iterator[Fact]:
+    terms = statement["terms"]
+    yield "owner", format_html("the API user {}", bold(terms["owner"]))
+    yield "peers that may ask for signatures", listed(terms["callers"]) or "none"
+    if terms["keys_a_day"]:
+        same = "with this scheme, quorum, owner, rules and callers. One operator can end it on the peer's page."
+        asker = listed([statement["plan"]["initiator"]])
+        yield "standing approval", format_html("{} a day for {}, {}", counted(terms["keys_a_day"], "key"), asker, same)
+    yield "policy of this vertex", policies_text([terms["policy"]])
+    if terms["default_policy"] is not None:
+        yield "default policy of the owner", policies_text([terms["default_policy"]])
+    if statement["policies"]:
+        taken = "they apply here" if terms["take_rules"] else "they don't apply here"
+        yield f"rules passed on ({taken})", policies_text(statement["policies"])
+
+
+def _progress(case: Case, page: str) -> Iterator[Fact]:
+    if case.loaded["stored"]:
+        url = reverse(f"admin:{page}_change", args=[case.subject])
+        yield "progress", format_html('<a href="{}">What the other vertices have answered</a>', url)
+
+
+def _ids(case: Case) -> Iterator[Fact]:
+    yield "id of the request", whole(case.subject)
+    yield "hash of the request", whole(case.statement["plan"]["digest"])
+    for name, digits in case.statement["vertices"].items():
+        yield format_html("Digits of {}", vertex_label(name)), digits

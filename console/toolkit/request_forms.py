@@ -1,0 +1,124 @@
+"""The forms that ask all vertices for a new key, a new quorum, a refresh, or the replacement of a peer."""
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from django import forms
+
+from console.toolkit.parties import NO_PEER
+from console.toolkit.terms_form import RequestForm, TermsForm, vertices_field
+from console.toolkit.typed_fields import Name, Number, Tick
+from keys import clock
+from keys.models import KeyShare, Scheme
+from peers.models import Peer, Plan
+from peers.plans import requests
+from peers.plans.content import LIFE
+from peers.plans.members import Members
+from peers.plans.quorums import Holders
+from peers.plans.requests import Caller
+from peers.plans.terms import Terms
+
+_THRESHOLD = "So many vertices must sign together. At least 2."
+_ABSENT = "Nobody waits for an absent vertex. Its share is not erased, but can't sign with the new shares."
+
+
+class Asked(NamedTuple):
+    """The outcome of a form. `left_out` has the reason for each key that is in no plan, by public key."""
+
+    plans: Sequence[Plan]
+    left_out: dict[str, str]
+
+
+class NewKeyForm(TermsForm):
+    """A new key of this vertex and some peers."""
+
+    def __init__(self, data: Any, members: Members) -> None:
+        super().__init__(data, members, initiator=members.name(members.own))
+        self.initial["threshold"] = 2
+        peers = {name: name for name in self.active_peers}
+        self.fields = {
+            "name": Name(),
+            "scheme": forms.ChoiceField(label="Scheme", choices=Scheme.choices, widget=forms.RadioSelect),
+            "parties": vertices_field("Peers that get a share", peers, "This vertex gets one too.", required=True),
+            "threshold": Number(label="Threshold", help_text=_THRESHOLD),
+            **self.fields,
+        }
+
+    def ask(self, caller: Caller) -> Asked:
+        """Make the request of a valid form. Raise ApiError if it is refused."""
+        given = self.cleaned_data
+        key = {name: given[name] for name in ("scheme", "name", "threshold")}
+        plan = requests.key_request(caller, parties=[self.own, *given["parties"]], terms=Terms(**self.terms()), **key)
+        return Asked([plan], {})
+
+
+class QuorumForm(RequestForm):
+    """A new quorum for one key. It begins with the present one."""
+
+    renamed = {"new_threshold": "threshold"}
+
+    def __init__(self, data: Any, members: Members, share: KeyShare) -> None:
+        vertices, self._strangers = Holders(members, [share]).of(share)
+        self._share, self._old = share, members.names(vertices)
+        super().__init__(data, members, initial={"parties": self._old, "threshold": share.threshold})
+        offered = {self.own: f"{self.own} (this vertex)"} | {name: name for name in self.active_peers}
+        others = {name: name + " (suspended)" * (name not in offered) for name in self._old if name != self.own}
+        self.fields = {
+            "parties": vertices_field("Vertices that hold a share afterwards", offered, required=True),
+            "threshold": Number(label="Threshold", help_text=_THRESHOLD),
+            "absent": vertices_field(
+                "Absent: vertices that leave, and refuse or are gone",
+                others | {party: f"{NO_PEER}, with the party {party}" for party in self._strangers},
+                _ABSENT,
+            ),
+        }
+
+    def clean(self) -> None:
+        given = self.cleaned_data
+        same = (set(given.get("parties", ())), given.get("threshold")) == (set(self._old), self._share.threshold)
+        if same and not self._strangers and not given.get("absent"):
+            self.add_error("parties", "This is the present quorum. Change it, or refresh the shares on the key's page.")
+
+    def ask(self, caller: Caller) -> Asked:
+        """Make the request of a valid form. Raise ApiError if it is refused."""
+        given = self.cleaned_data
+        quorum = {"parties": given["parties"], "new_threshold": given["threshold"], "absent": given["absent"]}
+        return Asked([requests.reshare_request(caller, share=self._share, **quorum)], {})
+
+
+class RefreshForm(RequestForm):
+    """New shares of one key for the same quorum."""
+
+    def __init__(self, data: Any, members: Members, share: KeyShare) -> None:
+        super().__init__(data, members)
+        self._share = share
+
+    def ask(self, caller: Caller) -> Asked:
+        """Make the request. Raise ApiError if it is refused."""
+        return Asked([requests.refresh_request(caller, share=self._share, deadline=clock.now() + LIFE)], {})
+
+
+class ReplacementForm(RequestForm):
+    """The vertex that takes a peer's place in `shares`."""
+
+    renamed = {"to": "joining"}
+
+    def __init__(self, data: Any, members: Members, peer: Peer, shares: Sequence[KeyShare]) -> None:
+        super().__init__(data, members)
+        self._leaving, self._shares = peer.name, shares
+        self.fields = {
+            "joining": forms.ChoiceField(
+                label="Peer that joins",
+                choices=[(name, name) for name in self.active_peers if name != peer.name],
+                widget=forms.RadioSelect,
+                help_text="It must be a peer of every vertex that takes part.",
+                error_messages={"required": "Choose a peer.", "invalid_choice": "“%(value)s” is no active peer."},
+            ),
+            "absent": Tick(f"{peer.name} is absent: it refuses, or is gone", _ABSENT),
+        }
+
+    def ask(self, caller: Caller) -> Asked:
+        """Make the request of a valid form. Raise ApiError if no key can move."""
+        change = {"leaving": self._leaving, "joining": self.cleaned_data["joining"]}
+        absent = [self._leaving] if self.cleaned_data["absent"] else []
+        return Asked(*requests.replacement_request(caller, shares=self._shares, absent=absent, every=True, **change))

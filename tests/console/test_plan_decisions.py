@@ -1,0 +1,165 @@
+"""Tests of the decisions about requests through one vertex: their sentences, their terms, and standing approvals."""
+
+from typing import Any
+
+import pytest
+from django.test import Client
+from pytest_django import Settings
+
+from audit.models import Decision
+from keys.models import ApiUser, Policy
+from peers.models import Peer, Plan, StandingApproval
+from peers.plans.content import parse
+from tests.audit.console import client_of, operators
+from tests.console.at_a import confirm, decision_page, error_at, filled, operator
+from tests.console.cases import policy
+from tests.keys.console.pages import buttons, visible
+from tests.peers.plans.scene import JUDGING, UNUSABLE, Scene, scene
+
+__all__ = ["operator", "operators", "scene"]
+RULE, NO_RULES = "Rule ask", "No rule limits what is signed"
+QUORUM = "with the quorum 2 of a (this vertex), b, c"
+
+
+def unfolded(client: Client, plan: Plan) -> str:
+    return visible(client.get(decision_page(plan))).partition("Ids and hashes")[0]
+
+
+def set_terms(client: Client, plan: Plan, **changes: Any) -> Any:
+    url = f"{decision_page(plan)}?terms"
+    return client.post(url, filled(client.get(url)) | changes, follow=True)
+
+
+SENTENCES = {
+    ("key", "joining"): (f"The peer b asks to make the ECDSA key “new wallet” {QUORUM}.", "can't be taken back."),
+    ("key", "initiator"): (f"The admin token asks to make the ECDSA key “new wallet” {QUORUM}.", "gets a share"),
+    ("move", "initiator"): (
+        "The API user treasury asks to move 2 keys: c leaves and d joins.",
+        "d gets a share of these keys, and this vertex's old shares are erased, which can't be undone.",
+    ),
+    ("move", "leaving"): (
+        "The peer b asks to move 2 keys: a (this vertex) leaves and d joins.",
+        "This vertex's shares are erased, and it no longer signs with these keys, which can't be undone.",
+    ),
+    ("move", "joining"): (
+        "The peer b asks to move 2 keys: d leaves and a (this vertex) joins.",
+        "This vertex gets a share of these keys, and the old shares are erased, which can't be undone.",
+    ),
+}
+
+
+@pytest.mark.parametrize(("kind", "role"), SENTENCES)
+def test_decision_begins_with_what_it_means_here(operator: Client, scene: Scene, kind: Any, role: Any) -> None:
+    plan = scene.waiting(kind, role, keys=2)
+    (heading, final), text = SENTENCES[kind, role], unfolded(operator, plan)
+    assert text.startswith(f"Decision {heading}")
+    assert final in text.partition(f"Deadline: {plan.deadline.day} {plan.deadline:%b %Y}")[0]
+    assert all(f"{key.name} {key.public_key}" in text for key in parse(plan.text).keys if key.public_key)
+    assert not any(each in text for each in (str(plan.id), scene.decision(plan).statement["plan"]["digest"]))
+    assert ("Change the terms" in text) == (kind == "key" or role == "joining")
+    assert heading in visible(operator.get("/console/"))
+    confirm(operator, plan)
+    assert unfolded(operator, plan).startswith(f"Decision {heading.replace(' asks ', ' asked ')}")
+
+
+WARNINGS = {
+    "lower threshold": (("abc", "abd", 3, 2, ""), "The threshold falls: 2 vertices can then sign, where 3 are needed"),
+    "no spare share": (("abc", "abd", 2, 3, ""), "All 3 vertices must then sign together."),
+    "joiners alone": (("abc", "ade", 2, 2, ""), "The vertices that join can then sign without any of the present"),
+    "absent leaver": (("abc", "abd", 2, 2, "c"), "Absent: c. An absent vertex keeps its old share, which can't sign"),
+}
+
+
+def test_move_has_only_the_warnings_that_apply(operator: Client, scene: Scene) -> None:
+    for name, ((old, new, old_threshold, threshold, absent), warning) in WARNINGS.items():
+        content = scene.content("move", old, new, [scene.key(old, old_threshold)], new_threshold=threshold)
+        text = unfolded(operator, scene.asked(content, absent))
+        assert [each for _, each in WARNINGS.values() if each in text] == [warning], name
+        assert f"{NO_RULES}: 1 key." in text
+
+
+def test_move_shows_rules_and_the_change_of_callers(operator: Client, scene: Scene) -> None:
+    Policy.objects.filter(id=policy("Limits").id).update(callers=["b", "c"])
+    text = unfolded(operator, scene.waiting("move", "staying", policy=Policy.objects.get()))
+    assert "Where c may ask now, d may ask instead." in text
+    assert "0.66 ETH" in text
+    assert NO_RULES not in text
+
+
+TERMS: dict[str, tuple[Any, dict[str, Any], list[str], list[str]]] = {
+    "passed on": (
+        JUDGING,
+        {},
+        ["(they apply here)", RULE, "may ask for signatures b and c"],
+        [NO_RULES, "No peer can"],
+    ),
+    "nothing passed on": ((), {}, [NO_RULES, "No peer can ask this vertex", "signatures none"], ["waiver"]),
+    "declined": (JUDGING, {"take_rules": ""}, ["won't apply here", NO_RULES, "No peer can ask"], ["they apply here"]),
+    "waiver": ((), {"callers_sign_anything": "on", "callers": "b"}, ["waiver, b can have anything"], ["No peer can"]),
+    "no callers": (JUDGING, {"no_callers": "on"}, ["signatures none"], ["signatures b"]),
+}
+
+
+@pytest.mark.parametrize("kind", ["key", "move"])
+def test_decision_states_the_effect_of_its_terms(operator: Client, scene: Scene, kind: Any) -> None:
+    for name, (passed_on, changes, shown, lacking) in TERMS.items():
+        plan = scene.waiting(kind, "joining", passed_on=passed_on)
+        text = visible(set_terms(operator, plan, **changes))
+        assert [each for each in (*shown, *lacking) if each in text] == shown, name
+
+
+def test_terms_with_a_problem_have_no_button_until_they_are_changed(operator: Client, scene: Scene) -> None:
+    plan, limits = scene.waiting("move", "joining", passed_on=UNUSABLE), policy("Limits")
+    answer = operator.get(decision_page(plan))
+    assert "These terms can't be approved: this vertex can't use a rule that is passed on" in visible(answer)
+    assert buttons(answer) == {"reject"}
+    assert buttons(set_terms(operator, plan, policy_id=limits.pk, take_rules="")) == {"confirm", "reject"}
+    assert "The keys may move" in confirm(operator, plan)
+
+
+def test_page_with_the_form_for_terms_can_not_approve(operator: Client, scene: Scene) -> None:
+    plan = scene.waiting("key", "joining")
+    refused = set_terms(operator, plan, callers="b", keys_a_day="3")
+    assert "tick the waiver" in error_at(refused, "callers")
+    assert filled(refused) == {"take_rules": ["on"], "callers": ["b"], "keys_a_day": ["3"]}
+    assert buttons(refused) == buttons(operator.get(f"{decision_page(plan)}?terms")) == set()
+    assert scene.state(plan).plan.terms == {}
+
+
+def test_answers_about_earlier_terms_do_not_count(operator: Client, scene: Scene, settings: Settings) -> None:
+    settings.VERTEX_TWO_PERSON = True
+    plan, approver = scene.waiting("key", "joining"), client_of("approver")
+    user = ApiUser.objects.create(name="payments")
+    assert "Proposed" in confirm(operator, plan)
+    earlier = approver.get(decision_page(plan))
+    assert "Owner the API user payments" in visible(set_terms(operator, plan, user_id=user.pk))
+    assert "the facts have changed since you saw them" in confirm(approver, plan, earlier)
+    assert "Proposed" in confirm(approver, plan)
+    assert not Decision.objects.filter(state=Decision.State.TAKEN).exists()
+    confirm(operator, plan)
+    assert scene.state(plan).plan.owner == user
+
+
+def test_terms_are_refused_where_there_are_none_and_for_viewers(operator: Client, scene: Scene) -> None:
+    staying, joining = scene.waiting("move", "staying"), scene.waiting("move", "joining")
+    answer = operator.post(f"{decision_page(staying)}?terms", {"no_callers": "on"}, follow=True)
+    assert "this decision has no terms to choose" in visible(answer, "body")
+    assert client_of("viewer").post(f"{decision_page(joining)}?terms", {"no_callers": "on"}).status_code == 403
+    assert list(Plan.objects.values_list("terms", flat=True)) == [{}, {}]
+
+
+def test_standing_approval_is_explained_listed_and_ended(operator: Client, scene: Scene) -> None:
+    plan = scene.waiting("key", "joining", passed_on=JUDGING)
+    assert "not a whole number" in error_at(set_terms(operator, plan, keys_a_day="1.000"), "keys_a_day")
+    text = visible(set_terms(operator, plan, keys_a_day="5"))
+    assert f"{QUORUM}, and up to 5 keys like it a day." in text
+    assert "A rule's limits count for each key" in text
+    confirm(operator, plan)
+
+    page, other = (f"/console/peers/peer/{Peer.objects.get(name=name).pk}/change/" for name in "bc")
+    end = {"change": "end_standing", "standing": StandingApproval.objects.get().pk}
+    assert f"5 ECDSA keys a day {QUORUM} Owner: b." in visible(client_of("viewer").get(page))
+    assert client_of("viewer").post(page, end).status_code == 403
+    assert "no such standing approval" in visible(operator.post(other, end, follow=True), "body")
+    assert "Standing approvals" not in visible(operator.post(page, end, follow=True))
+    assert not StandingApproval.objects.exists()

@@ -1,0 +1,149 @@
+"""Tests of the pages that show what a move, a new key or a refresh waits for, and of the orders on them."""
+
+from typing import Any
+
+import pytest
+from django.db import connection
+from django.test import Client
+from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
+
+from audit.models import Deletion, Event
+from console.pages.plans import progress_url
+from peers.models import Plan
+from peers.plans import facts
+from reshare.engine.deletion_ledger import open_row
+from reshare.models import Move, MovedKey, Reshare
+from tests.audit.console import client_of, operators
+from tests.console.at_a import decision_page, operator, progress_text
+from tests.keys.console.pages import visible
+from tests.peers.plans.scene import Scene, scene
+
+__all__ = ["operator", "operators", "scene"]
+TAKE_OVER, CANCEL, PAUSE = "Continue from this vertex", "Cancel this request", "Pause the move"
+
+
+def order(client: Client, plan: Plan, change: str, **fields: str) -> str:
+    return visible(client.post(progress_url(plan), {"change": change, **fields}, follow=True), "body")
+
+
+def test_driver_names_whose_approval_is_missing(operator: Client, scene: Scene) -> None:
+    plan = scene.waiting("move", "initiator", keys=2)
+    scene.report(plan, "b", "ready")
+    scene.report(plan, "cd", "approval")
+    text = progress_text(operator, plan)
+    assert text.startswith("Move. This vertex stays Move of 2 keys: c leaves and d joins.")
+    assert "2 of a (this vertex), b, c → 2 of a (this vertex), b, d" in text
+    missing = "Missing: the approval of a (this vertex), c and d."
+    assert f"{missing} Decide about this move" in text
+    assert "b stays approved c leaves operators must decide" in text
+    assert "report" not in text
+    assert f'href="{decision_page(plan)}"' in operator.get(progress_url(plan)).content.decode()
+    assert f"Requests under way Move of 2 keys: c leaves and d joins. {missing}" in visible(operator.get("/console/"))
+    assert "2 keys: c leaves and d joins" in visible(operator.get("/console/reshare/move/"))
+
+
+def test_joiner_marks_reports_and_links_no_key(operator: Client, scene: Scene) -> None:
+    plan = scene.waiting("move", "joining")
+    assert Move.objects.get().user is None
+    text = progress_text(operator, plan)
+    assert "answers are as b reports them" in text
+    assert "b stays operators must decide c stays operators must decide reported by b" in text
+    assert "wallet 1 waiting" in text
+    assert "/change/" not in operator.get(progress_url(plan), headers={"X-Vertex-Refresh": "1"}).content.decode()
+
+
+@pytest.mark.parametrize(
+    ("kind", "role", "offered"),
+    [
+        ("move", "initiator", ["Go on without c", CANCEL]),
+        ("move", "staying", [TAKE_OVER, "Go on without c", CANCEL]),
+        ("move", "leaving", [TAKE_OVER, CANCEL]),
+        ("move", "joining", [CANCEL]),
+        ("key", "joining", [CANCEL]),
+        ("refresh", "staying", [CANCEL]),
+    ],
+)
+def test_open_request_offers_the_orders_that_can_work(
+    operator: Client, scene: Scene, kind: Any, role: Any, offered: list[str]
+) -> None:
+    plan, viewer = scene.waiting(kind, role), client_of("viewer")
+    orders = [TAKE_OVER, *(f"Go on without {name}" for name in "abcd"), CANCEL, PAUSE]
+    assert [each for each in orders if each in progress_text(operator, plan)] == offered
+    assert not any(each in progress_text(viewer, plan) for each in orders)
+    assert viewer.post(progress_url(plan), {"change": "cancel"}).status_code == 403
+
+    live = operator.get(progress_url(plan), headers={"X-Vertex-Refresh": "1"}).content.decode()
+    assert ('data-refresh="3"' in live, "<input" in live) == (True, False)
+    assert "Cancelled." in order(operator, plan, "cancel", reason="a mistake")
+    assert Event.objects.get(action="plan.cancelled").data["reason"] == "a mistake"
+    scene.step(plan)
+    answer = operator.get(progress_url(plan))
+    assert "It has ended: it was cancelled by operator:operator." in visible(answer)
+    assert not any(each in visible(answer) for each in (*orders, "Missing", "Decide about"))
+    assert "data-refresh" not in answer.content.decode()
+    assert "has ended already" in order(operator, plan, "cancel")
+
+
+def test_operator_goes_on_without_the_leaver(operator: Client, scene: Scene) -> None:
+    plan = scene.waiting("move", "staying")
+    assert "Nothing was changed: b is in the new quorum" in order(operator, plan, "continue", absent="b")
+    text = order(operator, plan, "continue", absent="c")
+    assert "This vertex continues the move, without c." in text
+    assert "Absent: c." in text
+    assert (scene.state(plan).drives, plan.absent) == (True, [scene.ids["c"]])
+
+
+def test_paused_move_leads_to_the_decision_that_continues_it(operator: Client, scene: Scene) -> None:
+    plan = scene.waiting("move", "staying")
+    scene.approve(plan)
+    assert PAUSE in progress_text(operator, plan)
+    assert "the end of the pause at a (this vertex)" in order(operator, plan, "pause")
+    assert "Continue this paused move" in progress_text(operator, plan)
+    assert "Do you want to continue the paused move of 1 key" in visible(operator.get(decision_page(plan)))
+
+
+def reshared(moved: MovedKey, state: str, ledger: dict[str, str]) -> None:
+    """Give a key of a move a reshare in this state, and the old vertices' deletions the states in `ledger`."""
+    share = moved.share
+    assert share is not None
+    key = {"rid": share.gid, "gid": share.gid, "k": 1, "public_key": share.public_key, "began_at": timezone.now()}
+    quorums = {"old_parties": share.parties, "old_threshold": 2, "new_threshold": 2, "deletions_required": 2}
+    own = {"user": share.user, "identity": share.identity, "old_share": share, "role": "existing", "scheme": "ecdsa"}
+    row = Reshare.objects.create(**key | quorums | own, new_parties=share.parties[:2], state=state, moved=moved)
+    for party in share.parties:
+        name = moved.facts["old"]["parties"][facts.keygen_id(party)]
+        deletion = open_row(row, bytes.fromhex(party), share if name == "a" else None, [])
+        times = {"confirmed_at": timezone.now()} if ledger[name] != "pending" else {}
+        times |= {"erased_at": timezone.now()} if ledger[name] == "erased" else {}
+        Deletion.objects.filter(pk=deletion.pk).update(state=ledger[name], **times)
+
+
+def test_move_shows_the_ledger_of_each_key(operator: Client, scene: Scene) -> None:
+    plan = scene.waiting("move", "staying", keys=2)
+    scene.approve(plan)
+    first, second = MovedKey.objects.order_by("id")
+    reshared(first, "clean", dict.fromkeys("abc", "erased"))
+    reshared(second, "committed", {"a": "erased", "b": "confirmed", "c": "pending"})
+    text = progress_text(operator, plan)
+    assert "the deletion of old shares at b and c." in text
+    assert text.index("wallet 2 committed") < text.index("wallet 1 moved")
+    assert "Old shares: erased at a (this vertex); confirmed at b; pending at c" in text
+    assert "Old shares: erased at a (this vertex), b and c" in text
+
+
+def test_new_keys_and_refreshes_are_listed_with_a_fixed_number_of_queries(operator: Client, scene: Scene) -> None:
+    def listed() -> tuple[str, int]:
+        with CaptureQueriesContext(connection) as queries:
+            text = visible(operator.get("/console/peers/plan/"))
+        return text, len(queries)
+
+    scene.reject(scene.waiting("key", "joining"))
+    listed()
+    before = listed()[1]
+    scene.waiting("refresh", "staying")
+    scene.waiting("move", "staying")
+    text, queries = listed()
+    assert "New ECDSA key “new wallet” with the quorum 2 of a (this vertex), b, c. failed the peer b" in text
+    assert "Refresh of the key “wallet 1” with the quorum 2 of a (this vertex), b, c. waits" in text
+    assert ("Move of" in text, queries) == (False, before)
