@@ -165,10 +165,10 @@ def _of_plan(state: PlanState, about: Mapping[str, Any], live: Mapping[str, Any]
     return {
         "label": f"Move. This vertex {facts.role_of(content, state.own)}",
         "quorums": format_html("{} → {}", plan_words.old_quorum(about), plan_words.new_quorum(about)),
-        "absent": plan_words.listed(about["absent"]),
+        "absent": plan_words.absent_text(about, joins=state.joins),
         "refresh": live["refresh"] or (3 if plan.ended_at is None else 0),
         "decision_url": live["decision_url"] if plan.decision is not None else "",
         "decide": live["decide"] if is_paused or (plan.stop is None and plan.ended_at is None) else "",
         "may_take_over": not state.joins and not state.drives,
-        "spared": state.members.names(spared) if not state.joins else [],
+        "spared": state.members.names(spared) if not state.joins and content.may_dismiss(state.own) else [],
     }

@@ -12,7 +12,7 @@ from console.summaries.moves import key_facts
 from console.summaries.words import policies_text
 from console.toolkit.labels import Fact, Text, bold, counted, whole
 from console.toolkit.parties import vertex_label
-from console.toolkit.plan_words import listed, move_text, new_key_text, new_quorum, old_quorum
+from console.toolkit.plan_words import absent_text, listed, move_text, new_key_text, new_quorum, old_quorum
 from console.toolkit.summaries import Case, Summary
 from console.toolkit.terms_form import in_console_words
 from peers.models import Plan
@@ -25,6 +25,7 @@ _UNUSUAL = {
     "keys_that_a_policy_refuses_to_move": "A policy refuses the move",
     "keys_that_need_a_leaving_vertex": "A vertex that leaves must take part",
 }
+_WAIVER = "With the waiver, {} can have anything signed that no rule refuses."
 _NO_RULES = "keys_without_rules"
 _SHOWN = ("plan", "terms", "vertices", "policies")
 _OF_MOVES = ("keys", "quorums", "user", "keys_whose_quorum_changes_its_size", _NO_RULES, *_UNUSUAL)
@@ -103,8 +104,9 @@ def _warnings(statement: Statement) -> Iterator[Text]:
     if len(plan["joining"]) >= new:
         yield "The vertices that join can then sign without any of the present ones."
     if plan["absent"]:
-        text = "Absent: {}. An absent vertex keeps its old share, which can't sign with the new shares."
-        yield format_html(text, listed(plan["absent"]))
+        yield absent_text(plan, joins=plan["role"] == "joins")
+    if plan["callers"].get("sign_anything"):
+        yield format_html(_WAIVER, listed(plan["callers"]["joining"]))
     for entry, text in _UNUSUAL.items():
         if entry in statement:
             yield f"{text}: {counted(_number(statement[entry]), 'key')}."
@@ -120,9 +122,7 @@ def _warnings_about_terms(statement: Statement) -> Iterator[Text]:
         text = in_console_words(problem.removeprefix("callers: ").removeprefix("callers_sign_anything: "))
         yield f"These terms can't be approved: {text}."
     if terms["callers_sign_anything"] and terms["callers"]:
-        yield format_html(
-            "With the waiver, {} can have anything signed that no rule refuses.", listed(terms["callers"])
-        )
+        yield format_html(_WAIVER, listed(terms["callers"]))
     if statement["policies"] and not terms["take_rules"]:
         yield "The rules that the other vertices pass on won't apply here."
     if not any(terms[each] and terms[each]["rules"] for each in ("policy", "default_policy")):

@@ -62,6 +62,15 @@ def move_text(about: Mapping[str, Any], titles: Sequence[str]) -> SafeString:
     return format_html("{}: {}", keys, change_text(known(about["leaving"]), known(about["joining"]), thresholds))
 
 
+def absent_text(about: Mapping[str, Any], *, joins: bool) -> Text:
+    """Return the warning about the absent vertices, or empty text. A vertex that `joins` can't verify their names."""
+    if not about["absent"]:
+        return ""
+    source = format_html(", as {} reports", listed([about["initiator"]])) if joins else ""
+    text = "Absent{}: {}. An absent vertex keeps its old share, which can't sign with the new shares."
+    return format_html(text, source, listed(about["absent"]))
+
+
 def new_key_text(about: Mapping[str, Any], scheme: str, title: str) -> SafeString:
     """Return a new key and its quorum. A key without a name has its scheme as its title."""
     kind = f"{Scheme(scheme).label} key"

@@ -8,11 +8,9 @@ from django import forms
 from console.toolkit.parties import NO_PEER
 from console.toolkit.terms_form import RequestForm, TermsForm, vertices_field
 from console.toolkit.typed_fields import Name, Number, Tick
-from keys import clock
 from keys.models import KeyShare, Scheme
 from peers.models import Peer, Plan
 from peers.plans import requests
-from peers.plans.content import LIFE
 from peers.plans.members import Members
 from peers.plans.quorums import Holders
 from peers.plans.requests import Caller
@@ -95,7 +93,7 @@ class RefreshForm(RequestForm):
 
     def ask(self, caller: Caller) -> Asked:
         """Make the request. Raise ApiError if it is refused."""
-        return Asked([requests.refresh_request(caller, share=self._share, deadline=clock.now() + LIFE)], {})
+        return Asked([requests.refresh_request(caller, share=self._share)], {})
 
 
 class ReplacementForm(RequestForm):

@@ -143,6 +143,13 @@ class TermsForm(RequestForm):
         if given["no_callers"] and given.get("callers"):
             self.add_error("callers", "You ticked peers and “No peer”. Choose one.")
 
+    def refuse(self, error: ApiError) -> None:
+        """Show rules that would let the key never sign as the policy's error, or else as the owner's."""
+        if " could never sign: " in error.message:
+            field = "policy_id" if self.cleaned_data["policy_id"] else "user_id"
+            error = ApiError(error.err_type, f"{field}: {error.message}")
+        super().refuse(error)
+
     def terms(self) -> dict[str, Any]:
         """Return the fields of `Terms` from a valid form."""
         given = {name: value for name, value in self.cleaned_data.items() if name in Terms.__struct_fields__}

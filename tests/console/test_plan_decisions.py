@@ -11,7 +11,7 @@ from keys.models import ApiUser, Policy
 from peers.models import Peer, Plan, StandingApproval
 from peers.plans.content import parse
 from tests.audit.console import client_of, operators
-from tests.console.at_a import confirm, decision_page, error_at, filled, operator
+from tests.console.at_a import confirm, decision_page, error_at, filled, operator, progress_text
 from tests.console.cases import policy
 from tests.keys.console.pages import buttons, visible
 from tests.peers.plans.scene import JUDGING, UNUSABLE, Scene, scene
@@ -83,7 +83,16 @@ def test_move_shows_rules_and_the_change_of_callers(operator: Client, scene: Sce
     text = unfolded(operator, scene.waiting("move", "staying", policy=Policy.objects.get()))
     assert "Where c may ask now, d may ask instead." in text
     assert "0.66 ETH" in text
-    assert NO_RULES not in text
+    assert not any(each in text for each in (NO_RULES, "waiver"))
+    Policy.objects.update(callers_sign_anything=True)
+    text = unfolded(operator, scene.waiting("move", "staying", policy=Policy.objects.get()))
+    assert "With the waiver, d can have anything signed" in text
+
+
+def test_joiner_marks_absent_vertices_as_reported(operator: Client, scene: Scene) -> None:
+    plan = scene.asked(scene.content("move", "bcd", "abc"), absent="d")
+    assert "Absent, as b reports: d." in unfolded(operator, plan)
+    assert "Absent, as b reports: d." in progress_text(operator, plan)
 
 
 TERMS: dict[str, tuple[Any, dict[str, Any], list[str], list[str]]] = {

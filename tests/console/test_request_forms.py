@@ -173,6 +173,7 @@ def test_new_key_has_the_chosen_terms(operator: Client, monkeypatch: pytest.Monk
     rows = {"user_id": user.pk, "policy_id": limits.pk} if offered else {"user_id": "payments", "policy_id": "Limits"}
     sent = filled(operator.get(NEW_KEY)) | GOOD_KEY | rows | {"callers": "b"}
     assert "It doesn't exist" in error_at(operator.post(NEW_KEY, sent | {"user_id": "nobody"}), "user_id")
+    assert "could never sign" in error_at(operator.post(NEW_KEY, sent), "policy_id")
     operator.post(NEW_KEY, sent | {"scheme": "ecdsa"})
     assert Plan.objects.get().terms == {"user_id": str(user.pk), "policy_id": str(limits.pk), "callers": ["b"]}
 

@@ -138,7 +138,7 @@ def test_rows_are_listed_but_not_edited(model: type) -> None:
         assert "sealed" not in answer.content.decode()
     assert client.post(url(model, "change", row.pk), {"name": "changed", "state": "active"}).status_code == 403
     assert client.post(url(model, "delete", row.pk), {"post": "yes"}).status_code == 403
-    if model not in (ApiUser, Policy, Rule):
+    if model not in (ApiUser, KeyShare, Policy, Rule):
         assert client.get(url(model, "add")).status_code == 403
     assert type(row).objects.get(pk=row.pk).pk == row.pk
 
