@@ -171,13 +171,22 @@ def terms_set(*, subject: str, actor: str, seen: bytes | None = None, **changes:
                 "this decision has no terms. Only a vertex that gets its first share chooses owner, rules and callers"
             )
             raise ApiError("bad_request_params", text)
-        question = DECISION_KINDS[kind_of(state.plan)].question if seen is not None else None
-        if question is not None and audit.statement_hash(question(subject, {}).statement) != seen:
+        if seen is not None and seen != _hash_of_facts(state.plan):
             raise ApiError("bad_request_params", "the facts have changed since you saw them: read the current ones")
         apply_terms(state, msgspec.structs.replace(terms, **changes))
     plan = state.plan
     wake(plan.id)
     return audit.request_decision(kind=kind_of(plan), subject=subject, arguments={}, asked_by=plan.asked_by)
+
+
+def _hash_of_facts(plan: Plan) -> bytes:
+    """Return the hash of the present facts, or of the last shown ones if the chosen owner or policy was deleted."""
+    try:
+        return audit.statement_hash(DECISION_KINDS[kind_of(plan)].question(str(plan.id), {}).statement)
+    except ApiError:
+        if (shown := audit.open_proposal(kind=kind_of(plan), subject=str(plan.id))) is None:
+            raise
+        return bytes(shown.statement_hash)
 
 
 def apply_terms(state: PlanState, terms: Terms) -> None:
