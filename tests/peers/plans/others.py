@@ -48,8 +48,8 @@ class Other:
     policies: Policies = field(default_factory=list)
 
     @classmethod
-    def accepted(cls, name: str) -> "Other":
-        keys = new_keys()
+    def accepted(cls, name: str, keys: OwnKeys | None = None) -> "Other":
+        keys = keys or new_keys()
         return cls(new_peer(name, keys), keys)
 
     @property

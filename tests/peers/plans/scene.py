@@ -21,10 +21,12 @@ from audit import services as audit
 from audit.models import Decision
 from keys import vertex_identity
 from keys.models import ApiUser, KeyShare, Operation
+from keys.sessions import relays
+from keys.sessions.rooms import Room
 from keys.shares.identities import identity_create
 from peers.letters import opening
 from peers.letters.opening import Received
-from peers.letters.plan_kinds import Ask, Position, Seat, Stage
+from peers.letters.plan_kinds import Ask, Cause, Position, Seat, Stage
 from peers.letters.sending import channel_to
 from peers.models import PeerParty, Plan
 from peers.own_keys import ensure_card, own_keys
@@ -35,7 +37,7 @@ from peers.plans.state import PlanState, read
 from tests.peers.made import channel_between
 from tests.peers.plans.others import MadeKey, Other, Policies, new_party
 
-OWN, RELAY = "a", "https://relay.example"
+OWN = "a"
 Role = Literal["initiator", "staying", "leaving", "joining"]
 # The old and the new quorum for each role of this vertex. Unless this vertex is the initiator, b is.
 QUORUMS: dict[tuple[Kind, Role], tuple[str, str]] = {
@@ -65,6 +67,7 @@ class Scene:
         self.ids = {OWN: Members.read().own} | {name: other.id for name, other in self.others.items()}
         self.sent: list[tuple[str, Any]] = []
         self.declined: list[str] = []  # the rooms to which this vertex has said that it won't come
+        self.joined: dict[str, list[str]] = {}  # the keygen ids of the new quorum, for each room that it has joined
         self._made: dict[str | None, MadeKey] = {}
 
     def vertices(self, names: Iterable[str]) -> list[str]:
@@ -74,6 +77,9 @@ class Scene:
     def names(self, vertices: Iterable[str]) -> list[str]:
         """Return the names of the peers among these vertices."""
         return [name for name in self.others if self.ids[name] in vertices]
+
+    def cause(self, name: str, code: str) -> Cause:
+        return Cause(self.ids[name], code)
 
     @property
     def user(self) -> ApiUser:
@@ -119,7 +125,8 @@ class Scene:
         other, before = self.others[sender], len(self.sent)
         sealed = channel_between(other.keys, own_keys()).write(letter, now=int(time.time()) - age)
         claims = channel_to(other.peer).read(sealed)
-        answering.handle(Received(other.peer, RELAY, claims.content, claims.iat, timezone.now()), claims.content)
+        received = Received(other.peer, relays.resolve(None), claims.content, claims.iat, timezone.now())
+        answering.handle(received, claims.content)
         return self.sent[before:]
 
     def question(self, content: Content, sender: str = "b", **changes: Any) -> Ask:
@@ -220,13 +227,17 @@ class Scene:
         self.step(plan)
 
     def capture(self, monkeypatch: pytest.MonkeyPatch) -> Self:
-        """Keep this vertex's letters and refusals of rooms, and drop its tasks."""
+        """Keep this vertex's letters and what it does with rooms, and drop its tasks."""
 
         def send(contents: Mapping[str, Any], *, relay: str | None = None) -> dict[str, str]:
             self.sent += contents.items()
             return {}
 
+        def join(state: PlanState, key: object, share: KeyShare, room: Room, parties: list[str]) -> None:
+            self.joined[room.uuid] = parties
+
         monkeypatch.setattr(steps, "send", send)
+        monkeypatch.setattr(attempts, "_open_session", join)
         monkeypatch.setattr(opening, "send_if_possible", lambda peer, content, relay: send({peer: content}))
         monkeypatch.setattr(attempts, "send_refusal", lambda room, *_, **__: self.declined.append(room.uuid))
         monkeypatch.setattr(answering, "reconciled", lambda: True)

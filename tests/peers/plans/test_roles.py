@@ -3,7 +3,7 @@
 import pytest
 
 from audit.models import Decision
-from keys.models import KeyShare, ProtocolSession
+from keys.models import KeyShare
 from peers.plans import own_part, progress
 from peers.plans.content import Kind
 from tests.peers.plans.scene import JUDGING, Role, Scene
@@ -30,7 +30,7 @@ def test_operators_decide_once_and_nothing_is_made_before(scene: Scene, kind: Ki
     assert own_part.stage_of(scene.step(plan)) == "ready"
     assert [each.state for each in Decision.objects.all()] == ["taken"]
     assert KeyShare.objects.filter(state="created").count() == ("terms" in asked.statement)
-    assert not ProtocolSession.objects.exists()
+    assert not scene.joined
 
 
 @pytest.mark.parametrize(("kind", "role"), DECIDED)

@@ -1,0 +1,181 @@
+"""Tests of who may drive a plan, end it, and mark vertices as absent."""
+
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any
+from uuid import uuid4
+
+import pytest
+from django.utils import timezone
+
+from audit.models import Decision
+from keys.models import ApiKey
+from peers.letters.plan_kinds import Ask, End, Position, Start
+from peers.models import Peer, Plan
+from peers.plans import ending, orders, progress
+from tests.api import Api, error_of
+from tests.peers.plans.scene import Scene
+
+
+def test_only_an_old_party_takes_a_move_over_and_only_leavers_become_absent(
+    scene: Scene, subtests: pytest.Subtests
+) -> None:
+    move, key = scene.waiting("move", "leaving"), scene.waiting("key", "joining")
+    staying = scene.waiting("move", "staying")
+    two_leave = scene.asked(scene.content("move", "abcd", "ab", [scene.key("abcd")]))
+    # In this order: the plan, the sender, its turn and the absent vertices. Then the driver and the absent ones here.
+    cases = {
+        "joining vertex": (staying, "d", 1, "", ("b", [])),
+        "vertex outside the plan": (staying, "e", 1, "", ("b", [])),
+        "party of a new key": (key, "c", 1, "", ("b", [])),
+        "this vertex marked absent": (move, "c", 1, "a", ("b", [])),
+        "staying vertex marked absent": (staying, "c", 1, "b", ("b", [])),
+        "joining vertex marked absent": (staying, "c", 1, "d", ("b", [])),
+        "sender marked absent": (staying, "c", 1, "c", ("b", [])),
+        "leaver marked absent by another leaver": (two_leave, "c", 1, "d", ("b", [])),
+        "leaver": (staying, "c", 1, "", ("c", [])),
+        "driver of an earlier turn": (staying, "b", 0, "c", ("c", [])),
+        "later turn": (staying, "b", 2, "c", ("b", ["c"])),
+        "absent vertex": (staying, "c", 3, "", ("b", ["c"])),
+        "absence withdrawn": (staying, "b", 3, "", ("b", ["c"])),
+    }
+    for case, (plan, sender, turn, absent, expected) in cases.items():
+        with subtests.test(case):
+            scene.deliver(sender, Ask(plan.id, turn, absent=scene.vertices(absent)))
+            plan.refresh_from_db()
+            assert (*scene.names([plan.driver]), scene.names(plan.absent), plan.stop) == (*expected, None)
+
+
+# The old and the new quorum of a move that b asks for, the sender of the letter, and whether it has an effect.
+ENDERS = {
+    "initiator": ("abc", "abd", "b", True),
+    "initiator that leaves": ("abc", "acd", "b", True),
+    "staying vertex": ("abc", "acd", "c", True),
+    "leaver that has taken over": ("abc", "abd", "c", True),
+    "joining vertex": ("abc", "abd", "d", False),
+    "vertex outside the plan": ("abc", "abd", "e", False),
+}
+
+
+@pytest.mark.parametrize("case", ENDERS)
+def test_only_old_parties_leave_keys_out_or_end_a_move(scene: Scene, case: str) -> None:
+    old, new, sender, counts = ENDERS[case]
+    plan, cause = scene.asked(scene.content("move", old, new, [scene.key(), scene.key()])), scene.cause(sender, "ended")
+    scene.deliver(sender, Ask(plan.id, 0, left_out={0: cause}))
+    assert [key.stage for key in scene.state(plan).keys] == ["left_out" if counts else "idle", "idle"]
+    assert scene.decision(plan).statement["keys"] == 2 - counts
+    scene.deliver(sender, End(plan.id, 0, cause))
+    assert progress.phase_of(scene.state(plan)) == ("failed" if counts else "deciding")
+    assert Decision.objects.filter(state="proposed").exists() != counts
+
+
+def test_earlier_driver_absent_vertex_and_old_letter_end_nothing(scene: Scene) -> None:
+    plan = scene.asked(scene.content("move", "abc", "acd"))
+    scene.deliver("b", End(plan.id, 0, scene.cause("b", "ended")), age=3_600)
+    scene.deliver("c", Ask(plan.id, 1))
+    scene.deliver("b", End(plan.id, 0, scene.cause("b", "ended")))
+    scene.deliver("c", Ask(plan.id, 1, absent=scene.vertices("b")))
+    scene.deliver("b", End(plan.id, 2, scene.cause("b", "ended")))
+    assert scene.state(plan).stop is None
+
+
+def test_silent_driver_gets_one_report(scene: Scene) -> None:
+    plan = scene.waiting("move", "staying")
+    Plan.objects.update(heard_at=timezone.now() - timedelta(days=1))
+    scene.sent.clear()
+    for _ in range(3):
+        scene.step(plan)
+    assert [(name, letter.stage) for name, letter in scene.sent] == [("b", "approval")]
+
+
+def test_absent_vertex_is_told_that_the_keys_have_moved_without_it(scene: Scene) -> None:
+    plan = scene.waiting("move", "initiator")
+    orders.plan_continue(plan_id=plan.id, absent=["c"], actor="admin")
+    plan.keys.update(done=True)
+    assert [ending.end_letter(scene.state(plan), scene.ids[name]).cause.code for name in "bc"] == ["ended", "went_on"]
+
+
+def test_absent_initiators_call_says_that_the_keys_have_moved_without_it(scene: Scene, alice: Api) -> None:
+    scene.key(user=alice.user)
+    call = alice.call("POST /moves", {"from": "a", "to": "d"}).json()
+    scene.deliver("b", End(scene.checked(Plan.objects.get()).id, 1, scene.cause("b", "went_on")))
+    error = alice.call(f"GET /operations/{call['operation_id']}").json()["error"]
+    assert error["err_msg"].startswith("b has moved keys without this vertex")
+
+
+def test_driver_starts_only_when_all_present_vertices_are_ready(scene: Scene) -> None:
+    plan = scene.waiting("move", "initiator")
+    scene.report(plan, "bd", "ready")
+    scene.report(plan, "e", "refused")
+    scene.approve(plan)
+    assert (plan.stop, scene.joined) == (None, {})
+    scene.report(plan, "c", "ready")
+    assert sorted(name for name, letter in scene.sent if isinstance(letter, Start)) == ["b", "c", "d"]
+    assert len(scene.joined) == 1
+
+
+def test_vertex_cannot_refuse_in_anothers_name(scene: Scene, admin: Api) -> None:
+    plan = scene.waiting("move", "initiator")
+    scene.deliver("c", Position(plan.id, "rejected", cause=scene.cause("b", "rejected")))
+    error = admin.call(f"GET /operations/{plan.operation_id}").json()["error"]["err_msg"]
+    assert "the operators of c have rejected it. To go on without c, repeat the call" in error
+
+
+def test_old_party_continues_without_the_initiator_and_keeps_its_approval(scene: Scene, alice: Api) -> None:
+    plan = scene.asked(scene.content("move", "abc", "acd", [scene.key(user=alice.user)]))
+    scene.approve(plan)
+    Peer.objects.filter(name="b").update(suspended_at=timezone.now())
+    shown = alice.call(f"POST /moves/{plan.id}/continue", {"absent": ["B"]}).json()["plan"]
+    assert (shown["driver"], shown["absent"]) == ("a", ["b"])
+    scene.sent.clear()
+    scene.step(plan)
+    assert {(name, letter.turn, letter.text) for name, letter in scene.sent} == {(name, 1, plan.text) for name in "cd"}
+    scene.report(plan, "cd", "ready", turn=1)
+    assert (len(scene.joined), Decision.objects.count()) == (1, 1)
+
+
+def test_move_is_not_continued_if_that_cannot_work(
+    scene: Scene, admin: Api, alice: Api, new_operator: Any, subtests: pytest.Subtests
+) -> None:
+    staying, joining, ended = (scene.waiting("move", role) for role in ("staying", "joining", "staying"))
+    needs_all, key = scene.asked(scene.content("move", "abc", "abd", [scene.key(threshold=3)])), uuid4()
+    leaving = scene.asked(scene.content("move", "abcd", "bc", [scene.key("abcd")]))
+    scene.reject(ended)
+    cases = {
+        "other user": (alice, staying.id, [], "not_found"),
+        "viewer": (new_operator("vi", "viewer")[1], staying.id, [], "you_have_to_be_admin"),
+        "unknown move": (admin, key, [], "not_found"),
+        "joining vertex": (admin, joining.id, [], "bad_request_params"),
+        "ended move": (admin, ended.id, [], "already_voted"),
+        "unknown peer absent": (admin, staying.id, ["x"], "bad_request_params"),
+        "staying vertex absent": (admin, staying.id, ["b"], "bad_request_params"),
+        "leaver that marks another one absent": (admin, leaving.id, ["d"], "bad_request_params"),
+        "needed leaver absent": (admin, needs_all.id, ["c"], "bad_n_and_t_params"),
+    }
+    for case, (api, move_id, absent, err_type) in cases.items():
+        with subtests.test(case):
+            assert error_of(api.call(f"POST /moves/{move_id}/continue", {"absent": absent}))[1] == err_type
+    assert set(Plan.objects.values_list("driver", "turn")) == {(scene.ids["b"], 0)}
+
+
+ENDS: dict[str, tuple[Callable[[Api, Plan], object], str]] = {
+    "cancelled": (lambda api, plan: api.call(f"POST /operations/{plan.operation_id}/cancel", {}), "cancelled"),
+    "deadline passed": (lambda *_: Plan.objects.update(deadline=timezone.now() - timedelta(seconds=1)), "late"),
+    "API key revoked": (lambda *_: ApiKey.objects.update(revoked_at=timezone.now()), "revoked"),
+    "joiner suspended": (lambda *_: Peer.objects.filter(name="d").update(suspended_at=timezone.now()), "stranger"),
+}
+
+
+@pytest.mark.parametrize("case", ENDS)
+def test_plan_that_may_not_go_on_ends_its_call_its_decision_and_the_peers_part(
+    scene: Scene, alice: Api, admin: Api, case: str
+) -> None:
+    scene.key(user=alice.user)
+    alice.call("POST /moves", {"from": "c", "to": "d"})
+    plan, (change, code) = scene.checked(Plan.objects.get()), ENDS[case]
+    change(alice, plan)
+    scene.step(plan)
+    assert admin.call(f"GET /operations/{plan.operation_id}").json()["state"] == "failed"
+    assert (Decision.objects.get().state, admin.call(f"GET /moves/{plan.id}").json()["state"]) == ("void", "rejected")
+    ends = {name: letter.cause.code for name, letter in scene.sent if isinstance(letter, End)}
+    assert ends == dict.fromkeys("bc" if code == "stranger" else "bcd", code)

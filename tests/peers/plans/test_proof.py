@@ -1,0 +1,51 @@
+"""Tests of the proof of a move in which operators have approved `joining` vertices, and not their parties."""
+
+import json
+from typing import Any
+
+import pytest
+
+from audit import chain
+from mpc.identity import encode_keygen_id
+from reshare.services.verify_moves import BadProof, verify
+from tests.reshare.attempts import public, simulated_reshare
+
+
+def quorum(parties: str, joining: str = "", threshold: int = 2) -> dict[str, Any]:
+    named = {encode_keygen_id(public(name)): name for name in parties}
+    return {"parties": named, "joining": list(joining), "threshold": threshold}
+
+
+def proof(**shown: Any) -> list[str]:
+    """Return the proof of a reshare in which d replaces c. `shown` has quorums that operators have read."""
+    hello, results = simulated_reshare("abd", 2)
+    facts = {"name": "wallet", "public_key": hello.public_key.hex(), "gid": "", "old": quorum("abc")}
+    facts |= {"new": quorum("ab", "d")} | shown
+    statement = {"all_facts": chain.statement_hash({"keys": [facts]}).hex()}
+    decision = {"statement": statement, "statement_hash": chain.statement_hash(statement).hex()}
+    receipts = {"preimage": results[public("a")].preimage.hex(), "receipts": []}
+    move = {"decision": decision | {"state": "taken", "decided_by": "admin"}}
+    return [json.dumps({"move_id": "m"} | line) for line in (move, {"key": {"facts": facts}, "receipts": receipts})]
+
+
+WRONG = {
+    "joiner not shown": {"new": quorum("ab")},
+    "two joiners shown": {"new": quorum("ab", "de")},
+    "joiner shown beside all parties": {"new": quorum("abd", "e")},
+    "staying party shown as a joiner": {"new": quorum("a", "bd")},
+    "staying party not shown": {"new": quorum("a", "d")},
+    "leaver shown as staying": {"new": quorum("ac", "d")},
+    "other threshold": {"new": quorum("ab", "d", 3)},
+    "old party not shown": {"old": quorum("ab")},
+}
+
+
+def test_party_that_a_joining_vertex_has_made_after_the_decision_is_accepted() -> None:
+    [decided], [verdict] = verify(proof())
+    assert (decided.state, len(verdict.missing)) == ("taken", 3)
+
+
+@pytest.mark.parametrize("case", WRONG)
+def test_quorum_that_differs_from_the_shown_one_is_refused(case: str) -> None:
+    with pytest.raises(BadProof, match="other parties than the operators were shown"):
+        verify(proof(**WRONG[case]))
