@@ -1,5 +1,6 @@
 """An operator who signs in to the console, opens pages and submits their forms, over HTTP without a browser."""
 
+import html
 import re
 from html.parser import HTMLParser
 
@@ -37,6 +38,7 @@ class Operator:
     """An operator's session at a vertex's console. Methods raise RuntimeError if the console refuses."""
 
     LOGIN = "/console/login/"
+    WAITING = "/console/audit/decision/?state__exact=proposed"
 
     def __init__(self, vertex: Vertex, *, approver: bool = False) -> None:
         name = vertex.approver_user if approver else vertex.admin_user
@@ -61,9 +63,31 @@ class Operator:
         if "The keys may move" not in self.decide(page, reason=reason):
             raise RuntimeError("the console did not accept the approval")
 
+    def approve_next(self, *, reason: str) -> str:
+        """Wait for the only open decision, and approve it. Return the sentence with which its page begins."""
+        until(lambda: bool(self._waiting()), "a decision waits for the operator")
+        [page] = self._waiting()
+        [sentence] = re.findall(r'<h1 class="vx-asks">(.*?)</h1>', self._get(page), re.DOTALL)
+        self.decide(page, reason=reason)
+        if self._waiting():
+            raise RuntimeError("the console did not accept the approval")
+        return html.unescape(re.sub(r"<[^>]*>", "", sentence))
+
+    def _waiting(self) -> set[str]:
+        return self._links(self.WAITING, r"/audit/decision/[^/]+/change/(\?.*)?")
+
+    def ledger(self, rid: str) -> list[str]:
+        """Return the state of each old share of a reshare, from the list of deletions."""
+        listed = self._get(f"/console/audit/deletion/?q={rid}")
+        return re.findall(r'class="vx-badge [^"]*">(pending|confirmed|erased|aborted)<', listed)
+
+    def _links(self, path: str, pattern: str) -> set[str]:
+        """Return the links on a page whose addresses end with this pattern."""
+        return {link for link in _Page(self._get(path)).links if re.search(f"{pattern}$", link)}
+
     def _link(self, path: str, pattern: str) -> str:
         """Return the only link on a page whose address ends with this pattern."""
-        [link] = {link for link in _Page(self._get(path)).links if re.search(f"{pattern}$", link)}
+        [link] = self._links(path, pattern)
         return link
 
     def can_confirm(self, page: str) -> bool:

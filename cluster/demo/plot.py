@@ -1,37 +1,34 @@
-"""The demo's steps: a 2-of-3 key signs, changes its quorum to 3-of-5, loses a vertex, and stays the same key.
+"""The demo's steps. After those through one vertex (`peers`), calls with a room show a reshare from close up.
 
-Ed25519 and BIP340 keys take part in some steps. Each step checks what it claims. The steps use vertices only from
-outside: over REST, with the console's pages, and by starting and killing processes.
+There a 2-of-3 key signs, changes its quorum to 3-of-5, loses a vertex, and stays the same key.
+Ed25519 and BIP340 keys take part in some steps.
+
+Each step checks what it claims. The steps use vertices only from outside: over REST, with the console's pages, and
+by starting and killing processes.
 """
 
 from collections.abc import Sequence
 from dataclasses import asdict
 
 import httpx
-from coincurve import PublicKey
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.asymmetric.utils import Prehashed
-from cryptography.hazmat.primitives.hashes import SHA256
 from vertex_client import Key, Quorum
 from vertex_client.answers import Reshare
 
 from cluster.cluster import CHECKOUT, Cluster
-from cluster.demo import copies, ethereum, schnorr
+from cluster.demo import copies, peers, schnorr
+from cluster.demo.account import Account
 from cluster.demo.client import PATIENCE, mixed_key, names_text, quorum_of, sign_refusals, states, until, user_at
 from cluster.demo.console import Operator, confirm
 from cluster.demo.story import Story, check
 from cluster.process import Child, base_env, manage, spawn
 from cluster.vertex import WORKER, Vertex
 
-GWEI = 10**9
-ETHER = 10**18
-RECIPIENT = bytes.fromhex("d8da6bf26964af9d7eed9e03e53415d37aa96045")
-
 
 def run_demo(story: Story, cluster: Cluster) -> None:
     """Run all steps of the demo with six vertices. Raise StepFailed if a step fails."""
+    peers.through_one_vertex(story, cluster)
     with quorum_of(cluster) as quorum:
-        with story.step("A, B and C generate a key, 2 of 3") as show:
+        with story.step("With a room, a program calls each vertex: A, B and C generate another key, 2 of 3") as show:
             wallet = Wallet(quorum, quorum.keygen("ecdsa", 2, ["a", "b", "c"]))
             show(f"public key {wallet.key.public_key}")
             check(states(quorum, wallet.key) == {"active"}, "a share is not active")
@@ -52,44 +49,22 @@ def run_demo(story: Story, cluster: Cluster) -> None:
         show(audit_verify(cluster))
 
 
-class Wallet:
-    """A key that is used as an Ethereum account. `last` is its last signed transaction, serialised."""
+class Wallet(Account):
+    """An account whose key signs in a room."""
 
     def __init__(self, quorum: Quorum, key: Key) -> None:
+        super().__init__(key.public_key)
         self.quorum = quorum
         self.key = key
-        self.address = ethereum.address_of(bytes.fromhex(key.public_key))
-        self.last = b""
-        self._nonce = 0
-
-    def _next(self) -> ethereum.Transaction:
-        return ethereum.Transaction(
-            chain_id=1,
-            nonce=self._nonce,
-            max_priority_fee=2 * GWEI,
-            max_fee=30 * GWEI,
-            gas_limit=21_000,
-            to=RECIPIENT,
-            value=ETHER // 100,
-        )
 
     def pay(self, signers: Sequence[str]) -> str:
-        """Sign the next transaction, check it with two libraries, and return a line about it."""
-        transaction = self._next()
-        signature = asdict(self.quorum.sign(self.key, transaction.message(), by=signers, hash_algo="keccak256"))
-        raw = transaction.signed(signature)
-        check(ethereum.sender(raw) == self.address, "the transaction's sender, recovered, is not the key's address")
-        digest = ethereum.keccak256(transaction.message())
-        point = PublicKey(bytes.fromhex(self.key.public_key)).format()
-        openssl = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256K1(), point)
-        openssl.verify(bytes.fromhex(signature["der"]), digest, ec.ECDSA(Prehashed(SHA256())))
-        self._nonce += 1
-        self.last = raw
-        return f"{names_text(signers)} signed: the sender is the key's address, OpenSSL agrees"
+        """Sign the next transaction, check it, and return a line about it."""
+        signature = self.quorum.sign(self.key, self.next().message(), by=signers, hash_algo="keccak256")
+        return f"{names_text(signers)} signed: {self.accept(asdict(signature))}"
 
     def refuses(self, key: Key, signers: Sequence[str], expected: dict[str, str]) -> str:
         """Check that nobody can sign with these shares, and that vertices return the `expected` errors."""
-        got = sign_refusals(self.quorum, key, self._next().message(), signers, "keccak256")
+        got = sign_refusals(self.quorum, key, self.next().message(), signers, "keccak256")
         check({name: got[name] for name in expected} == expected, f"expected {expected}, got {got}")
         return ", ".join(f"{name.upper()}: {error}" for name, error in got.items())
 

@@ -130,5 +130,6 @@ def test_complete_demo_succeeds(tmp_path: Path) -> None:
     )
     assert ran.returncode == 0, ran.stdout + ran.stderr
     assert ran.stdout.endswith("Every step succeeded.\n")
-    for phrase in ("under a taproot key", "not complete, nobody signs", "4 of 5 erased", "events: A "):
-        assert phrase in ran.stdout
+    through_one = ("One call to A replaces C by D", "Treasury", "C: pending ", "→ confirmed ", "→ erased ")
+    with_room = ("With a room", "under a taproot key", "not complete, nobody signs", "4 of 5 erased", "events: A ")
+    assert max(map(ran.stdout.index, through_one)) < min(map(ran.stdout.index, with_room))

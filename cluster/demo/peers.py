@@ -1,0 +1,108 @@
+"""The demo's first steps: a key is made, signs and changes its quorum, each with one call to one vertex.
+
+A's program has only an API key at A. Each company's operator uses only the console and the log of its own vertex.
+"""
+
+from collections.abc import Callable
+from dataclasses import asdict
+from functools import partial
+
+from vertex_client import ToSign, Vertex, VertexError
+
+from cluster import vertex as processes
+from cluster.cluster import Cluster
+from cluster.demo.account import CHAIN_ID, ETHER, Account
+from cluster.demo.client import PATIENCE, names_text, until
+from cluster.demo.console import Operator
+from cluster.demo.story import Story, check
+from cluster.peers import introduce
+
+OLD, NEW = ["a", "b", "c"], ["a", "b", "d"]
+CONFIRMATIONS = 2  # n − t + 1
+RULE = {"chain_ids": [CHAIN_ID], "max_value_per_day": str(ETHER)}
+# The event with which an old share's row in the ledger gets each state.
+LEDGER = {"pending": "reshare.began", "confirmed": "deletion.confirmed", "erased": "reshare.deleted"}
+
+
+def through_one_vertex(story: Story, cluster: Cluster) -> None:
+    """Generate a 2-of-3 key, replace C by D, and sign before and after."""
+    companies = {name: cluster.vertex(name) for name in sorted({*OLD, *NEW})}
+    with story.step("The companies A, B, C and D accept each other's cards") as show:
+        introduce(cluster, list(companies.values()))
+        operators = {name: Operator(vertex) for name, vertex in companies.items()}
+        a = _user_with_rule(companies["a"])
+        show("four peers; no token leaves its company")
+    with a:
+        with story.step("One call to A makes a key, 2 of 3; B and C approve in their own consoles") as show:
+            begun = a.begin(Vertex.generate_key("ecdsa", OLD, 2, name="Treasury"))
+            for name in ("b", "c"):
+                show(f"{name.upper()}: {operators[name].approve_next(reason='our common treasury')}")
+            account = Account(_result(a, begun.operation_id)["public_key"])
+            show(f"public key {account.public_key}")
+        with story.step("One call to A signs an Ethereum transaction; C checks it by its own rules") as show:
+            show(_pay(a, account, "c"))
+        with story.step("One call to A replaces C by D; each company approves in its own console") as show:
+            asked = a.change_quorum("ecdsa", account.public_key, NEW, 2)
+            for name, operator in operators.items():
+                check(a.move(asked.move_id).stages == {"waiting": 1}, f"the reshare has begun before {name} approved")
+                show(f"{name.upper()}: {operator.approve_next(reason='C leaves')}")
+            show("no share was dealt before the last approval")
+        with story.step("The ledger goes from pending to confirmed to erased") as show:
+            rid = _result(a, asked.operation_id)["rid"]
+            confirmed = 0
+            for name in OLD:
+                until(partial(_all_erased, operators[name], rid), f"the ledger of {name} shows three erased shares")
+                history = _history(companies[name], rid)
+                # Two confirmations decide, so the slowest vertex may erase its share without its own.
+                check(list(history) in (list(LEDGER), ["pending", "erased"]), f"{name} went through {list(history)}")
+                confirmed += "confirmed" in history
+                show(f"{name.upper()}: {' → '.join(f'{state} {time}' for state, time in history.items())}")
+            check(confirmed >= CONFIRMATIONS, "shares were erased on too few confirmations")
+        with story.step("A and D sign under the same key; C has no share") as show:
+            until(partial(_has_moved, companies["d"], asked.move_id), "D's share is active")
+            show(_refusal(lambda: _pay(a, account, "c")))
+            show(_pay(a, account, "d"))
+
+
+def _user_with_rule(vertex: processes.Vertex) -> Vertex:
+    """Return a client for a new user, whose keys pay one ether a day at most. The other vertices take over the rule."""
+    with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
+        user = admin.create_user("treasury")
+        rule = admin.add_built_in_rule(name="one ether a day", kind="ethereum", parameters=RULE)
+        admin.set_default_user_policy(user.user_id, admin.create_policy("payments", [rule.rule_id]).policy_id)
+        return Vertex(vertex.url, user.api_key)
+
+
+def _result(vertex: Vertex, operation_id: str | None) -> dict[str, str]:
+    return dict(vertex.wait_for_operation(str(operation_id), timeout=PATIENCE).result)
+
+
+def _pay(a: Vertex, account: Account, peer: str) -> str:
+    to_sign = ToSign(account.public_key, account.next().message(), hash_algo="keccak256", signers=[peer])
+    return f"{names_text(['a', peer])} signed: {account.accept(asdict(a.sign('ecdsa', to_sign)))}"
+
+
+def _refusal(sign: Callable[[], str]) -> str:
+    try:
+        signed = sign()
+    except VertexError as error:
+        check(error.err_type == "bad_request_params", f"another error was expected than {error}")
+        return str(error)
+    raise RuntimeError(f"the vertex must refuse, but {signed}")
+
+
+def _all_erased(operator: Operator, rid: str) -> bool:
+    return operator.ledger(rid) == ["erased"] * len(OLD)
+
+
+def _has_moved(vertex: processes.Vertex, move_id: str) -> bool:
+    with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
+        return admin.move(move_id).stages == {"moved": 1}
+
+
+def _history(vertex: processes.Vertex, rid: str) -> dict[str, str]:
+    """Return the states that a vertex's old share has had in the ledger, with their times, from its event log."""
+    with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
+        events = [event for event in admin.events(limit=1000).results if rid in f"{event.subject} {event.data}"]
+    states = {action: state for state, action in LEDGER.items()}
+    return {states[event.action]: f"{event.time:%H:%M:%S.%f}"[:-4] for event in events if event.action in states}
