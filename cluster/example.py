@@ -8,7 +8,7 @@ from typing import Any
 
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.demo.ethereum import Transaction
-from cluster.peers import Share, allow, call, make_key, new_user
+from cluster.peers import Share, allow, call, make_key, new_user, wait_for_names
 
 HOLDERS = 3
 CHAIN_ID = 31337  # that of Anvil and Hardhat
@@ -30,12 +30,16 @@ def make_example(cluster: Cluster) -> dict[str, str]:
     holders, callers = cluster.vertices[:HOLDERS], [vertex.name for vertex in cluster.vertices]
     api_keys = [new_user(vertex) for vertex in holders]
     example = {"api_key": api_keys[0]}
+    made: list[Share] = []
     for scheme, rules in RULES.items():
         shares = make_key(holders, scheme, api_keys=api_keys)
         for share in shares:
             allow(share, callers, rules, sign_anything=not rules)
         _sign(shares[0], scheme)
         example[scheme] = shares[0].public_key
+        made += shares
+    for share in made:
+        wait_for_names(share)
     return example
 
 

@@ -94,6 +94,16 @@ def make_key(
         return list(pool.map(generate, vertices, tokens, made))
 
 
+def wait_for_names(share: Share) -> None:
+    """Wait until a vertex knows which peer holds each party of a key from a room. Only then can it move the key."""
+
+    def all_named() -> bool:
+        key = call(share.vertex, f"GET /keys/{share.key_id}", token=share.api_key)
+        return len(key["party_names"]) == key["num_parties"]
+
+    wait_until(all_named, f"the names of a key's parties at {share.vertex.name}")
+
+
 def allow(share: Share, callers: Sequence[str], rules: Mapping[str, Any], *, sign_anything: bool = False) -> str:
     """Attach a new policy to a share, under which these peers may ask for signatures. Return the policy's id.
 
