@@ -44,7 +44,7 @@ class StandingApprovals(ReaderView):
 
     @extend_schema(responses=StandingApprovalListAnswer)
     def get(self, request: Request) -> Response:
-        """List the standing approvals, under which peers make keys without a further decision."""
+        """List the standing approvals. Under them, peers make keys without a further decision."""
         members, rows = Members.read(), standing.all_standing().order_by("created_at")
         return Response({"results": [standing.standing_line(row, members) for row in rows]})
 

@@ -51,7 +51,7 @@ class _KeygenByNames(RequestSerializer):
     parties = NamesField(help_text="Without a room: the names of all vertices of the key, this one included.")
     threshold = QuorumField()
     name = NameField(required=False, default="", max_length=MAX_NAME, help_text="Without a room: the key's name.")
-    num_parties = QuorumField(required=False, allow_null=True)
+    num_parties = QuorumField(required=False)
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         if attrs.pop("num_parties", None) not in (None, len(attrs["parties"])):
@@ -97,7 +97,9 @@ class _TwoWays(RequestSerializer):
         with_rooms, names = self.with_rooms(), self.by_names()
         if not isinstance(data, dict) or self.is_marked(data):
             return with_rooms.run_validation(data)
-        if data.keys() & (names.fields.keys() - with_rooms.fields.keys()):  # the advice of this way fits better
+        # The first error is the answer, so begin with the checks whose advice fits best.
+        self.check_names({name: value for name, value in data.items() if name in self.fields or self.known.spelt(name)})
+        if data.keys() & (names.fields.keys() - with_rooms.fields.keys()):
             names.check_names(data)
         # A misspelt mark must not turn a call with a room into one through the peers.
         with_rooms.check_names({name: value for name, value in data.items() if name not in names.fields})
@@ -113,7 +115,7 @@ class KeygenSerializer(_TwoWays):
 
     with_rooms, by_names = calls.KeygenSerializer, _KeygenByNames
     marks = frozenset({"room_uuid", "room_size", "relay_address", "key_id", "keygen_ids", "others_keygen_ids"})
-    unsupported = calls.KeygenSerializer.unsupported
+    unsupported, harmless = calls.KeygenSerializer.unsupported, calls.KeygenSerializer.harmless
     further_schema = {
         "required": ["threshold"],
         "anyOf": [

@@ -162,8 +162,8 @@ class ContinueMove(ApiView):
     @refuses("not_found", "already_voted", "bad_n_and_t_params", "you_have_to_be_admin")
     @extend_schema(request=named.ContinueSerializer, responses={200: MoveAnswer})
     def post(self, request: Request, move_id: str) -> Response:
-        """Let this vertex drive a move, because its initiator is gone, or go on without leaving vertices. Any party of
-        the old quorum can do this. The operators' decisions stay valid."""
+        """Let this vertex drive a move. Any party of the old quorum can do this, if the initiator is gone, or to go on
+        without leaving vertices. The operators' decisions stay valid."""
         check_user_or_operator(request)
         move, fields = move_views.find_move(request, move_id), valid(named.ContinueSerializer, request.data)
         orders.plan_continue(plan_id=move.id, actor=principal_in(request).actor, **fields)
