@@ -50,7 +50,11 @@ class Document:
         required = {name for name, parameter in named.items() if parameter.get("required")}
         for content in operation.get("requestBody", {}).get("content", {}).values():
             yield from self.fields(f"{route} request", content["schema"], nested_requirements=True)
-            required |= self.required(content["schema"])
+            schema = self.resolve(content["schema"])
+            first, *further = schema.get("anyOf", [{}])  # a further way to make a call requires nothing of the first
+            required |= self.required(schema | {"anyOf": [first]})
+            for number, way in enumerate(further, 2):
+                yield f"{route} way {number}{REQUIRES}", self.required(schema | {"anyOf": [way]})
         yield route + REQUIRES, required
 
     def answers(self, route: str, operation: Json) -> Iterator[Line]:

@@ -49,8 +49,8 @@ HEADERS = {
 CANDIDATES = (encode_keygen_id(bytes(range(32))), "00" * 32, "00", "m/0", "1", "x", "https://rules.example/answer")
 
 
-def example(schema: dict[str, Any]) -> Any:
-    """Return a value that this JSON schema allows."""
+def example(schema: dict[str, Any], way: int = 0) -> Any:
+    """Return a value that this JSON schema allows. `way` chooses among an object's sets of required fields."""
     schema = contract.dereferenced(schema)
     alternatives = schema.get("oneOf") or schema.get("anyOf") or schema.get("allOf")
     if alternatives and "properties" not in schema:
@@ -60,7 +60,9 @@ def example(schema: dict[str, Any]) -> Any:
     kind = schema.get("type", "object")
     kind = kind[0] if isinstance(kind, list) else kind
     if kind == "object":
-        named = [*schema.get("required", []), *schema.get("oneOf", [{}])[0].get("required", [])]
+        chosen = schema.get("anyOf", [{}])[way]
+        parts = (schema, chosen, *(each.get("oneOf", [{}])[0] for each in (schema, chosen)))
+        named = [name for part in parts for name in part.get("required", [])]
         return {name: example(schema["properties"][name]) for name in named}
     if kind == "array":
         return [example(schema["items"]) for _ in range(schema.get("minItems", 0))]

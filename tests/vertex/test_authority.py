@@ -54,7 +54,8 @@ DECIDED_AT_THE_CONSOLE = {
     "peers.Peer replace_view",
     "reshare.Reshare change_view",
 }
-AT_THE_CONSOLE = {"operator_groups", "remove_passkeys"}  # kinds of decisions that no route of the API proposes
+# Kinds of decisions that no route of the API proposes. A peer's letter asks for `new_key` too.
+AT_THE_CONSOLE = {"new_key", "operator_groups", "remove_passkeys"}
 READ_AT_THE_CONSOLE = {"audit.Event changelist_view"}
 # Commands that change data. They need no second person, because only people with full access to the host can run them.
 COMMANDS = {

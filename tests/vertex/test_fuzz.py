@@ -15,19 +15,21 @@ import pytest
 from coincurve import PrivateKey
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from django.conf import settings as configured
 from nacl.bindings import crypto_scalarmult_ed25519_base_noclamp
 from pytest_django import Settings
 
 from keys.calls.sealed_secrets import AnswerKey
-from keys.models import BoxKey, KeyShare, Operation, PartyIdentity
+from keys.models import BoxKey, KeyShare, Node, Operation, PartyIdentity
 from keys.sessions import relays, rooms, services
 from keys.views import rooms as views
+from keys.views.request_check import declared
 from mpc.identity import encode_keygen_id
 from reshare.models import Reshare
 from tests import contract
 from tests.api import Api, error_of
 from tests.life import MemoryRelay
-from tests.peers.made import new_keys, new_own_card
+from tests.peers.made import new_keys, new_own_card, new_peer
 from tests.vertex.nasty import BODIES, HEADERS, TEXTS, VALUES, example, with_field
 from vertex.celery import app
 
@@ -66,12 +68,23 @@ WITH_BODY = {
 }
 
 
+def ways_of(method: str, path: str) -> list[Any]:
+    """Return the names of the fields of each way to make a call, or `[None]` if there is one way."""
+    body = declared(dict(contract.routes())[path].callback.view_class, method.upper()).body
+    return [set(way().fields) for way in (body.with_rooms, body.by_names)] if hasattr(body, "by_names") else [None]
+
+
+WAYS = [(name, way) for name, route in WITH_BODY.items() for way in range(len(ways_of(*route)))]
+
+
 class World:
     """Database rows that requests can refer to: active and new keys, a reshare, and an operation."""
 
     def __init__(self, alice: Api, relay: MemoryRelay) -> None:
         self.alice, self.relay = alice, relay
         new_own_card()
+        new_peer("gamma")
+        Node.objects.create(keystore_id="none", public_pem=PEM, sealed_secret=b"sealed", data_key="none")
         self.card = new_keys().card("beta")
         self.peers = [os.urandom(32) for _ in range(2)]
         self.active = {scheme: self._share(scheme, "active") for scheme in POINTS}
@@ -110,6 +123,9 @@ class World:
             "user_id": str(uuid.uuid4()),
             "pubkey": PEM,
             "card": self.card,
+            "parties": [configured.VERTEX_NAME, "gamma"],
+            "from": configured.VERTEX_NAME,
+            "to": "gamma",
         }
 
 
@@ -162,18 +178,19 @@ def allowed(validator: Any, raw: bytes) -> bool:
         return False
 
 
-@pytest.mark.parametrize("name", WITH_BODY)
-def test_body_with_invalid_values_is_refused(world: World, alice: Api, admin: Api, name: str) -> None:
+@pytest.mark.parametrize(("name", "way"), WAYS)
+def test_body_with_invalid_values_is_refused(world: World, alice: Api, admin: Api, name: str, way: int) -> None:
     method, path = WITH_BODY[name]
     caller = caller_of(alice, admin, method, path)
     schema = request_schema(method, path)
     validator = jsonschema_rs.Draft202012Validator(schema | {"components": contract.strict_document()["components"]})
     good = world.valid_values(path)
     route = f"{method.upper()} {fill(path, good)}"
-    base = {field: good.get(field, value) for field, value in example(schema).items()}
-    base |= {field: good[field] for field in ("key_id", "room_uuid") if field in schema["properties"]}
+    base = {field: good.get(field, value) for field, value in example(schema, way).items()}
+    fields = [field for field in schema["properties"] if field in (ways_of(method, path)[way] or schema["properties"])]
+    base |= {field: good[field] for field in ("key_id", "room_uuid") if field in fields}
     assert validator.is_valid(base), base
-    for field in schema["properties"]:
+    for field in fields:
         for value in VALUES:
             raw = with_field(base, field, value)
             response = caller.call(route, raw=raw, prefer="respond-async")

@@ -19,6 +19,7 @@ from vertex.auth import IsUser
 from vertex.errors import as_api_error
 
 # Each way to mistype a name. One letter makes another word of a name of three letters, so these have no slips.
+# Nor does a name of two letters have a further one.
 SPELLINGS = {
     "camel case": lambda name: re.sub("_(.)", lambda found: found[1].upper(), name),
     "capitals": str.upper,
@@ -32,8 +33,8 @@ SPELLINGS = {
     "zero-width space": lambda name: f"{name}\u200b",
     "full width": lambda name: chr(ord(name[0]) + 0xFEE0) + name[1:],
     "brackets": lambda name: f"{name}[]",
-    "doubled letter": lambda name: name[:2] + name[1:],
-    "plural or singular": lambda name: name.removesuffix("s") if name.endswith("s") else f"{name}s",
+    "doubled letter": lambda name: name[:2] + name[1:] if len(name) > 2 else name,
+    "plural or singular": lambda name: name.removesuffix("s") if name.endswith("s") else name + "s" * (len(name) > 2),
     "dropped letter": lambda name: name[:1] + name[2:] if len(name) > 3 else name,
     "swapped letters": lambda name: name[0] + name[2] + name[1] + name[3:] if len(name) > 3 else name,
     "wrong letter": lambda name: f"{name[0]}q{name[2:]}" if len(name) > 3 else name,
@@ -78,6 +79,8 @@ def operations():
 
 def with_nested(serializer):
     yield serializer
+    if hasattr(serializer, "by_names"):
+        yield from (*with_nested(serializer.with_rooms()), *with_nested(serializer.by_names()))
     for field in serializer.fields.values():
         if isinstance(child := getattr(field, "child", field), serializers.Serializer):
             yield from with_nested(child)
@@ -149,6 +152,7 @@ def test_every_field_at_the_wrong_level_is_refused():
         for outer in all_serializers()
         for name, field in outer.fields.items()
         if isinstance(child := getattr(field, "child", None), serializers.Serializer)
+        and not hasattr(outer, "by_names")  # each of its ways is tested
     ]
     assert pairs
     for outer, name, inner in pairs:

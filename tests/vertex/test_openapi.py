@@ -28,6 +28,7 @@ CREATING = (
             "post /{s}/sign",
             "post /{s}/batch-sign",
             "post /{s}/refresh",
+            "post /{s}/reshare",
             "post /{s}/reshare/existing-party",
             "post /{s}/reshare/new-party",
             "post /{s}/reshare/departing-party",
@@ -38,7 +39,7 @@ CREATING = (
         )
     }
     | {"post /keys/{key_id}/agree"}
-    | {"post /party-list"}
+    | {"post /party-list", "post /moves"}
 )
 # Operations that return a secret. They never answer 202, because no later call may return the secret.
 RETURNING_SECRETS = {
@@ -47,7 +48,6 @@ RETURNING_SECRETS = {
     for route in ("post /{s}/export/full", "get /{s}/backup/export-key-share/{key_id}")
 }
 CREATING_IMMEDIATELY = {
-    "post /moves",
     "post /admin/policies/add-built-in-rule",
     "post /admin/policies/add-external-rule",
     "post /admin/policies/create-policy",
@@ -192,7 +192,8 @@ def test_only_open_routes_are_documented_without_a_token(document: dict[str, Any
 
 def test_fields_of_a_request_are_documented(document: dict[str, Any]) -> None:
     keygen = document["components"]["schemas"]["KeygenRequest"]
-    assert set(keygen["required"]) == {"key_id", "room_uuid", "num_parties", "threshold"}
+    ways = [{*keygen["required"], *way["required"]} for way in keygen["anyOf"]]
+    assert ways == [{"key_id", "room_uuid", "num_parties", "threshold"}, {"parties", "threshold"}]
     assert {"others_keygen_ids", "keygen_ids", "relay_address"} <= set(keygen["properties"])
 
 

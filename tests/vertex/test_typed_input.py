@@ -121,7 +121,8 @@ def test_ambiguous_request_is_refused_with_its_cause_and_stores_nothing(alice, a
 def received(alice, monkeypatch):
     """A function that makes a call, and returns the arguments that its service receives."""
     service = Mock()
-    for name in ("keygen_request", "sign_request", "batch_request"):
+    monkeypatch.setattr("peers.views.plans.keygen_request", service)
+    for name in ("sign_request", "batch_request"):
         monkeypatch.setattr(protocols, name, service)
 
     def call(route, body, **headers):

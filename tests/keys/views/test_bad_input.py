@@ -18,6 +18,7 @@ from keys.services import signing
 from keys.sessions import services
 from keys.views import protocols, rooms
 from mpc.identity import encode_keygen_id
+from peers.views import plans
 from tests import contract
 from tests.api import Api, error_of, row_counts
 from tests.keys.views.test_keys import new_key
@@ -150,7 +151,7 @@ def test_invalid_field_is_refused_and_nothing_is_stored(
     alice: Api, monkeypatch: pytest.MonkeyPatch, route: str, field: str
 ) -> None:
     accepted = Mock(side_effect=AssertionError("the request was accepted"))
-    for module, name in ((protocols, "keygen_request"), (protocols, "sign_request"), (rooms, "relay")):
+    for module, name in ((plans, "keygen_request"), (protocols, "sign_request"), (rooms, "relay")):
         monkeypatch.setattr(module, name, accepted)
     before = row_counts()
     for body in wrong_bodies(route, field):
@@ -163,8 +164,8 @@ def arguments_of_service(
 ) -> dict[str, Any]:
     """Make a valid API call, and return the arguments that the service function behind it receives."""
     service = Mock()
-    for name in ("keygen_request", "sign_request"):
-        monkeypatch.setattr(protocols, name, service)
+    monkeypatch.setattr(plans, "keygen_request", service)
+    monkeypatch.setattr(protocols, "sign_request", service)
     assert alice.call(route, body, prefer="respond-async").status_code == 202
     return dict(service.call_args.kwargs)
 
@@ -300,6 +301,7 @@ FIELDS: dict[str, Any] = {
     "num_parties": 3,
     "threshold": 2,
     "new_threshold": 2,
+    "parties": ["a", "b"],
     "others_keygen_ids": IDS,
     "msg": "00",
     "hash_algo": "sha256",
@@ -343,6 +345,8 @@ def test_key_id_that_is_no_uuid_is_answered_like_an_unknown_key(
         method, path = route.split()
         declared = body_fields(contract.strict_document()["paths"][path][method.lower()])
         body = {name: value for name, value in (FIELDS | {"key_id": key_id}).items() if name in declared} or None
+        if path.endswith("/keygen"):  # only the way with a room names a key
+            del body["parties"]
         if "batch" in route and "ecdsa" not in route:
             body["sign_requests"] = [{"msg": "00"}]
         response = (admin if for_admins else alice).call(route.replace("{key_id}", key_id), body)

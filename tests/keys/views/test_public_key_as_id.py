@@ -100,6 +100,7 @@ VALUES: dict[str, Any] = {
     "name": "a name",
     "new_threshold": 2,
     "num_parties": 3,
+    "parties": ["a", "b"],
     "private_key": "01" * 32,
     "receipts": [],
     "room_uuid": str(uuid.uuid4()),
@@ -111,6 +112,8 @@ def sample(field: Any, values: dict[str, Any], name: str = "") -> Any:
     """Return a valid value of a field. For a serializer it has the required fields, the room and all key ids."""
     if name in values:
         return values[name]
+    if hasattr(field, "with_rooms"):  # tests/peers/plans has the other way
+        return sample(field.with_rooms(), values)
     if isinstance(field, serializers.Serializer):
         wanted = {*(each for each, inner in field.fields.items() if inner.required), "room_uuid", "keygen_ids"}
         if "RefreshSerializer" in type(field).__name__:

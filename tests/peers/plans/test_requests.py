@@ -197,6 +197,14 @@ def test_peers_waiting_move_blocks_a_refresh_but_not_the_peers_removal(scene: Sc
     assert error_of(call(alice, MOVES, {}, {"from": "b", "to": "e"}))[1] == CONFLICT, "its own waiting move does"
 
 
+def test_move_takes_public_keys_unless_they_are_ambiguous(scene: Scene, alice: Api) -> None:
+    one, twice = (scene.key(user=alice.user).stated.public_key for _ in range(2))
+    scene.key(user=alice.user, public_key=bytes.fromhex(twice))
+    assert error_of(alice.call(MOVES, {"from": "c", "to": "d", "key_ids": [twice]}))[1] == BAD
+    [plan] = asked(alice.call(MOVES, {"from": "c", "to": "d", "key_ids": [one]}))
+    assert [key.public_key for key in scene.state(plan).content.keys] == [one]
+
+
 def test_repeated_call_asks_once(scene: Scene, alice: Api, keys: Keys) -> None:
     body = GOOD[RESHARE] | {"key_id": keys["abc"]}
     first, second = (alice.call(RESHARE, body, idempotency_key="same").json() for _ in range(2))
