@@ -68,6 +68,7 @@ STAGES = (
     Stage("test", "unit", "", BOTH_CORES, in_memory=True),
     Stage("test", "end-to-end", "end_to_end", ("--timeout=300",)),
     Stage("check", "life cycle", "reshare", BOTH_CORES, in_memory=True),
+    Stage("check", "plans", "peers/plans", BOTH_CORES, in_memory=True),
     Stage("check", "package", "package", ("-n", "2")),
     Stage("check", "attacks", "mpc/attacks/test_table.py", ("-n", "2"), only_computes=True),
     Stage("check", "model", "reshare/model", ("-n", "2", "--timeout=600"), only_computes=True),
