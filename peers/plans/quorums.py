@@ -61,14 +61,15 @@ class Holders:
         known = sorted(vertex for party in parties if (vertex := self._vertices.get(party)))
         return tuple(known), [party for party in parties if not self._vertices.get(party)]
 
-    def holds(self, vertex: str, share: KeyShare) -> bool:
-        """Return whether a vertex holds a party of a key."""
-        return vertex in self.of(share)[0]
+    def may_hold(self, vertex: str, share: KeyShare) -> bool:
+        """Return whether a vertex holds a party of a key, or may hold one that has no name yet."""
+        known, unnamed = self.of(share)
+        return vertex in known or bool(unnamed)
 
     def replacement(self, share: KeyShare, leaving: str, joining: str, absent: Collection[str]) -> Quorums:
         """Return the change in which one vertex takes the place of another. Raise ApiError as `change` does."""
-        old, name = self.of(share)[0], self._members.name
-        if leaving not in old:
+        (old, unnamed), name = self.of(share), self._members.name
+        if leaving not in old and not unnamed:
             raise ApiError(_BAD, f"from: {name(leaving)} holds no share of this key")
         if joining in old and joining != leaving:
             raise ApiError(_BAD, f"to: {name(joining)} holds a share of this key already")

@@ -99,7 +99,7 @@ def replacement_request(
     members = Members.read()
     old, new = members.named(leaving, "from"), quorums.active(members, joining, "to")
     holders = quorums.Holders(members, shares)
-    chosen = [share for share in shares if not every or holders.holds(old, share)]
+    chosen = [share for share in shares if not every or holders.may_hold(old, share)]
     if not chosen:
         raise ApiError("bad_request_params", f"from: {members.name(old)} holds no share of any of these keys")
     with transaction.atomic(), audit.recorded_last():

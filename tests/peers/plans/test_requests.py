@@ -159,7 +159,7 @@ def test_move_of_all_keys_has_a_plan_for_each_quorum_and_skips_what_cannot_move(
     assert names == [["abc", "second"], ["third"], ["3 of 3"]]
     left_out = Operation.objects.get(id=plans[0].operation_id).arguments["left_out"]
     skipped = KeyShare.objects.filter(public_key__in=map(bytes.fromhex, left_out))
-    assert {share.name for share in skipped} == {"retiring", "moving", "suspended"}
+    assert {share.name for share in skipped} == {"retiring", "moving", "suspended", "ab?"}
 
 
 def test_suspended_leaver_and_party_of_no_peer_can_be_absent(scene: Scene, alice: Api, keys: Keys) -> None:
