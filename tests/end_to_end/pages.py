@@ -81,6 +81,18 @@ def ask_move(parties: list[Party]) -> None:
     first.user.ok("POST /moves", {"keys": [key], "party_lists": lists})
 
 
+def misfits(page: Page, pictures: Path | None, name: str, suffix: str = "") -> Iterator[str]:
+    """Yield what doesn't fit into the window at each width. Store screenshots if there is a directory for them."""
+    for width in WIDTHS:
+        page.set_viewport_size({"width": width, "height": 900})
+        too_wide = page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
+        if too_wide > 0:
+            yield f"{too_wide} pixels too wide at {width}"
+        yield from (f"{value} is cut off at {width}" for value in page.evaluate(CUT_OFF))
+        if pictures is not None:
+            page.screenshot(path=pictures / f"{name}-{width}{suffix}.png", full_page=True)
+
+
 @dataclass
 class Walk:
     """A check that opens every page of the console in a browser, as a signed-in operator.
@@ -159,15 +171,8 @@ class Walk:
         yield from ((f"payment-{number}", url) for number, url in enumerate(payments))
 
     def _look(self, page: Page, name: str) -> None:
-        for width in WIDTHS:
-            page.set_viewport_size({"width": width, "height": 900})
-            too_wide = page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
-            if too_wide > 0:
-                self._complain(page, f"{too_wide} pixels too wide at {width}")
-            for value in page.evaluate(CUT_OFF):
-                self._complain(page, f"{value} is cut off at {width}")
-            if self.pictures is not None:
-                page.screenshot(path=self.pictures / f"{name}-{width}{'-dark' * self.dark}.png", full_page=True)
+        for problem in misfits(page, self.pictures, name, "-dark" * self.dark):
+            self._complain(page, problem)
 
     def _complain(self, page: Page, problem: str) -> None:
         self.problems.append(f"{page.url}: {problem}")
