@@ -51,12 +51,12 @@ class MoveAdmin(GrowingAdmin):
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         found = super().get_changelist_instance(request)
         first = MovedKey.objects.filter(move=OuterRef("pk")).order_by("id")
-        quorums = {each: Subquery(first.values_list(KeyTransform(each, "facts"))[:1]) for each in ("old", "new")}
-        rows = Move.objects.filter(id__in=[row.id for row in found.result_list]).annotate(**quorums)
-        changes, known = {pk: (old, new) for pk, old, new in rows.values_list("pk", "old", "new")}, known_digits()
+        quorums = (Subquery(first.values_list(KeyTransform(each, "facts"))[:1]) for each in ("old", "new"))
+        rows = Move.objects.filter(id__in=[row.id for row in found.result_list]).values_list("pk", *quorums)
+        changes, known = {pk: {"old": old, "new": new} for pk, old, new in rows}, known_digits()
         for row in found.result_list:
-            old, new = changes[row.id]
-            row.change = _change([{"old": old, "new": new}], Vertices(row.vertices, known)) if old and new else ""
+            key = changes.get(row.id, {})
+            row.change = _change([key], Vertices(row.vertices, known)) if key.get("old") and key.get("new") else ""
         return found
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Move]:

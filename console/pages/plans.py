@@ -166,7 +166,8 @@ class PlanAdmin(GrowingAdmin):
 def _live(state: PlanState) -> dict[str, Any]:
     """Return the progress of a new key or a refresh. A refresh is done before its old shares are erased."""
     plan, key, about = state.plan, state.keys[0], state.content.keys[0]
-    share = KeyShare.objects.defer("sealed_share").filter(id=key.seen.new_share_id or key.row.share_id).first()
+    share_id = key.seen.new_share_id or key.row.share_id
+    share = KeyShare.objects.defer("sealed_share").filter(id=share_id).first() if share_id else None
     attempts = Reshare.objects.filter(session=key.seen.session_id).select_related("identity")
     reshare = attempts.first() if key.seen.session_id else None
     missing = missing_in_reshare(reshare) if reshare is not None else ""

@@ -35,7 +35,7 @@ _Form = NewKeyForm | QuorumForm | RefreshForm | ReplacementForm
 def new_key(keys: ReadOnlyAdmin, request: HttpRequest) -> HttpResponse:
     """Show the form of a new key."""
     _check_may_ask(request)
-    texts = {
+    texts: dict[str, Any] = {
         "title": "New key",
         "heading": "New key",
         "lead": "The operators of each vertex decide, also here. The key is made when all have approved.",
@@ -47,7 +47,7 @@ def new_key(keys: ReadOnlyAdmin, request: HttpRequest) -> HttpResponse:
 def change_quorum(keys: ReadOnlyAdmin, request: HttpRequest, key_id: UUID) -> HttpResponse:
     """Show the form of a key's new quorum."""
     share = _share(request, key_id)
-    texts = {
+    texts: dict[str, Any] = {
         "title": "Change quorum",
         "heading": format_html("Change the quorum of the key {}", quoted(share.title)),
         "lead": "The public key stays the same. The operators of each vertex decide, also here. "
@@ -60,7 +60,7 @@ def change_quorum(keys: ReadOnlyAdmin, request: HttpRequest, key_id: UUID) -> Ht
 def refresh(keys: ReadOnlyAdmin, request: HttpRequest, key_id: UUID) -> HttpResponse:
     """Show the page that asks for new shares of a key."""
     share = _share(request, key_id)
-    texts = {
+    texts: dict[str, Any] = {
         "title": "Refresh shares",
         "heading": format_html("Refresh the shares of the key {}", quoted(share.title)),
         "lead": "Each vertex gets a new share. The public key and the quorum stay the same. The operators of each "
@@ -79,7 +79,7 @@ def replace_peer(peers: ReadOnlyAdmin, request: HttpRequest, peer: Peer) -> Http
     if "sent" in request.GET:
         return render(request, peers, "replaced", **page, **_outcome(request.GET["sent"]))
     shares = _shares_with(peer)
-    texts = {
+    texts: dict[str, Any] = {
         "lead": "Another peer takes its place in all keys that it shares with this vertex. Public keys and thresholds "
         "stay the same. The operators of each vertex decide, also here.",
         "button": "Ask to move these keys",

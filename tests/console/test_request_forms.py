@@ -105,7 +105,7 @@ def test_only_roles_that_propose_see_the_buttons(operator: Client, scene: Scene)
             assert {f'href="{pages(share)[form][0]}"' in html for form in forms} == {sees}, page
 
 
-REFUSED = {
+REFUSED: dict[str, tuple[str, dict[str, list[str]], str, str]] = {
     "threshold above the parties": ("key", {"threshold": ["4"]}, "threshold", "With 3 parties, use 2 to 3."),
     "threshold that is no number": ("key", {"threshold": ["two"]}, "threshold", "is not a whole number"),
     "no peer": ("key", {"parties": []}, "parties", "Tick at least one."),
