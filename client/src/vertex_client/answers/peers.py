@@ -76,8 +76,8 @@ class StandingApproval:
     policy_id: str | None
     keys_a_day: int
     keys_today: int
-    in_force: bool
     created_at: datetime
+    in_force: bool = True
 
 
 @dataclass(frozen=True)
