@@ -38,6 +38,28 @@ def has_ended(connection: Connection, key_id: str) -> bool:
     return connection.execute(query, [key_id]).fetchone() == (True,)
 
 
+def is_at_rest(connection: Connection, since: datetime) -> bool:
+    """Return whether a vertex has ended all sessions, reshares and plans that it has begun since a time."""
+    query = """
+        SELECT NOT EXISTS (SELECT FROM keys_protocolsession WHERE finished_at IS NULL AND created_at >= %(since)s)
+           AND NOT EXISTS (SELECT FROM reshare_reshare WHERE ended_at IS NULL AND created_at >= %(since)s)
+           AND NOT EXISTS (SELECT FROM peers_plan WHERE ended_at IS NULL AND created_at >= %(since)s)
+    """
+    return connection.execute(query, {"since": since}).fetchone() == (True,)
+
+
+def undecided_moves(connection: Connection, since: datetime) -> list[str]:
+    """Return the ids of the moves about which a vertex has asked its operators since a time, and that still wait."""
+    query = "SELECT subject FROM audit_decision WHERE kind = 'move' AND state = 'proposed' AND created_at >= %s"
+    return [move_id for (move_id,) in connection.execute(query, [since])]
+
+
+def active_keys(connection: Connection) -> set[str]:
+    """Return the public keys (hex) of a vertex's shares that can sign."""
+    query = "SELECT encode(public_key, 'hex') FROM keys_keyshare WHERE state = 'active'"
+    return {public_key for (public_key,) in connection.execute(query)}
+
+
 def may_confirm(connection: Connection, key_id: str) -> bool:
     """Return whether an operator may confirm the deletion of this share."""
     query = "SELECT EXISTS (SELECT FROM audit_deletion WHERE key_id = %s AND own AND ready_at IS NOT NULL)"

@@ -21,11 +21,36 @@ def test_cost_of_a_signature_over_rest_is_compared_with_that_in_memory(cluster: 
     assert all(figure.value > 0 for figure in figures)
 
 
-def test_cost_of_moving_a_key_is_compared_with_that_in_memory(cluster: Cluster) -> None:
-    with patch.multiple(move, ROUNDS=1, EACH=1, AT_ONCE=2), patch.object(service, "IDLE", 0.5):
-        figures = list(move.measure(cluster))
+def test_cost_of_moving_a_key_is_compared_with_that_in_memory_and_through_one_vertex(cluster: Cluster) -> None:
+    with patch.multiple(move, ROUNDS=1, EACH=1, AT_ONCE=2, TAIL=0), patch.object(service, "IDLE", 0.2):
+        *_, servers, _, with_rooms, through, ratio = figures = list(move.measure(cluster))
     names = ["move cpu 2-of-3", "move ratio 2-of-3"]
-    assert names_of(figures) == [*names, *(f"{name}, 2 at once" for name in names)]
+    assert names_of(figures) == [
+        *names,
+        *(f"{name}, 2 at once" for name in names),
+        "move cpu with the client, 2 with rooms",
+        "move cpu with the client, 2 through one vertex",
+        "move ratio through one vertex to rooms",
+    ]
+    assert with_rooms.more.keys() == through.more.keys() >= {"client", "web", "worker", "listen", "relay"}
+    assert min(with_rooms.more["client"], through.more["client"]) > 0
+    assert servers.value == pytest.approx(with_rooms.value - with_rooms.more["client"])
+    assert ratio.more["unscaled"] == pytest.approx(through.value / with_rooms.value)
+
+
+@pytest.mark.parametrize(
+    ("through", "ratio", "unscaled"),
+    [
+        pytest.param(move.Cost({"worker": 0.9, "client": 0.1}, 0.25), 1.0, 1.0, id="work moves to the worker"),
+        pytest.param(move.Cost({"worker": 0.8, "client": 0.4}, 0.25), 1.2, 1.2, id="the client counts"),
+        pytest.param(move.Cost({"worker": 1.6, "client": 0.4}, 0.5), 1.0, 2.0, id="the machine is half as fast"),
+    ],
+)
+def test_ratio_of_two_moves_counts_all_processes_at_equal_speed(
+    through: move.Cost, ratio: float, unscaled: float
+) -> None:
+    *_, figure = move.compared(through, move.Cost({"worker": 0.8, "client": 0.2}, 0.25))
+    assert (figure.value, figure.more["unscaled"], figure.bar) == pytest.approx((ratio, unscaled, 1.15))
 
 
 def test_signatures_a_second_of_two_clusters_are_compared(cluster: Cluster) -> None:
