@@ -1,1 +1,1 @@
-"""Tests of signatures through one vertex. They share one cluster of four real vertices, which are all peers."""
+"""Tests of calls through one vertex. They share one cluster of four real vertices, which are all peers."""

@@ -5,6 +5,7 @@ import secrets
 import subprocess
 import time
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any, TypeVar
@@ -22,6 +23,7 @@ from mpc.identity import decode_keygen_id
 from peers.cards import read_card
 from peers.letters.envelope import Channel, channel
 from peers.letters.kinds import Answer, Asked, Content, Invitation, Parties, Reply, WhichParties
+from peers.letters.plan_kinds import Position
 from peers.own_keys import OwnKeys
 from relay.client import NOBODY, Letter, Relay
 from tests.cluster.outside import PATIENCE, until
@@ -29,7 +31,7 @@ from tests.cluster.peers.companies import Companies
 from tests.cluster.peers.conftest import Wallets
 from tests.cluster.peers.wallets import Wallet
 
-T = TypeVar("T", Answer, Invitation, Parties, WhichParties)
+T = TypeVar("T", Answer, Invitation, Parties, Position, WhichParties)
 LIAR, VICTIM, HONEST = "d", "b", "c"
 ACTOR = f"peer:{LIAR}"
 _OPEN_KEYS = """
@@ -74,6 +76,7 @@ class TakenOver:
     wallet: Wallet
     inbox: str = field(default_factory=lambda: secrets.token_hex(32))
     received: list[Content] = field(default_factory=list)
+    _senders: dict[int, str] = field(default_factory=dict)  # by the `id` of a received letter
     _cursor: str = ""
 
     def __post_init__(self) -> None:
@@ -108,21 +111,25 @@ class TakenOver:
 
     def _fetch(self, *, wait: int) -> int:
         """Add new letters to `received`, and return their number. `wait` is in milliseconds."""
-        ways = {way.inbound: way for way in self.ways.values()}
+        names = {way.inbound: name for name, way in self.ways.items()}
         answer = self.relay.inbox(self.inbox, after=self._cursor, wait=wait)
         letters = [each for each in answer.news if each.event == "letter"]
-        self.received += [ways[each.letterbox].read(each.letter).content for each in letters]
+        for each in letters:
+            self.received.append(self.ways[names[each.letterbox]].read(each.letter).content)
+            self._senders[id(self.received[-1])] = names[each.letterbox]
         self._cursor = answer.cursor
         return len(letters)
 
-    def receive(self, kind: type[T], wanted: Callable[[T], bool]) -> T:
-        """Wait for a letter of this kind that is wanted, and return it."""
+    def receive(self, kind: type[T], wanted: Callable[[T], bool], sender: str | None = None) -> T:
+        """Wait for a letter of this kind that is wanted, from this vertex or from any, and return it."""
         deadline = time.monotonic() + PATIENCE
-        while not (found := [each for each in self.received if isinstance(each, kind) and wanted(each)]):
+        while True:
+            for number, each in enumerate(self.received):
+                if isinstance(each, kind) and wanted(each) and sender in (None, self._senders[id(each)]):
+                    del self.received[number]
+                    return each
             assert time.monotonic() < deadline, self.received
             self._fetch(wait=1000)
-        self.received.remove(found[0])
-        return found[0]
 
     def replies(self, invitation: Invitation) -> list[Reply | None]:
         """Wait for the next answer to an invitation, and return its reply to each request."""
@@ -214,10 +221,10 @@ class TakenOver:
         self.at_redis("DEL", f"{VICTIM}:unsigned:{LIAR}")
 
 
-@pytest.fixture
-def liar(cluster: Companies, wallets: Wallets) -> Iterator[TakenOver]:
-    """The taken-over holder of a 2-of-3 Ed25519 key. Its `listen` is frozen, so that the test gets its letters."""
-    taken = TakenOver(cluster, wallets(VICTIM + HONEST + LIAR))
+@contextmanager
+def taken_over(cluster: Companies, wallet: Wallet) -> Iterator[TakenOver]:
+    """Take the liar over, as a holder of this key. Its `listen` is frozen, so that the test gets its letters."""
+    taken = TakenOver(cluster, wallet)
     [(own_inbox,)] = cluster.sql(LIAR, "SELECT address FROM keys_inbox")
     cluster.sql(VICTIM, "DELETE FROM audit_refusal")  # so the next refusal of each kind has an event at once
     with cluster.frozen(LIAR, "listen"):
@@ -226,3 +233,10 @@ def liar(cluster: Companies, wallets: Wallets) -> Iterator[TakenOver]:
         taken.clean_up()
         taken.relay.put_letterboxes(taken.inbox, [])
         taken.direct_letters_to(own_inbox)
+
+
+@pytest.fixture
+def liar(cluster: Companies, wallets: Wallets) -> Iterator[TakenOver]:
+    """The taken-over holder of a 2-of-3 Ed25519 key."""
+    with taken_over(cluster, wallets(VICTIM + HONEST + LIAR)) as taken:
+        yield taken
