@@ -1,6 +1,6 @@
 """`python -m tests.faults`: runs hundreds of scenarios with faults and prints a table of the results.
 
-The exit code is 0 only if all scenarios succeeded and all audit logs are valid. All scenarios take some 85 minutes.
+The exit code is 0 only if all scenarios succeeded and all audit logs are valid. All scenarios take some 100 minutes.
 
 One run is too short for every cell of the table (kill point × role × shape), so it runs every row once before it runs
 any row twice. With `--results` several runs fill one table. A failure stays in that table, so begin a new file after a
@@ -26,7 +26,7 @@ from tests.faults.scenario import Scenario
 from tests.faults.table import late, line, summary, table
 from tests.faults.vertices import faketime
 
-ALONE = 0.35  # fraction of the run's time for scenarios that can't run in parallel with others
+ALONE = 0.45  # fraction of the run's time for scenarios that can't run in parallel with others
 
 
 def say(text: str) -> None:
@@ -47,7 +47,7 @@ def expression(text: str) -> re.Pattern[str]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.faults", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=85.0, help="no scenario starts after this time")
+    parser.add_argument("--minutes", type=float, default=100.0, help="no scenario starts after this time")
     parser.add_argument(
         "--only",
         type=expression,

@@ -7,12 +7,14 @@ import uuid
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
+from itertools import permutations
 from typing import Any
 
 import coincurve
 import httpx
 import psycopg
 
+from cluster import peers
 from mpc.identity import decode_keygen_id
 from tests.cluster.outside import Caller, new_user
 from tests.faults.client import Unanswered, call, ok
@@ -48,7 +50,6 @@ class Circle:
     """Three vertices that sign through one of them. The first scenario makes them peers, and generates their key."""
 
     names: list[str]
-    are_peers: bool = False
     life: "Life | None" = None
 
 
@@ -67,6 +68,7 @@ class World:
         self._pool = ThreadPoolExecutor(64, thread_name_prefix="user")
         self.signatures = 0
         self._count = threading.Lock()
+        self._peers: set[tuple[str, str]] = set()  # (vertex, the peer whose card it has accepted)
         self.circles: queue.Queue[Circle] = queue.Queue()  # those that no scenario uses now
         for start in range(0, len(self.names) - 2, 3):
             self.circles.put(Circle(self.names[start : start + 3]))
@@ -86,14 +88,24 @@ class World:
         key = ok(user, "GET /ecdsa/create", patience=self.patience)
         return Member(vertex, user, self._admins[vertex], key["key_id"], key["keygen_id"])
 
+    def make_peers(self, names: Sequence[str]) -> None:
+        """Make these vertices peers of each other, unless they are. Return when letters reach them."""
+        vertices = [self.cluster.vertex(name) for name in names]
+        self.until(lambda: all(vertex.ready for vertex in vertices), lambda: f"{names} are ready")
+        for name, peer in sorted(set(permutations(names, 2)) - self._peers):
+            card = ok(self._admins[peer], "GET /card", patience=self.patience)["card"]
+            ok(self._admins[name], "POST /peers", {"name": peer, "card": card}, patience=self.patience)
+            self._peers.add((name, peer))
+        peers.wait_for_letterboxes(self.cluster, vertices)
+
     def room(self, member: Member, size: int) -> str:
         return str(ok(member.user, "POST /create-room", {"room_size": size}, patience=self.patience)["room_uuid"])
 
-    def until(self, holds: Callable[[], bool], what: Callable[[], str]) -> float:
-        """Wait until the condition holds, and return the time (Unix seconds). After the time limit, raise Stuck with
-        the text that `what` returns.
+    def until(self, holds: Callable[[], bool], what: Callable[[], str], *, more: float = 0.0) -> float:
+        """Wait until the condition holds, and return the time (Unix seconds). After the time limit and `more` seconds,
+        raise Stuck with the text that `what` returns.
         """
-        deadline = time.monotonic() + self.patience
+        deadline = time.monotonic() + self.patience + more
         while True:
             try:
                 if holds():
@@ -101,7 +113,7 @@ class World:
             except (psycopg.OperationalError, httpx.HTTPError):
                 pass  # a database or another server is unavailable: try again
             if time.monotonic() > deadline:
-                raise Stuck(f"not within {self.patience:.0f} s: {what()}")
+                raise Stuck(f"not within {self.patience + more:.0f} s: {what()}")
             time.sleep(POLL)
 
     def signed(self) -> None:

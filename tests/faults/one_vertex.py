@@ -46,20 +46,12 @@ class OneVertexRun(Run):
             stack.callback(self.world.circles.put, circle)
             for name in circle.names:
                 stack.enter_context(self.supervisor.locks[name])
-            self._await_ready(circle.names)
+            self.world.make_peers(circle.names)
             yield circle
-
-    def _await_ready(self, names: list[str]) -> None:
-        vertices = [self.world.cluster.vertex(name) for name in names]
-        self.world.until(lambda: all(vertex.ready for vertex in vertices), lambda: f"{names} are ready")
-        peers.wait_for_letterboxes(self.world.cluster, vertices)
 
     def _new_key(self, circle: Circle) -> Life:
         """Generate a key, and wait until each vertex knows which peers hold the other parties."""
         world = self.world
-        if not circle.are_peers:
-            peers.introduce(world.cluster, [world.cluster.vertex(name) for name in circle.names])
-            circle.are_peers = True
         life = Life(world, [world.member(name) for name in circle.names], 2)
         life.keygen()
         world.until(
@@ -145,7 +137,7 @@ class OneVertexRun(Run):
 
     def _sign_afterwards(self) -> None:
         """Check that the initiator and the invited peer sign together again. A busy peer may be too slow at first."""
-        self._await_ready(self.life.vertices)
+        self.world.make_peers(self.life.vertices)
         for member in (self.initiator, self.invited):
             self._attach_policy(member, plain=True)
         message = self.rng.randbytes(32)

@@ -10,6 +10,7 @@ from cluster.vertex import LISTEN, WEB, WORKER
 from tests.faults.one_vertex import OneVertexRun
 from tests.faults.operations import CarryRun, ForgottenRun, RefreshRun, SignRun, SupersedeRun
 from tests.faults.outages import ForgottenMeanwhile, servers
+from tests.faults.plan_faults import plans
 from tests.faults.points import THROUGH_ONE_VERTEX, Path, Point, Role, cells, point_named
 from tests.faults.restore import restores
 from tests.faults.scenario import Scenario
@@ -211,9 +212,9 @@ def clocks() -> list[Scenario]:
 def alone(seed: int) -> list[Scenario]:
     """Return the scenarios that can't run in parallel with others.
 
-    Outages of shared servers come first. Restores and wrong clocks follow in a random order that `seed` determines.
+    Outages of shared servers come first. Restores, wrong clocks and plans follow in an order that `seed` determines.
     """
-    drawn = [*restores(), *clocks()]
+    drawn = [*restores(), *clocks(), *plans()]
     random.Random(seed).shuffle(drawn)
     return [*server_faults(), *drawn]
 
@@ -257,16 +258,19 @@ _FIXED_OPERATIONS = frozenset(
         (Path.CARRY, "after journal: answer", _D),
         (Path.PEERS, "after released: initiator", Role.INITIATOR),
         (Path.PEER_APPROVES, "before letter posted: decided", Role.INVITED),
+        (Path.NEW_KEY, "after letters of step: starts", Role.INITIATOR),
+        (Path.NEW_QUORUM, "before commit of step: ends", Role.INITIATOR),
+        (Path.CONTINUED, "gone before letters of step: starts", Role.INITIATOR),
     }
 )
 
 
 def fixed() -> list[Scenario]:
-    """Return the scenarios of `make check`: seventeen kill points and five other faults."""
+    """Return the scenarios of `make check`: twenty kill points and five other faults."""
     chosen = [killed(point_named(name), role, shape) for name, role, shape in _FIXED]
     chosen += [
         each
-        for each in (*operations(), *through_one_vertex())
+        for each in (*operations(), *through_one_vertex(), *plans())
         if (each.path, each.name.removeprefix("kill "), each.role) in _FIXED_OPERATIONS
     ]
     chosen.append(_frozen("after journal: accept confirmed", _D, SAME))

@@ -1,5 +1,5 @@
 """The points where the tests can kill a process: before and after each durable step of docs/lifecycle.md, and each step
-of a signature, with a room or through one vertex.
+of a signature, with a room or through one vertex. `plan_faults` has the points in plans.
 
 A *site* is a function of the product that stores or sends something. Its *label* says what a particular call stores or
 sends, for example a round. A kill point lies before or after such a call.
@@ -19,7 +19,7 @@ class When(StrEnum):
 
 
 class Role(StrEnum):
-    """A party's role in a reshare, or in a signature through one vertex."""
+    """A party's role in a reshare, or in a call through one vertex."""
 
     REMAINING = "remaining"
     JOINING = "joining"
@@ -44,6 +44,11 @@ class Path(StrEnum):
     PEER_REFUSES = "peer refuses"  # The invited peer refuses, so the other one must sign.
     PEER_APPROVES = "peer approves"  # Both peers need an approval, and the invited one gets it.
     OWN_APPROVAL = "own approval"  # The initiator needs an approval.
+    NEW_KEY = "new key"  # a key generation through one vertex
+    NEW_SHARES = "new shares"  # a refresh through one vertex
+    NEW_QUORUM = "new quorum"  # a reshare through one vertex
+    MOVE = "move"  # a move of several keys through one vertex
+    CONTINUED = "continued move"  # the same, but the initiator leaves, and another old party must continue
 
 
 THROUGH_ONE_VERTEX = (Path.PEERS, Path.ONE_PEER, Path.PEER_REFUSES, Path.PEER_APPROVES, Path.OWN_APPROVAL)
@@ -147,6 +152,23 @@ def _letter(contents: Any, **_: Any) -> SiteCall:
     return SiteCall(kind, ANY_PARTY)
 
 
+def _step(state: Any) -> SiteCall:
+    """Label a step with how far it has brought its plan. An order hits the first step that has its label."""
+    from peers.plans.own_part import is_approved
+
+    plan = state.plan
+    if plan.ended_at is not None:
+        return SiteCall("ends" if plan.ended_at == state.now else "", ANY_PARTY)
+    reached = {
+        "completes": state.in_stage("done"),
+        "starts": any(key.row.attempts for key in state.keys),
+        "checks": plan.opened_at is None,
+        "opens": plan.opened_at == state.now,
+        "agrees": is_approved(state),
+    }
+    return SiteCall(next((label for label, holds in reached.items() if holds), ""), ANY_PARTY)
+
+
 def _unlabelled(*_: Any, **__: Any) -> SiteCall:
     return SiteCall("", ANY_PARTY)
 
@@ -210,6 +232,14 @@ SITES = {
         Site("peer's decision recorded", "peers.signing.replies:record_decided", _unlabelled),
         Site("own decision noticed", "peers.signing.replies:_stop_waiting", _unlabelled),
         Site("wait ended", "peers.signing.replies:plan_share", _unlabelled),
+        # Steps of a plan. A step is committed between the last two sites, and joins its rooms after the letters.
+        Site("commit of call", "peers.plans.requests:wake", _unlabelled),
+        Site("key asked", "peers.plans.requests:key_request", _unlabelled),
+        Site("refresh asked", "peers.plans.requests:refresh_request", _unlabelled),
+        Site("reshare asked", "peers.plans.requests:reshare_request", _unlabelled),
+        Site("move asked", "peers.plans.requests:replacement_request", _unlabelled),
+        Site("commit of step", "peers.plans.steps:_schedule", _step),
+        Site("letters of step", "peers.plans.steps:_deliver", _step),
     )
 }
 

@@ -24,7 +24,8 @@ TIMEOUT = 30.0  # seconds; longer than the relay lets a request wait
 class Disturbance:
     """The probability (0 to 1) of each disturbance of a call. `partition` makes every call fail.
 
-    If `rooms` is not empty, only calls about rooms whose ids begin with it are disturbed.
+    If `rooms` is not empty, only calls about rooms whose ids begin with it are disturbed. With `letters`, only calls
+    about no room are, such as those that post and fetch letters.
     """
 
     lose_request: float = 0.0
@@ -35,6 +36,7 @@ class Disturbance:
     delay: float = 0.0  # the longest delay in seconds, random for each call, so that calls can overtake each other
     partition: bool = False
     rooms: str = ""
+    letters: bool = False
 
 
 HONEST = Disturbance()
@@ -71,7 +73,8 @@ class Proxy:
         Return 1 (yes) or 0 (no) for each disturbance, and the delay in seconds.
         """
         wanted = self.disturbance
-        if wanted == HONEST or not any(room.startswith(wanted.rooms) for room in rooms):
+        is_meant = not rooms if wanted.letters else any(room.startswith(wanted.rooms) for room in rooms)
+        if wanted == HONEST or not is_meant:
             return HONEST
         with self._lock:
             drawn = {

@@ -263,7 +263,7 @@ class Run:
             except psycopg.OperationalError:
                 return False
 
-        stage = Stage(self.supervisor, target.vertex, target.party, self.rng, over, self.world.patience)
+        stage = Stage(self.supervisor, target.vertex, self._party_of(target), self.rng, over, self.world.patience)
         with self.supervisor.locks[target.vertex]:
             times: Times | None = None
             try:
@@ -283,6 +283,10 @@ class Run:
         self.result.seconds = max(0.0, end - times.struck)
         if isinstance(self.fault, AtPoint):
             self.result.since_back = max(0.0, end - times.back)
+
+    def _party_of(self, target: Member) -> str:
+        """Return the party whose steps reach a kill point. An empty text stands for all parties of the vertex."""
+        return target.party
 
     def _struck_while(self, stage: Stage, begin: Callable[[], None], refused: threading.Event) -> Times:
         """Make the calls of the phase and cause the fault in parallel, because the fault may stop a server that the

@@ -8,7 +8,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from cluster.vertex import LISTEN, WORKER
+from cluster.vertex import LISTEN, PROCESSES, WORKER
 from tests.faults.arming import Order, arm
 from tests.faults.disks import variant
 from tests.faults.points import Point
@@ -90,6 +90,10 @@ class AtPoint(Fault):
         back = stage.supervisor.restarted_at(stage.vertex, None, fired)
         return Times(fired, back or time.time())
 
+    @property
+    def has_fired(self) -> bool:
+        return self._order is not None and self._order.fired_at is not None
+
     def await_fired(self, stage: Stage) -> float:
         assert self._order is not None
         ended: float | None = None
@@ -108,6 +112,61 @@ class AtPoint(Fault):
     def withdraw(self, stage: Stage) -> None:
         if self._order is not None:
             self._order.withdraw()
+
+
+class Gone(Fault):
+    """A fault in which all processes of a vertex are killed: at a kill point, or else before the phase.
+
+    They start again after `seconds`, or else when the phase has ended.
+    """
+
+    def __init__(self, point: Point | None = None, seconds: float | None = None) -> None:
+        self.kill, self.seconds = point and AtPoint(point), seconds
+        self.name = f"{'away' if seconds else 'gone'} {point.name if point else 'before the call'}"
+        self._since: float | None = None
+
+    @property
+    def is_for_good(self) -> bool:
+        """True once the vertex is gone, if it won't be back during the phase."""
+        return self._since is not None and self.seconds is None
+
+    def prepare(self, stage: Stage) -> None:
+        stage.supervisor.hold(stage.vertex, *PROCESSES)
+        if self.kill is None:
+            self._kill_all(stage)
+        else:
+            self.kill.prepare(stage)
+
+    def strike(self, stage: Stage) -> Times:
+        if self.kill is not None:
+            self.kill.await_fired(stage)
+            self._kill_all(stage)
+        struck = time.time()
+        if self.seconds is not None:
+            time.sleep(self.seconds)
+            self.withdraw(stage)
+        return Times(struck, time.time())
+
+    def _kill_all(self, stage: Stage) -> None:
+        self._since = min([stage.supervisor.kill(stage.vertex, process) for process in PROCESSES])
+
+    def withdraw(self, stage: Stage) -> None:
+        if self.kill is not None:
+            self.kill.withdraw(stage)
+        stage.supervisor.release(stage.vertex, *PROCESSES)
+        for process in PROCESSES if self._since is not None else ():
+            stage.supervisor.restarted_at(stage.vertex, process, self._since or 0.0)
+        self._since = None
+
+
+class Rejection(Fault):
+    """A fault in which a vertex's operators reject a move. The scenario answers for them, so nothing is broken."""
+
+    name = "rejected"
+
+    def strike(self, stage: Stage) -> Times:
+        now = time.time()
+        return Times(now, now)
 
 
 class KilledAtRandom(Fault):

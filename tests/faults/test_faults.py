@@ -1,4 +1,4 @@
-"""The fault scenarios of `make check`: seventeen kill points and five other faults.
+"""The fault scenarios of `make check`: twenty kill points and five other faults.
 
 They run on one cluster with several keys.
 """

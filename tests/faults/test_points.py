@@ -66,11 +66,12 @@ def test_labels_are_transitions_or_receipts_of_the_commit_rule() -> None:
 
 def test_fixed_scenarios_cover_all_operations_and_shapes() -> None:
     fixed = plan.fixed()
-    assert len(fixed) == 22
+    assert len(fixed) == 25
     assert sum(scenario.shape is not SAME for scenario in fixed) == 2
     assert {scenario.shape for scenario in fixed} == set(SHAPES)
-    assert len({(scenario.name, scenario.role, scenario.shape) for scenario in fixed}) == 22
-    assert {scenario.path for scenario in fixed} == set(Way) - {Way.ONE_PEER, Way.PEER_REFUSES, Way.OWN_APPROVAL}
+    assert len({(scenario.name, scenario.role, scenario.shape) for scenario in fixed}) == 25
+    left_out = {Way.ONE_PEER, Way.PEER_REFUSES, Way.OWN_APPROVAL, Way.NEW_SHARES, Way.MOVE}
+    assert {scenario.path for scenario in fixed} == set(Way) - left_out
 
 
 def test_every_operation_is_tested_at_the_points_it_reaches() -> None:

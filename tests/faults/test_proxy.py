@@ -108,3 +108,8 @@ def test_only_the_chosen_room_of_a_shared_request_is_corrupted(proxy: Proxy) -> 
     honest = RoomAnswer(Exchanged(MESSAGES, "", None))
     altered = proxy.altered(msgspec.msgpack.encode([honest, honest]), rooms, proxy.draw(rooms))
     assert [each == honest for each in msgspec.msgpack.decode(altered, type=list[RoomAnswer])] == [True, False]
+
+
+def test_disturbance_of_letters_spares_rooms(proxy: Proxy) -> None:
+    proxy.disturbance = Disturbance(lose_request=1.0, letters=True)
+    assert (proxy.draw([]).lose_request, proxy.draw([ROOM]).lose_request) == (1.0, 0.0)
