@@ -105,11 +105,11 @@ image:
 	$(ENGINE) build --network host --tag vertex:$(VERSION) --tag vertex --build-arg VERSION=$(VERSION) \
 		--build-arg REVISION="$$(git describe --always --dirty)" .
 
-# Three vertices and a relay from the image, behind TLS. `make check` includes this.
+# Four vertices and a relay from the image, behind TLS. `make check` includes this.
 image-test: $(INSTALLED)
 	@$(PY) -m tests.stages image
 
-# The same with restarts, restored backups and rotated keys.
+# Three of them with restarts, restored backups and rotated keys.
 drill: $(INSTALLED)
 	@$(PY) -m tests.stages drill
 

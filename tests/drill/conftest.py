@@ -1,5 +1,13 @@
 """Fixtures of the drill: three companies and a relay that run from the image. They are defined in tests/image."""
 
-from tests.image.conftest import companies, directory, image, relay
+import pytest
+
+from tests.image.conftest import COMPANIES, companies, directory, image, relay
 
 __all__ = ["companies", "directory", "image", "relay"]
+
+
+@pytest.fixture(scope="session")
+def names() -> tuple[str, ...]:
+    """The names of all companies that are installed."""
+    return COMPANIES

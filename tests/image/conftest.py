@@ -1,4 +1,4 @@
-"""Fixtures with three companies and a relay that run from the image, each behind TLS. They are installed with the
+"""Fixtures with four companies and a relay that run from the image, each behind TLS. They are installed with the
 commands of docs/production.md.
 """
 
@@ -14,7 +14,8 @@ from tests.image.engine import CHECKOUT, as_docker, engine, ensure_proxy_image, 
 from tests.image.installation import Installation
 
 __all__ = ["browser"]
-COMPANIES = ("alpha", "beta", "gamma")
+COMPANIES = ("alpha", "beta", "gamma")  # those of the guide
+JOINER = "delta"
 
 
 def documented() -> list[str]:
@@ -37,20 +38,28 @@ def image() -> None:
 
 
 @pytest.fixture(scope="session")
-def directory(image: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+def names() -> tuple[str, ...]:
+    """The names of all companies that are installed."""
+    return (*COMPANIES, JOINER)
+
+
+@pytest.fixture(scope="session")
+def directory(image: None, names: tuple[str, ...], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """The directory that contains the installations of the relay and of the companies, all of which are running."""
     directory: Path = tmp_path_factory.mktemp("companies")
     start = documented()[0]
     for written, here in {
         "make image\n": "",
         "../companies": str(directory),
-        "PORT=8440": f"PORT={free_ports(4)}",
+        "PORT=8440": f"PORT={free_ports(1 + len(names))}",
+        " ".join(COMPANIES): " ".join(names),
+        " --vertex ".join(COMPANIES): " --vertex ".join(names),
         # Calls that wait for a failed party end after 25 s, so that the clients of tests/drill can go on.
         "for each in relay": "echo VERTEX_SYNC_TIMEOUT=25 | tee -a */vertex.env\nfor each in relay",
     }.items():
         assert written in start
         start = start.replace(written, here)
-    installations = [Installation(directory / name) for name in ("relay", *COMPANIES)]
+    installations = [Installation(directory / name) for name in ("relay", *names)]
     try:
         run("bash", "-euo", "pipefail", "-c", start, env=as_docker(directory))
         (directory / "certificates").write_text("".join(f"{each.secret('certificate')}\n" for each in installations))
@@ -73,4 +82,5 @@ def relay(directory: Path) -> Installation:
 
 @pytest.fixture(scope="session")
 def companies(directory: Path) -> list[Installation]:
+    """The three companies of the guide."""
     return [Installation(directory / name) for name in COMPANIES]

@@ -78,6 +78,13 @@ def _add_passkey(page: Page) -> None:
     expect(page.get_by_text("From now on you sign in and decide with this passkey.")).to_be_visible()
 
 
+def _remove_passkey(page: Page) -> None:
+    """Remove the operator's only passkey, so that the password counts again in later tests."""
+    page.goto("/console/account/")
+    page.click("#passkeys button[name=remove]")
+    expect(page.get_by_text("You have none yet.")).to_be_visible()
+
+
 def _confirm(page: Page, password: str, *, with_passkey: bool) -> None:
     """Open the deletion that waits on the first page, and confirm it."""
     if with_passkey:
@@ -91,6 +98,8 @@ def _confirm(page: Page, password: str, *, with_passkey: bool) -> None:
         page.fill("input[name=password]", password)
     page.click("button:has-text('Confirm deletion')")
     expect(page.get_by_text(re.compile("Proposed: another operator|Confirmed: the share is erased"))).to_be_visible()
+    if with_passkey:
+        _remove_passkey(page)
 
 
 def _accept_card(pages: dict[str, Page], company: Installation, other: Installation, at_other: Page) -> None:
