@@ -28,7 +28,7 @@ def make_example(cluster: Cluster) -> dict[str, str]:
     Return the owner's `api_key` at the first vertex, and each scheme's public key. Raise Refused if a call fails.
     """
     holders, callers = cluster.vertices[:HOLDERS], [vertex.name for vertex in cluster.vertices]
-    api_keys = [new_user(vertex) for vertex in holders]
+    api_keys = [new_user(vertex, "example") for vertex in holders]
     example = {"api_key": api_keys[0]}
     made: list[Share] = []
     for scheme, rules in RULES.items():

@@ -10,6 +10,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
+from urllib.parse import urlencode
 from uuid import uuid4
 
 import redis
@@ -71,9 +72,9 @@ def wait_for_letterboxes(cluster: Cluster, vertices: Sequence[Vertex]) -> None:
             wait_until(partial(are_open, vertex), f"the letterboxes of {vertex.name}")
 
 
-def new_user(vertex: Vertex) -> str:
-    """Create an API user, and return its API key."""
-    return str(call(vertex, "GET /admin/create-user")["api_key"])
+def new_user(vertex: Vertex, name: str = "") -> str:
+    """Create an API user, and return its API key. By default its id is its name."""
+    return str(call(vertex, "GET /admin/create-user" + (f"?{urlencode({'name': name})}" if name else ""))["api_key"])
 
 
 def make_key(

@@ -274,6 +274,10 @@ class PlanAnswer(serializers.Serializer[Any]):
     reason = serializers.CharField(allow_null=True)
     operation_id = serializers.UUIDField(allow_null=True)
     vertices = PeerOutcomeSerializer(many=True)
+    without_grant = serializers.ListField(
+        child=serializers.CharField(),
+        help_text="Joining vertices whose `callers` lack this one, if it is the initiator.",
+    )
 
 
 class MoveAnswer(MoveLineAnswer):

@@ -71,7 +71,7 @@ class PeerOutcomeSerializer(serializers.Serializer[Any]):
     name = serializers.CharField()
     outcome = serializers.CharField(
         help_text="ready, approval, refused, silent, failed, unreachable, clock, suspended, not_asked or unknown. For a"
-        " new key, a move or a refresh also checked, paused, rejected or absent."
+        " new key, a move or a refresh also checked, paused, rejected, absent, cancelled or withdrawn."
     )
     err_type = serializers.CharField(required=False, help_text="The peer's error type, or the cause of the failure.")
     decision_id = serializers.UUIDField(required=False, help_text="The decision that waits at that peer.")

@@ -77,6 +77,7 @@ class Position(Letter, frozen=True, tag="position"):
     """The answer to `Ask`, which a vertex also sends when it changes. `decision` waits for its operators.
 
     `busy` are the keys with an open attempt, and `done` those whose new quorum can sign. `driver` has this `turn`.
+    With `no_grant`, the sender joins on terms under which the initiator can't ask it to sign with some key.
     """
 
     plan: UUID
@@ -90,6 +91,7 @@ class Position(Letter, frozen=True, tag="position"):
     left_out: dict[Index, Cause] = {}
     busy: Indexes = []
     done: Indexes = []
+    no_grant: bool = False
 
 
 class Attempt(Struct, frozen=True):

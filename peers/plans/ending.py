@@ -67,10 +67,11 @@ def _answer(operation_id: UUID, state: PlanState) -> None:
     states = sorted([state, *map(read, others)], key=lambda each: each.plan.created_at)
     if not any(each.in_stage("done") for each in states):
         operations.finish(operation_id=call.id, error=_error(states[0]))
-    elif call.action == "move":
-        operations.finish(operation_id=call.id, result=_moved(states, call.arguments.get("left_out", {})))
-    else:
-        operations.finish(operation_id=call.id, result=_made(state))
+        return
+    result = _moved(states, call.arguments.get("left_out", {})) if call.action == "move" else _made(state)
+    if refusing := sorted({name for each in states for name in progress.without_grant(each)}):
+        result["without_grant"] = refusing
+    operations.finish(operation_id=call.id, result=result)
 
 
 def _error(state: PlanState) -> ApiError:

@@ -8,7 +8,8 @@ from audit.models import Decision
 from audit.peer_names import holders_of
 from keys import queries as key_queries
 from keys.accounts.queries import find_valid_token
-from keys.models import KeyShare
+from keys.models import ApiUser, KeyShare, Policy
+from keys.policies.callers import effective_callers
 from keys.policies.check import Denied, policy_check
 from peers.letters.plan_kinds import Position, Stage
 from peers.models import Plan
@@ -84,7 +85,20 @@ def position(state: PlanState, *, with_seats: bool) -> Position:
         left_out={index: each.cause for index, each in refusals.items() if each and each.cause.vertex == state.own},
         busy=[key.index for key in state.in_stage(*IN_FLIGHT)],
         done=[key.index for key in state.in_stage("done")],
+        no_grant=state.joins and stage == "ready" and not _grants_initiator(state),
     )
+
+
+def _grants_initiator(state: PlanState) -> bool:
+    """Return whether the initiator may ask for signatures with each key that this vertex joins."""
+    name, ids = (
+        state.members.name(state.content.initiator),
+        {key.row.policy_id for key in state.keys if not key.refusal},
+    )
+    default = ApiUser.objects.filter(id__in=[state.plan.owner_id]).values_list("default_policy", flat=True).first()
+    policies = Policy.objects.filter(id__in=[*ids, default], callers__contains=[name]).prefetch_related("rules")
+    granting = {policy.id for policy in policies if effective_callers(policy, policy.rules.all())}
+    return default in granting or ids <= granting
 
 
 def open_plan(state: PlanState) -> None:

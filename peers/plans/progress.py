@@ -29,13 +29,17 @@ def refusal_of(state: PlanState) -> Refusal | None:
 
 def outcomes_of(state: PlanState) -> list[dict[str, str]]:
     """Return the name and outcome of each vertex, and the decision that waits there if it is known."""
-    found = []
+    found, stop = [], state.stop.cause if state.stop is not None else None
     for vertex in state.content.members:
         heard = state.heard.get(vertex)
         stage, decision = (heard.stage, heard.decision) if heard else (_own_stage(state), state.plan.decision)
         outcome: str = "silent" if stage == "unknown" else stage
         if vertex in state.plan.absent:
             outcome = "absent"
+        elif stop is not None and (stop.code, stop.vertex) == ("cancelled", vertex):
+            outcome = "cancelled"
+        elif stop is not None and stop.code != "late" and stage == "approval":
+            outcome = "withdrawn"
         elif heard is not None and state.plan.ended_at is None and not state.members.is_active(vertex):
             outcome = "suspended"
         elif heard is not None and heard.unreachable:
@@ -79,7 +83,15 @@ def plan_detail(plan: Plan) -> dict[str, Any]:
         "reason": refusal.text if refusal is not None and state.in_stage("left_out", "idle") else None,
         "operation_id": str(plan.operation_id) if plan.operation_id else None,
         "vertices": outcomes_of(state),
+        "without_grant": without_grant(state),
     }
+
+
+def without_grant(state: PlanState) -> list[str]:
+    """Return the joining vertices that won't sign if this vertex asks. Only an initiator that stays learns that."""
+    asks = state.content.initiator == state.own and state.own in state.content.new
+    joining = [each for each in state.content.joining if asks and each != state.own]
+    return state.members.names(each for each in joining if state.heard[each].no_grant)
 
 
 def plan_of_move(move: Move) -> dict[str, Any] | None:

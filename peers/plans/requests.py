@@ -128,7 +128,7 @@ def _obstacles(shares: Sequence[KeyShare], *, every_move: bool = False) -> dict[
         KeyShare.objects.select_for_update(no_key=True).filter(id__in=ids).defer("sealed_share").order_by("id")
     )
     moves = {
-        share: ApiError("reshare_conflict", f"the move {move} of this key is open: wait for it, or reject or pause it")
+        share: ApiError("reshare_conflict", f"the move {move} of this key is open: wait for it, or cancel it")
         for share, move in open_moves_of(locked, every=every_move).items()
     }
     return moves | conflicts_of(locked)

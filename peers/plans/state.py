@@ -43,6 +43,7 @@ class Heard(msgspec.Struct, omit_defaults=True):
     asked_at: float = 0
     asked: str = ""  # the hash of the last question
     unreachable: bool = False
+    no_grant: bool = False
 
 
 @dataclass

@@ -193,7 +193,13 @@ class ApproveSerializer(DecisionSerializer):
     )
 
 
-class KeygenAnswer(serializers.Serializer[Any]):
+class _Granted(serializers.Serializer[Any]):
+    without_grant = serializers.ListField(
+        child=serializers.CharField(), required=False, help_text="New parties whose `callers` lack this vertex, if any."
+    )
+
+
+class KeygenAnswer(_Granted):
     """The key. With a room, the answer is empty."""
 
     key_id = serializers.UUIDField(required=False)
@@ -207,7 +213,7 @@ class MoveAcceptedAnswer(AcceptedAnswer):
     move_ids = serializers.ListField(child=serializers.UUIDField())
 
 
-class ResharedAnswer(serializers.Serializer[Any]):
+class ResharedAnswer(_Granted):
     """The key, which its new quorum can sign with. `key_id` is the old share's if this vertex has left."""
 
     key_id = serializers.UUIDField()
@@ -216,7 +222,7 @@ class ResharedAnswer(serializers.Serializer[Any]):
     rid = Hex(32)
 
 
-class MovedAnswer(serializers.Serializer[Any]):
+class MovedAnswer(_Granted):
     """The public keys that have moved, and the reason for each other one."""
 
     move_ids = serializers.ListField(child=serializers.UUIDField())

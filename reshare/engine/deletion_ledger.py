@@ -80,7 +80,7 @@ def open_row(row: Reshare, party: bytes, share: KeyShare | None, stored: Iterabl
     asker = share or row
     if not type(asker).user.is_cached(asker):
         asker.user = queries.user_by_id(asker.user_id)
-    user = asker.user
+    user, session = asker.user, row.session if share is not None else None
     return audit.deletion_open(
         attempt=row.attempt,
         party=party,
@@ -89,7 +89,7 @@ def open_row(row: Reshare, party: bytes, share: KeyShare | None, stored: Iterabl
         gid=bytes(row.gid or b""),
         key_id=share.id if share is not None else None,
         statement=statement_of(row, party, share, stored),
-        requested_by=f"user:{user.id}",
+        requested_by=(session.params.get("actor") if session is not None else None) or f"user:{user.id}",
         owner=user.owner_name,
     )
 

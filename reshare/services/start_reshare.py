@@ -240,6 +240,7 @@ def _open(
                 "confirms": confirms,
                 "batch": str(moved.move_id) if moved is not None else None,
                 "permit": permit.to_data() if permit is not None else None,
+                **({"actor": actor} if actor else {}),
                 **extra,
             },
             room=room,

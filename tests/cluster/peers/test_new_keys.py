@@ -43,6 +43,7 @@ def test_default_terms_let_no_peer_ask_for_a_key_without_rules(cluster: Companie
                  JOIN keys_apiuser AS owner ON owner.id = user_id WHERE gid = %s"""
     assert cluster.sql("b", query, bytes.fromhex(key["a"].key["gid"])) == [("a", None)]
     assert outcomes(key.refusal(key.body())) == {"b": "refused"}
+    assert call.result()["without_grant"] == ["b"]
 
 
 def test_default_terms_take_the_rules_of_the_initiator_and_let_it_ask(cluster: Companies, users: Users) -> None:

@@ -178,7 +178,7 @@ def test_keys_of_two_quorums_move_under_one_call(cluster: Companies, users: User
         move.decide("".join(key.parties))
         users.accept(move, "d")
     moved = [key.public_key for key in keys.values()]
-    assert call.result() == {"move_ids": call.accepted["move_ids"], "moved": moved, "failed": {}}
+    assert call.result().items() >= {"move_ids": call.accepted["move_ids"], "moved": moved, "failed": {}}.items()
     for names, key in keys.items():
         users.wallet(key.public_key, names).sign(key.body(signers=["d"]))
 

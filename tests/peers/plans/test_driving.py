@@ -179,3 +179,29 @@ def test_plan_that_may_not_go_on_ends_its_call_its_decision_and_the_peers_part(
     assert (Decision.objects.get().state, admin.call(f"GET /moves/{plan.id}").json()["state"]) == ("void", "rejected")
     ends = {name: letter.cause.code for name, letter in scene.sent if isinstance(letter, End)}
     assert ends == dict.fromkeys("bc" if code == "stranger" else "bcd", code)
+
+
+def test_cancelled_plan_asks_nobody_any_more(scene: Scene, alice: Api) -> None:
+    scene.key(user=alice.user)
+    alice.call("POST /moves", {"from": "c", "to": "d"})
+    plan = scene.checked(Plan.objects.get())
+    scene.report(plan, "b", "approval")
+    scene.report(plan, "d", "ready")
+    alice.call(f"POST /operations/{plan.operation_id}/cancel", {})
+    scene.step(plan)
+    outcomes = [each["outcome"] for each in progress.outcomes_of(scene.state(plan))]
+    assert outcomes == ["cancelled", "withdrawn", "checked", "ready"]
+
+
+@pytest.mark.parametrize("waiver", [False, True])
+def test_joiner_reports_whether_the_initiator_may_ask_it_to_sign(scene: Scene, admin: Api, waiver: bool) -> None:
+    plan = scene.waiting("move", "joining")
+    admin.call(f"POST /decisions/{scene.decision(plan).id}/approve", {"callers_sign_anything": waiver})
+    scene.step(plan)
+    assert (scene.sent[-1][1].stage, scene.sent[-1][1].no_grant) == ("ready", not waiver)
+
+
+def test_initiator_names_the_joiner_that_will_not_sign_for_it(scene: Scene) -> None:
+    plan = scene.waiting("move", "initiator")
+    scene.report(plan, "d", "ready", no_grant=True)
+    assert progress.plan_detail(plan)["without_grant"] == ["d"]

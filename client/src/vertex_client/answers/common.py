@@ -23,6 +23,8 @@ _OUTCOMES = {
     "paused": "has paused the move",
     "rejected": "has rejected the request",
     "absent": "is absent",
+    "cancelled": "has cancelled the request",
+    "withdrawn": "is no longer asked",
 }
 
 
@@ -39,7 +41,7 @@ class PeerOutcome:
     """One peer's part in a call through one vertex. `decision_id` names a decision at that peer.
 
     `outcome` is `ready`, `approval`, `refused`, `silent`, `failed`, `unreachable`, `clock`, `suspended`, `not_asked`
-    or `unknown`. For a new key or a move it can also be `checked`, `paused`, `rejected` or `absent`.
+    or `unknown`. For a new key or a move also `checked`, `paused`, `rejected`, `absent`, `cancelled` or `withdrawn`.
     """
 
     name: str

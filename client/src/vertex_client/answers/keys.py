@@ -35,6 +35,7 @@ class GeneratedKey:
 
     key_id: str
     public_key: str
+    without_grant: tuple[str, ...] = ()  # new parties that won't sign if this vertex asks
 
 
 @dataclass(frozen=True)

@@ -154,6 +154,7 @@ class Plan:
     reason: str | None
     operation_id: str | None
     vertices: tuple[PeerOutcome, ...]
+    without_grant: tuple[str, ...] = ()  # new parties that won't sign if this vertex asks
 
 
 @dataclass(frozen=True)
@@ -178,6 +179,7 @@ class QuorumChange:
     key_id: str | None = None
     public_key: str | None = None
     rid: str | None = None
+    without_grant: tuple[str, ...] = ()  # new parties that won't sign if this vertex asks
 
 
 @dataclass(frozen=True)
@@ -192,3 +194,4 @@ class Replacement:
     operation_id: str | None = None
     moved: tuple[str, ...] = ()
     failed: dict[str, str] = field(default_factory=dict)
+    without_grant: tuple[str, ...] = ()  # new parties that won't sign if this vertex asks

@@ -93,6 +93,9 @@ class Follower:
         else:
             for line in _result_lines(fields) if fields else ["the operation is done"]:
                 self.session.line(printable(line))
+        for name in fields.get("without_grant", ()) if not self.session.json else ():
+            warning = f"{name} won't sign if you ask, until its operators name this vertex in the key's callers"
+            typer.echo(printable(f"warning: {warning}"), err=True)
         if fields.get("failed") or (data is not None and data["failures"]):
             raise typer.Exit(FAILED)
 
