@@ -11,8 +11,9 @@ from django.db.models.functions import Cast, Now
 
 from audit import services as audit
 from audit.models import Decision
+from keys.models import KeyShare
 from peers.letters.plan_kinds import MAX_TURN
-from peers.models import Plan
+from peers.models import Plan, PlannedKey
 from peers.plans.content import LIFE, old_needed, works_without
 from peers.plans.quorums import check_may_be_absent
 from peers.plans.state import Heard, changing
@@ -69,12 +70,14 @@ def plan_cancel(*, plan_id: UUID, actor: str, reason: str = "") -> None:
 def delete_old_plans() -> int:
     """Delete ended plans once nobody can send them again. Return their number.
 
-    A move stays if one of this vertex's operators has answered it.
+    A move stays if one of this vertex's operators has answered it, or while this vertex has a share that it has outdated.
     """
     kept = max(timedelta(seconds=settings.VERTEX_OPERATION_LIFE), 2 * LIFE)
     old = Plan.objects.filter(created_at__lt=Now() - kept, ended_at__isnull=False)
     decisions = Decision.objects.filter(kind="move", subject=Cast(OuterRef("id"), CharField()))
     unanswered = old.filter(kind="move", move__approved_at=None).exclude(Exists(decisions.exclude(decided_by=None)))
+    outdated = PlannedKey.objects.filter(plan=OuterRef("id"), share__state=KeyShare.State.ACTIVE)
+    unanswered = unanswered.exclude(Exists(outdated.filter(plan__stop__cause__code="went_on")))
     ids = list(old.filter(kind__in=("key", "refresh")).values_list("id", flat=True)[:_BATCH])
     if moves := list(unanswered.values_list("id", flat=True)[:_MOVES]):
         Decision.objects.filter(kind="move", subject__in=list(map(str, moves))).delete()

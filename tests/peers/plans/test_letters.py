@@ -247,6 +247,11 @@ def test_ended_plans_are_deleted_when_old_unless_operators_have_answered_the_mov
         "move without an answer": ("move", "abc", old),
         "approved move": ("move", "abc", old),
         "rejected move": ("move", "abc", old),
+        "went on": (
+            "move",
+            "abc",
+            old | {"stop": {"cause": {"vertex": scene.ids["b"], "code": "went_on"}, "text": ""}},
+        ),
         "open": ("key", "", old | {"ended_at": None}),
         "can be sent again": ("key", "", old | {"created_at": now - LIFE - timedelta(minutes=1)}),
     }
@@ -257,5 +262,5 @@ def test_ended_plans_are_deleted_when_old_unless_operators_have_answered_the_mov
         Plan.objects.filter(id=plan.id).update(**cases[case][2])
     assert orders.delete_old_plans() == 3
     kept = [case for case, plan in plans.items() if Plan.objects.filter(id=plan.id).exists()]
-    assert kept == ["approved move", "rejected move", "open", "can be sent again"]
-    assert (Move.objects.count(), Decision.objects.filter(kind="move").count(), KeyShare.objects.count()) == (2, 2, 4)
+    assert kept == ["approved move", "rejected move", "went on", "open", "can be sent again"]
+    assert (Move.objects.count(), Decision.objects.filter(kind="move").count(), KeyShare.objects.count()) == (3, 3, 5)
