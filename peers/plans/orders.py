@@ -70,7 +70,7 @@ def plan_cancel(*, plan_id: UUID, actor: str, reason: str = "") -> None:
 def delete_old_plans() -> int:
     """Delete ended plans once nobody can send them again. Return their number.
 
-    A move stays if one of this vertex's operators has answered it, or while this vertex has a share that it has outdated.
+    A move stays if an operator here has answered it, or while this vertex has a share that it has outdated.
     """
     kept = max(timedelta(seconds=settings.VERTEX_OPERATION_LIFE), 2 * LIFE)
     old = Plan.objects.filter(created_at__lt=Now() - kept, ended_at__isnull=False)
