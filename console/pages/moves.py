@@ -16,10 +16,10 @@ from unfold.decorators import display
 from audit.services.people import PROPOSE
 from console.pages import plans
 from console.pages.decisions import decision_url
-from console.toolkit import plan_words
+from console.toolkit import plan_words, skipped
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
-from console.toolkit.labels import badge, counted
+from console.toolkit.labels import badge, counted, quoted
 from console.toolkit.parties import change_text
 from console.toolkit.reshare_progress import MovedKeys
 from console.toolkit.vertices import Vertices, known_digits
@@ -51,11 +51,13 @@ class MoveAdmin(GrowingAdmin):
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         found = super().get_changelist_instance(request)
         first = MovedKey.objects.filter(move=OuterRef("pk")).order_by("id")
-        quorums = (Subquery(first.values_list(KeyTransform(each, "facts"))[:1]) for each in ("old", "new"))
-        rows = Move.objects.filter(id__in=[row.id for row in found.result_list]).values_list("pk", *quorums)
-        changes, known = {pk: {"old": old, "new": new} for pk, old, new in rows}, known_digits()
+        about = (Subquery(first.values_list(KeyTransform(each, "facts"))[:1]) for each in ("old", "new", "name"))
+        rows = Move.objects.filter(id__in=[row.id for row in found.result_list]).values_list("pk", "plan__stop", *about)
+        changes = {pk: {"old": old, "new": new, "name": name, "stop": stop} for pk, stop, old, new, name in rows}
+        known = known_digits()
         for row in found.result_list:
             key = changes.get(row.id, {})
+            row.key_name, row.stop = key.get("name"), key.get("stop")
             row.change = _change([key], Vertices(row.vertices, known)) if key.get("old") and key.get("new") else ""
         return found
 
@@ -65,7 +67,15 @@ class MoveAdmin(GrowingAdmin):
     @display(description="move")
     def title(self, move: Any) -> SafeString:
         colon = ": " if move.change else ""
-        return format_html('<span class="vx-summary">{}{}{}</span>', counted(move.number, "key"), colon, move.change)
+        is_named = move.number == 1 and move.key_name
+        keys = format_html("1 key, {}", quoted(str(move.key_name))) if is_named else counted(move.number, "key")
+        return format_html('<span class="vx-summary">{}{}{}</span>', keys, colon, move.change)
+
+    @display(description="state", ordering="state")
+    def state_badge(self, move: Any) -> SafeString:
+        """Show the decision about a move, or why nobody has decided."""
+        is_rejected = move.state == Move.State.REJECTED
+        return plan_words.phase_badge(plan_words.end_of(move.stop, move.state)) if is_rejected else badge(move.state)
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
@@ -145,7 +155,8 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         "ids": [("id of the move", str(move.id))],
     }
     if state is not None:
-        return live | plans.progress_of(state, missing) | _of_plan(state, about, live)
+        live |= plans.progress_of(state, missing) | _of_plan(state, about, live)
+        return live | _of_skipped(state, live) if live["phase"] == plan_words.SKIPPED else live
     change = _change([key["facts"] for key in keys], vertices)
     waits = ["the approval of this vertex's operators"] if live["decide"] and unfinished else []
     return live | {
@@ -172,3 +183,10 @@ def _of_plan(state: PlanState, about: Mapping[str, Any], live: Mapping[str, Any]
         "may_take_over": not state.joins and not state.drives,
         "spared": state.members.names(spared) if not state.joins and content.may_dismiss(state.own) else [],
     }
+
+
+def _of_skipped(state: PlanState, live: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the variables that differ if the move went on without this vertex. It doesn't learn which keys moved."""
+    keys = [key | {"stage": "", "reason": ""} for key in live["keys"]]
+    outdated = skipped.warnings_of(plan=state.plan)
+    return {"keys": keys, "stages": str(len(state.keys)), "reason": "", "outdated": outdated}

@@ -20,6 +20,7 @@ from audit.services.decisions import DECISION_KINDS
 from audit.services.people import PROPOSE
 from console.pages.decisions import agreement_on, current_question, decision_url
 from console.pages.plans import lines_of
+from console.toolkit import skipped
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Chart, bar_chart
 from console.toolkit.labels import Text
@@ -87,6 +88,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "reshares": _running(),
         "stopped": Stop.objects.first(),
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
+        "outdated": skipped.warnings_of(),
         "health": [(*PARTS[name], name not in failing) for name in CHECKS],
         "signed": _signed(),
         "keys": KeyShare.objects.filter(state__in=_IN_USE)[: _COUNTED + 1].count(),

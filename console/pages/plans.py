@@ -75,6 +75,8 @@ def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str
     is_open = plan.ended_at is None and plan.stop is None
     refusal = progress.refusal_of(state) if phase == "failed" else state.stop
     answers = plan_words.missing_answers(outcomes) if is_open else []
+    if phase == "failed":
+        phase = plan_words.end_of(plan.stop)
     return {
         "heading": plan_words.heading_of(state),
         "phase": phase,
@@ -87,8 +89,9 @@ def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str
         "missing": plan_words.missing_text([*answers, *also_missing]),
         "reporter": "" if state.drives else state.members.name(plan.driver),
         "is_reported": bool(answers) and not state.drives,
+        "without_grant": plan_words.listed(progress.without_grant(state)) if is_open or phase == "done" else "",
         # The last answers of a plan that is done may never arrive, and no longer matter.
-        "answers": plan_words.vertex_rows(state, outcomes) if phase != "done" else [],
+        "answers": plan_words.vertex_rows(state, outcomes) if phase not in ("done", plan_words.SKIPPED) else [],
     }
 
 
@@ -140,7 +143,7 @@ class PlanAdmin(GrowingAdmin):
 
     @display(description="state")
     def state_badge(self, plan: Any) -> SafeString:
-        return badge("waits" if plan.ended_at is None else "done" if plan.is_done else "failed")
+        return badge("waits" if plan.ended_at is None else "done" if plan.is_done else plan_words.end_of(plan.stop))
 
     @display(description="asked by")
     def asker(self, plan: Plan) -> Text:

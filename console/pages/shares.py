@@ -28,6 +28,7 @@ from audit.services.people import PROPOSE
 from console.pages import attaching, callers, requests, spending
 from console.pages.decisions import links
 from console.pages.plans import lines_of
+from console.toolkit import skipped
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import ring
@@ -175,6 +176,7 @@ class KeyShareAdmin(GrowingAdmin):
             "history": [(event.time, sentence(event, names)) for event in history],
             "may_propose": request.user.has_perm(PROPOSE),
             "requests": lines_of(Plan.objects.filter(keys__share=share, ended_at=None).order_by("created_at")),
+            "outdated": skipped.warnings_of(share=share),
             "bans": banned,
             "restored": reactivation.pending_reactivation(share),
             "choices": links({bans.KIND: str(share.id), reactivation.KIND: str(share.id)}),

@@ -39,7 +39,9 @@ class TermsPage(DecisionPage):
         more = [*(["take_rules"] * by_peer), *(["keys_a_day"] * (by_peer and state.plan.kind == "key"))]
         data = self.request.POST if self.request.method == "POST" else None
         initiator = state.members.name(state.content.initiator)
-        return TermsForm(data, state.members, initiator=initiator, more=more, terms=self.terms)
+        return TermsForm(
+            data, state.members, initiator=initiator, quorum=state.content.new, more=more, terms=self.terms
+        )
 
     def handle_post(self) -> HttpResponse | None:
         if self.request.method != "POST" or "terms" not in self.request.GET:

@@ -9,7 +9,7 @@ from django.utils.html import format_html, format_html_join
 
 from audit.names import uuids_in
 from console.summaries.moves import key_facts
-from console.summaries.words import policies_text
+from console.summaries.words import merged_policies_text, policies_text
 from console.toolkit.labels import Fact, Text, bold, counted, whole
 from console.toolkit.parties import vertex_label
 from console.toolkit.plan_words import absent_text, listed, move_text, new_key_text, new_quorum, old_quorum
@@ -55,7 +55,7 @@ def new_key_summary(case: Case) -> Summary:
     return Summary(
         wish,
         "Each of these vertices gets a share, and what the key signs can't be taken back.",
-        list(_warnings_about_terms(statement)),
+        list(_warnings_about_terms(case)),
         [("quorum", new_quorum(plan)), *_terms(statement), *_progress(case, "peers_plan")],
         _ids(case),
         replaces=_SHOWN,
@@ -71,7 +71,7 @@ def planned_move_summary(case: Case) -> Summary:
     return Summary(
         format_html("{} {}", "continue the paused move of" if paused else "move", change),
         _final(plan),
-        list(_warnings(case.statement)),
+        list(_warnings(case)),
         _facts(case),
         _ids(case),
         replaces=(*_SHOWN, *_OF_MOVES),
@@ -87,15 +87,14 @@ def _final(plan: Statement) -> Text:
         return f"This vertex gets a share of {keys}, and the old shares are erased, which can't be undone."
     if plan["role"] == "leaves":
         return f"This vertex's {shares} {are} erased, and it no longer signs with {keys}, which can't be undone."
-    erased = f"old {shares} {are} erased, which can't be undone."
-    if not plan["joining"]:
-        return f"This vertex's {erased}"
-    gets = "gets" if len(plan["joining"]) == 1 else "get"
-    return format_html("{} {} a share of {}, and this vertex's {}", listed(plan["joining"]), gets, keys, erased)
+    does = "does" if len(plan["joining"]) == 1 else "do"
+    joiners = format_html(", as {} {}", does, listed(plan["joining"])) if plan["joining"] else ""
+    erased = "The old shares are erased, which can't be undone."
+    return format_html("This vertex stays and gets a new share of {}{}. {}", keys, joiners, erased)
 
 
-def _warnings(statement: Statement) -> Iterator[Text]:
-    plan = statement["plan"]
+def _warnings(case: Case) -> Iterator[Text]:
+    statement, plan = case.statement, case.statement["plan"]
     old, new = plan["old_threshold"], plan["new_threshold"]
     if new < old:
         yield f"The threshold falls: {new} vertices can then sign, where {old} are needed now."
@@ -111,12 +110,13 @@ def _warnings(statement: Statement) -> Iterator[Text]:
         if entry in statement:
             yield f"{text}: {counted(_number(statement[entry]), 'key')}."
     if "terms" in statement:
-        yield from _warnings_about_terms(statement)
+        yield from _warnings_about_terms(case)
     elif _NO_RULES in statement and plan["role"] == "stays":
         yield f"No rule limits what is signed: {counted(_number(statement[_NO_RULES]), 'key')}."
 
 
-def _warnings_about_terms(statement: Statement) -> Iterator[Text]:
+def _warnings_about_terms(case: Case) -> Iterator[Text]:
+    statement = case.statement
     terms, keys = statement["terms"], len(statement["plan"]["keys"])
     for problem in terms["problems"]:
         text = in_console_words(problem.removeprefix("callers: ").removeprefix("callers_sign_anything: "))
@@ -125,12 +125,16 @@ def _warnings_about_terms(statement: Statement) -> Iterator[Text]:
         yield format_html(_WAIVER, listed(terms["callers"]))
     if statement["policies"] and not terms["take_rules"]:
         yield "The rules that the other vertices pass on won't apply here."
+    if closed := terms["keys_without_callers"]:
+        which = f": {closed} of {keys} keys" if closed < keys else ""
+        advice = " To let peers ask, change the terms: choose a policy with such a rule, or tick the waiver."
+        reason = "A peer can ask only where a rule judges what is signed."
+        yield f"With these terms this vertex signs for no peer{which}. {reason}{advice if case.is_open else ''}"
     if not any(terms[each] and terms[each]["rules"] for each in ("policy", "default_policy")):
         some = _number(statement[_NO_RULES]) if _NO_RULES in statement else 0
         if without := some if statement["policies"] and terms["take_rules"] else keys:
-            yield f"No rule limits what is signed: {counted(without, 'key')}."
-    if closed := terms["keys_without_callers"]:
-        yield f"No peer can ask this vertex to sign, because no rule judges what is signed: {counted(closed, 'key')}."
+            what = "the owner can have signed" if closed else "is signed"
+            yield f"No rule limits what {what}: {counted(without, 'key')}."
     if terms["keys_a_day"]:
         yield (
             "This is a standing approval: no operator is asked about further keys like this one. "
@@ -152,6 +156,8 @@ def _facts(case: Case) -> Iterator[Fact]:
     if len(plan["keys"]) > _OPEN_KEYS:
         keys = format_html("<details><summary>{}</summary>{}</details>", counted(len(plan["keys"]), "key"), keys)
     yield "keys", keys
+    if _NO_RULES in statement and statement["policies"]:
+        yield "keys that come without rules" if plan["role"] == "joins" else "keys without rules", statement[_NO_RULES]
     if case.is_open:
         yield from (fact for fact in key_facts(case.subject) if fact[0] == "left out")
     yield from ((entry.replace("_", " "), statement[entry]) for entry in _UNUSUAL if entry in statement)
@@ -161,9 +167,8 @@ def _facts(case: Case) -> Iterator[Fact]:
         yield "owner", statement["user"] or "none"
         if plan["role"] == "stays":
             yield "peers that may ask for signatures", _change_of_callers(plan["callers"])
-        yield "policies", policies_text(statement["policies"])
-    if _NO_RULES in statement and statement["policies"]:
-        yield "keys that come without rules" if plan["role"] == "joins" else "keys without rules", statement[_NO_RULES]
+        # A statement omits the policies that have no rules.
+        yield "policies", policies_text(statement["policies"]) if statement["policies"] else "no rules"
     yield from _progress(case, "reshare_move")
 
 
@@ -180,7 +185,10 @@ def _change_of_callers(callers: Statement) -> Text:
 def _terms(statement: Statement) -> Iterator[Fact]:
     terms = statement["terms"]
     yield "owner", format_html("the API user {}", bold(terms["owner"]))
-    yield "peers that may ask for signatures", listed(terms["callers"]) or "none"
+    callers, keys = listed(terms["callers"]), len(statement["plan"]["keys"])
+    if callers and (closed := terms["keys_without_callers"]):
+        callers = format_html("{}, but only with {} of {} keys", callers, keys - closed, keys)
+    yield "peers that may ask for signatures", callers or "none"
     if terms["keys_a_day"]:
         same = "with this scheme, quorum, owner, rules and callers. One operator can end it on the peer's page."
         asker = listed([statement["plan"]["initiator"]])
@@ -190,7 +198,7 @@ def _terms(statement: Statement) -> Iterator[Fact]:
         yield "default policy of the owner", policies_text([terms["default_policy"]])
     if statement["policies"]:
         taken = "they apply here" if terms["take_rules"] else "they don't apply here"
-        yield f"rules passed on ({taken})", policies_text(statement["policies"])
+        yield f"rules passed on ({taken})", merged_policies_text(statement["policies"])
 
 
 def _progress(case: Case, page: str) -> Iterator[Fact]:

@@ -1,12 +1,14 @@
 """Words and facts that several summarisers share."""
 
+import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from django.utils.html import format_html, format_html_join
 
+from console.toolkit.kind_sentences import Listing
 from console.toolkit.labels import Text, quoted
-from console.toolkit.rule_sentences import policy_html
+from console.toolkit.rule_sentences import policy_html, sentences_html
 from console.toolkit.summaries import Case
 from vertex_input.repeated_rules import RepeatedRules
 
@@ -24,3 +26,22 @@ def policies_text(policies: Iterable[Mapping[str, Any] | None]) -> Text:
     given = [each for each in policies if each is not None]
     repeated = RepeatedRules(given) if len(given) <= _WRITTEN_OUT else None
     return format_html_join("", "{}", ((policy_html(each, repeated),) for each in given)) or "none"
+
+
+def merged_policies_text(policies: Iterable[Mapping[str, Any]]) -> Text:
+    """Return policies as sentences. Those that differ only in names are written once, so that a difference shows."""
+    given = list(policies)
+    repeated = RepeatedRules(given)
+    alike: dict[str, list[Mapping[str, Any]]] = {}
+    for policy in given:
+        brief = repeated.brief(policy) if all(map(repeated.knows, policy["rules"])) else policy
+        rules = sorted(json.dumps({**rule, "name": ""}, sort_keys=True) for rule in brief["rules"])
+        alike.setdefault(json.dumps({**brief, "name": "", "rules": rules}, sort_keys=True), []).append(policy)
+    known = repeated if len(alike) <= _WRITTEN_OUT else None
+    parts = ((policy_html(first, known), _others_text(others)) for first, *others in alike.values())
+    return format_html_join("", "{}{}", parts)
+
+
+def _others_text(policies: list[Mapping[str, Any]]) -> Text:
+    lead = f"The same rules are in {len(policies)} more {'policy' if len(policies) == 1 else 'policies'}:"
+    return sentences_html([Listing(lead, [str(each["name"]) for each in policies])] if policies else [])

@@ -31,8 +31,12 @@ _OUTCOMES = {
     "refused": _Outcome("refused", "bad"),
     "rejected": _Outcome("rejected", "bad"),
     "absent": _Outcome("absent", "gone"),
+    "cancelled": _Outcome("has cancelled it", "gone"),
+    "withdrawn": _Outcome("no longer asked", "gone"),
 }
-_PHASES = {"checking": "busy", "deciding": "warn", "running": "busy", "done": "good", "failed": "bad"}
+SKIPPED = "moved without this vertex"
+_ENDS = {"cancelled": "cancelled", "went_on": SKIPPED}  # the causes of an end that is no failure
+_PHASES = {"checking": "busy", "deciding": "warn", "running": "busy", "done": "good", "failed": "bad", SKIPPED: "warn"}
 
 
 def known(names: Iterable[str]) -> list[str | None]:
@@ -89,9 +93,14 @@ def heading_of(state: PlanState) -> SafeString:
     return format_html("Refresh of the key {} with the quorum {}.", quoted(titles[0]), new_quorum(about))
 
 
+def end_of(stop: Mapping[str, Any] | None, failure: str = "failed") -> str:
+    """Return the words for a plan that has ended with no key done here, given its `Plan.stop`."""
+    return _ENDS.get(stop["cause"]["code"], failure) if stop else failure
+
+
 def phase_badge(phase: str) -> SafeString:
-    """Return a result of `progress.phase_of` as a label."""
-    return badge(phase, _PHASES[phase])
+    """Return a result of `progress.phase_of` or `end_of` as a label."""
+    return badge(phase, _PHASES.get(phase, ""))
 
 
 def missing_answers(outcomes: Iterable[Mapping[str, str]]) -> list[Text]:

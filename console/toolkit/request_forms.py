@@ -8,7 +8,7 @@ from django import forms
 from console.toolkit.parties import NO_PEER
 from console.toolkit.terms_form import RequestForm, TermsForm, vertices_field
 from console.toolkit.typed_fields import Name, Number, Tick
-from keys.models import KeyShare, Scheme
+from keys.models import ApiUser, KeyShare, Scheme
 from peers.models import Peer, Plan
 from peers.plans import requests
 from peers.plans.members import Members
@@ -31,7 +31,7 @@ class NewKeyForm(TermsForm):
     """A new key of this vertex and some peers."""
 
     def __init__(self, data: Any, members: Members) -> None:
-        super().__init__(data, members, initiator=members.name(members.own))
+        super().__init__(data, members, initiator=members.name(members.own), quorum=members.peers)
         self.initial["threshold"] = 2
         peers = {name: name for name in self.active_peers}
         self.fields = {
@@ -41,6 +41,17 @@ class NewKeyForm(TermsForm):
             "threshold": Number(label="Threshold", help_text=_THRESHOLD),
             **self.fields,
         }
+        self.fields["user_id"].error_messages["required"] = "Choose the API user whose software will use the key."
+
+    def default_owner(self, initiator: str) -> str | None:
+        """Return None if there are users, because a new one would have no API key with which to use the key."""
+        return None if ApiUser.objects.exists() else f"a new API user {initiator}, without an API key yet"
+
+    def clean(self) -> None:
+        super().clean()
+        given = self.cleaned_data
+        if "parties" in given and (outside := [x for x in given.get("callers", ()) if x not in given["parties"]]):
+            self.add_error("callers", f"{outside[0]} gets no share, so it can't ask for signatures.")
 
     def ask(self, caller: Caller) -> Asked:
         """Make the request of a valid form. Raise ApiError if it is refused."""

@@ -1,7 +1,7 @@
 """The form for the terms on which this vertex takes a share, and the words for the errors of requests to peers."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar
 from uuid import UUID
 
@@ -63,17 +63,18 @@ def vertices_field(label: str, labels: dict[str, str], help_text: str = "", *, r
 
 
 class _Row(Text):
-    """A user or a policy, by its name or id. Its value is the id, or None for `default`."""
+    """A user or a policy, by its name or id. Its value is the id, or None for `default` if there is one."""
 
-    def __init__(self, label: str, model: type[ApiUser | Policy], default: str, help_text: str) -> None:
+    def __init__(self, label: str, model: type[ApiUser | Policy], default: str | None, help_text: str) -> None:
         self._rows = model.objects.all()
         listed = list(self._rows.order_by("name").values_list("id", "name")[: OFFERED + 1])
         self._typed = len(listed) > OFFERED
         if self._typed:
-            widget, help_text = None, f"Type its name or id. If this is empty: {default}. {help_text}"
+            empty = f" If this is empty: {default}." if default else ""
+            widget, help_text = None, f"Type its name or id.{empty} {help_text}"
         else:
-            widget = forms.Select({"class": "vx-input"}, [("", f"({default})"), *listed])
-        super().__init__(label=label, required=False, widget=widget, help_text=help_text)
+            widget = forms.Select({"class": "vx-input"}, [("", f"({default or 'choose one'})"), *listed])
+        super().__init__(label=label, required=default is None, widget=widget, help_text=help_text)
 
     def prepare_value(self, value: Any) -> Any:
         if self._typed and isinstance(value, UUID):
@@ -103,24 +104,34 @@ class _KeysADay(Number):
 
 
 class TermsForm(RequestForm):
-    """The owner, the rules and the callers of keys. `more` has the optional fields `take_rules` and `keys_a_day`."""
+    """The owner, the rules and the callers of keys. `more` has the optional fields `take_rules` and `keys_a_day`.
+
+    `quorum` has the vertices that will hold shares. Only they can ask for signatures.
+    """
 
     def __init__(
-        self, data: Any, members: Members, *, initiator: str, more: Sequence[str] = (), terms: Terms | None = None
+        self,
+        data: Any,
+        members: Members,
+        *,
+        initiator: str,
+        quorum: Iterable[str],
+        more: Sequence[str] = (),
+        terms: Terms | None = None,
     ) -> None:
         super().__init__(data, members, initial=_initial(terms or Terms()))
         fields = {
             "user_id": _Row(
                 "Owner",
                 ApiUser,
-                f"the API user {initiator}, created if necessary",
+                self.default_owner(initiator),
                 "The API user that has the key here. Its default policy applies too.",
             ),
             "policy_id": _Row("Policy", Policy, "no policy of this vertex", "The decision shows its rules."),
             "take_rules": Tick("Take the rules that the other vertices pass on", "They apply beside the policy."),
             "callers": vertices_field(
                 "Peers that may ask for signatures",
-                {name: name for name in members.names(members.peers)},
+                {name: name for name in members.names(each for each in quorum if each in members.peers)},
                 "If you tick none: those that the policy names, or else the key's other parties. "
                 "They can ask only if a rule judges what is signed.",
             ),
@@ -137,6 +148,10 @@ class TermsForm(RequestForm):
         }
         left_out = {"take_rules", "keys_a_day"} - set(more)
         self.fields |= {name: field for name, field in fields.items() if name not in left_out}
+
+    def default_owner(self, initiator: str) -> str | None:
+        """Return the words for the owner if none is chosen, or None if the operator must choose one."""
+        return f"the API user {initiator}, created if necessary"
 
     def clean(self) -> None:
         given = self.cleaned_data

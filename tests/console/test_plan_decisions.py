@@ -9,6 +9,7 @@ from pytest_django import Settings
 from audit.models import Decision
 from keys.models import ApiUser, Policy
 from peers.models import Peer, Plan, StandingApproval
+from peers.plans import facts, terms
 from peers.plans.content import parse
 from tests.audit.console import client_of, operators
 from tests.console.at_a import confirm, decision_page, error_at, filled, operator, progress_text
@@ -18,6 +19,7 @@ from tests.peers.plans.scene import JUDGING, UNUSABLE, Scene, scene
 
 __all__ = ["operator", "operators", "scene"]
 RULE, NO_RULES = "Rule ask", "No rule limits what is signed"
+CLOSED, UNLIMITED = "With these terms this vertex signs for no peer", "No rule limits what the owner can have signed"
 QUORUM = "with the quorum 2 of a (this vertex), b, c"
 
 
@@ -35,7 +37,7 @@ SENTENCES = {
     ("key", "initiator"): (f"The admin token asks to make the ECDSA key “new wallet” {QUORUM}.", "gets a share"),
     ("move", "initiator"): (
         "The API user treasury asks to move 2 keys: c leaves and d joins.",
-        "d gets a share of these keys, and this vertex's old shares are erased, which can't be undone.",
+        "This vertex stays and gets a new share of these keys, as does d. The old shares are erased, which can't be",
     ),
     ("move", "leaving"): (
         "The peer b asks to move 2 keys: a (this vertex) leaves and d joins.",
@@ -76,6 +78,7 @@ def test_move_has_only_the_warnings_that_apply(operator: Client, scene: Scene) -
         text = unfolded(operator, scene.asked(content, absent))
         assert [each for _, each in WARNINGS.values() if each in text] == [warning], name
         assert f"{NO_RULES}: 1 key." in text
+        assert "Policies no rules" in text
 
 
 def test_move_shows_rules_and_the_change_of_callers(operator: Client, scene: Scene) -> None:
@@ -100,11 +103,16 @@ TERMS: dict[str, tuple[Any, dict[str, Any], list[str], list[str]]] = {
         JUDGING,
         {},
         ["(they apply here)", RULE, "may ask for signatures b and c"],
-        [NO_RULES, "No peer can"],
+        [NO_RULES, UNLIMITED, CLOSED],
     ),
-    "nothing passed on": ((), {}, [NO_RULES, "No peer can ask this vertex", "signatures none"], ["waiver"]),
-    "declined": (JUDGING, {"take_rules": ""}, ["won't apply here", NO_RULES, "No peer can ask"], ["they apply here"]),
-    "waiver": ((), {"callers_sign_anything": "on", "callers": "b"}, ["waiver, b can have anything"], ["No peer can"]),
+    "nothing passed on": ((), {}, [CLOSED, "or tick the waiver", UNLIMITED, "signatures none"], [NO_RULES]),
+    "declined": (JUDGING, {"take_rules": ""}, ["won't apply here", UNLIMITED, CLOSED], ["they apply here"]),
+    "waiver": (
+        (),
+        {"callers_sign_anything": "on", "callers": "b"},
+        ["waiver, b can have anything", NO_RULES],
+        [CLOSED],
+    ),
     "no callers": (JUDGING, {"no_callers": "on"}, ["signatures none"], ["signatures b"]),
 }
 
@@ -172,3 +180,28 @@ def test_standing_approval_is_explained_listed_and_ended(operator: Client, scene
     assert "no such standing approval" in visible(operator.post(other, end, follow=True), "body")
     assert "Standing approvals" not in visible(operator.post(page, end, follow=True))
     assert not StandingApproval.objects.exists()
+
+
+def test_terms_offer_only_the_new_quorum_as_callers(operator: Client, scene: Scene) -> None:
+    html = operator.get(f"{decision_page(scene.waiting('move', 'joining'))}?terms").content.decode()
+    assert [name for name in "abcde" if f'name="callers" value="{name}"' in html] == ["b", "c"]
+
+
+def test_policies_with_equal_rules_are_shown_once(operator: Client, scene: Scene) -> None:
+    for name, actions in {"b": ["sign"], "c": ["sign"], "d": ["sign", "reshare"]}.items():
+        rule = {"name": f"ask {name}", "kind": "operator_approval", "parameters": {"actions": actions}}
+        scene.others[name].policies = [{"name": f"of {name}", "rules": [rule]}]
+    text = unfolded(operator, scene.asked(scene.content("move", "bcd", "abc")))
+    assert (text.count(RULE), f"{RULE} d" in text, text.count("The same rules are in")) == (2, True, 1)
+    assert all(f"of {name}" in text for name in "bcd")
+
+
+def test_keys_without_rules_come_first_and_have_no_callers(
+    operator: Client, scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(facts, "passed_on", lambda state: [list(JUDGING), []])
+    monkeypatch.setattr(terms, "passed_on", facts.passed_on)
+    text = unfolded(operator, scene.waiting("move", "joining", keys=2))
+    assert f"{CLOSED}: 1 of 2 keys." in text
+    assert "signatures b and c, but only with 1 of 2 keys" in text
+    assert text.index("Keys that come without rules 1: wallet 2") < text.index(RULE)

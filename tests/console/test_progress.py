@@ -10,6 +10,9 @@ from django.utils import timezone
 
 from audit.models import Deletion, Event
 from console.pages.plans import progress_url
+from console.pages.policy_pages import page_url
+from keys.models import KeyShare
+from peers.letters.plan_kinds import End
 from peers.models import Plan
 from peers.plans import facts
 from reshare.engine.deletion_ledger import open_row
@@ -147,3 +150,43 @@ def test_new_keys_and_refreshes_are_listed_with_a_fixed_number_of_queries(operat
     assert "New ECDSA key “new wallet” with the quorum 2 of a (this vertex), b, c. failed the peer b" in text
     assert "Refresh of the key “wallet 1” with the quorum 2 of a (this vertex), b, c. waits" in text
     assert ("Move of" in text, queries) == (False, before)
+
+
+def test_cancelled_request_is_called_cancelled(operator: Client, scene: Scene) -> None:
+    lists = {"key": "/console/peers/plan/", "move": "/console/reshare/move/"}
+    for plan in (scene.waiting("key", "joining"), scene.waiting("move", "staying")):
+        order(operator, plan, "cancel")
+        scene.step(plan)
+        text, listed = progress_text(operator, plan), visible(operator.get(lists[plan.kind]))
+        assert all(each in text for each in ("cancelled cancelled.", "has cancelled it", "no longer asked"))
+        assert not any(each in text for each in ("failed", "refused", "must decide"))
+        assert " cancelled " in listed
+    assert "1 key, “wallet 1”: c leaves and d joins" in listed
+
+
+def test_initiator_is_warned_of_a_joiner_that_will_not_sign_for_it(operator: Client, scene: Scene) -> None:
+    plan, warning = scene.waiting("move", "initiator"), "The terms at d don't let this vertex ask for signatures."
+    assert warning not in progress_text(operator, plan)
+    scene.report(plan, "d", "ready", no_grant=True)
+    assert warning in progress_text(operator, plan)
+
+
+def test_skipped_leaver_is_warned_until_its_share_is_erased(operator: Client, scene: Scene) -> None:
+    plan, other = scene.waiting("move", "leaving"), scene.key().share
+    share = KeyShare.objects.get(planned__plan=plan)
+    assert other is not None
+    pages = [progress_url(plan), page_url(share), "/console/", page_url(other)]
+
+    def warned() -> list[bool]:
+        return ["probably outdated" in visible(operator.get(page)) for page in pages]
+
+    assert not any(warned())
+    scene.deliver("b", End(plan.id, 1, scene.cause("b", "went_on")))
+    scene.step(plan)
+    assert warned() == [True, True, True, False]
+    text = progress_text(operator, plan)
+    assert all(each in text for each in ("moved without this vertex", "b reports", "POST /reshares/<rid>/receipts"))
+    assert not any(each in text for each in ("failed", "left out", "must decide"))
+    assert "moved without this vertex" in visible(operator.get("/console/reshare/move/"))
+    KeyShare.objects.filter(id=share.id).update(state="erased", sealed_share=None, data_key=None)
+    assert not any(warned())

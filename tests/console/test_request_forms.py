@@ -36,7 +36,7 @@ def pages(share: KeyShare) -> dict[str, tuple[str, dict[str, list[str]]]]:
     """Return the address of each form, and input that it accepts."""
     key, peer = f"/console/keys/keyshare/{share.pk}", Peer.objects.get(name="c").pk
     return {
-        "key": (NEW_KEY, GOOD_KEY),
+        "key": (NEW_KEY, GOOD_KEY | {"user_id": [str(share.user_id)]}),
         "quorum": (f"{key}/quorum/", {"parties": ["a", "b", "d"], "threshold": ["2"]}),
         "refresh": (f"{key}/refresh/", {}),
         "replace": (f"/console/peers/peer/{peer}/replace/", {"joining": ["d"]}),
@@ -109,6 +109,8 @@ REFUSED: dict[str, tuple[str, dict[str, list[str]], str, str]] = {
     "threshold above the parties": ("key", {"threshold": ["4"]}, "threshold", "With 3 parties, use 2 to 3."),
     "threshold that is no number": ("key", {"threshold": ["two"]}, "threshold", "is not a whole number"),
     "no peer": ("key", {"parties": []}, "parties", "Tick at least one."),
+    "no owner although users exist": ("key", {"user_id": []}, "user_id", "Choose the API user"),
+    "caller without a share": ("key", {"callers": ["d"]}, "callers", "d gets no share"),
     "callers without a rule": ("key", {"callers": ["b"]}, "callers", "or tick the waiver."),
     "callers and none": ("key", {"callers": ["b"], "no_callers": ["on"]}, "callers", "Choose one."),
     "waiver for nobody": (
