@@ -28,10 +28,12 @@ from console.pages.policy_pages import (
 )
 from console.toolkit.admins import ReadOnlyAdmin
 from console.toolkit.decision_form import actor_of
+from console.toolkit.policy_change import change_warnings, keys_in_open_moves
 from console.toolkit.rule_sentences import policy_html
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.attaching import PolicyOfKey, PolicyOfUser, key_policy_set, user_policy_set
 from keys.policies.callers import waiver_sentence
+from keys.policies.content import content_of
 
 _NO_POLICY = "none"  # the query's `policy` for detaching
 
@@ -94,7 +96,10 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
         if changed := change(request, attach, done=done, then=back, about=about):
             return changed
     present, then = (linked_policy(each) if each else "" for each in (holder.present, chosen))
-    return page(form=form, present=present, chosen=then)
+    before, after = (content_of(each) if each else None for each in (holder.present, chosen))
+    moving = keys_in_open_moves([holder.row.pk])[str(holder.row.pk)]
+    warnings = list(change_warnings(before, after, of_key=isinstance(holder.row, KeyShare), moving=moving))
+    return page(form=form, present=present, chosen=then, warnings=warnings)
 
 
 def policies_of_key(request: HttpRequest, share: KeyShare) -> dict[str, Any]:

@@ -16,7 +16,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
-from audit.models import Decision
+from audit.models import Decision, Deletion
 from audit.searching import stored_id
 from audit.services.agreement import Agreement, Step
 from audit.services.decisions import (
@@ -31,6 +31,7 @@ from audit.services.decisions import (
 from audit.services.people import APPROVE, PROPOSE
 from console.toolkit.admins import KnownValuesFilter, ReadOnlyAdmin, names_on
 from console.toolkit.decision_form import DecisionForm, actor_of
+from console.toolkit.decision_notes import KINDS_OF_REQUESTS, notes_when_closed, notes_while_open
 from console.toolkit.labels import badge
 from console.toolkit.missing import missing, next_step
 from console.toolkit.sentences import actor_name
@@ -95,7 +96,10 @@ class DecisionPage:
             return None
         if not self.may_decide:
             raise PermissionDenied
-        if self.form.confirms_with and self.form.is_valid() and self.form.is_confirmed():
+        if self.form.confirms_with and not self.form.is_valid():
+            messages.error(self.request, f"Nothing was decided. {self.form.faults()}")
+            return None
+        if self.form.confirms_with and self.form.is_confirmed():
             try:
                 messages.success(self.request, self._decided())
             except ApiError as error:
@@ -150,6 +154,7 @@ class DecisionAdmin(ReadOnlyAdmin):
 
     empty_text = "Proposals of operators, and calls that need an operator, appear here."
     list_display = ["title", "state_badge", "proposed", "decided", "created_at"]
+    list_before_template = "console/parts/waiting_deletions.html"
     list_filter = ["state", ("kind", KnownValuesFilter)]
     known_values = {"kind": DECISION_KINDS}
     search_fields = [
@@ -163,6 +168,9 @@ class DecisionAdmin(ReadOnlyAdmin):
         found = super().get_changelist_instance(request)
         for row, reading in zip(found.result_list, readings_of(list(map(Case.of, found.result_list))), strict=True):
             row.reading = reading
+        # A deletion has no row in this list until an operator has answered.
+        ready = Deletion.objects.filter(own=True, state=Deletion.State.PENDING, ready_at__isnull=False)
+        vars(found)["waiting_deletions"] = ready.count()
         return found
 
     @display(description="decision", ordering="kind")
@@ -203,7 +211,11 @@ class DecisionAdmin(ReadOnlyAdmin):
             page = PAGES.get(kind, DecisionPage)(request, kind=kind, subject=subject)
         except (ValueError, ObjectDoesNotExist) as error:  # `subject` is not an id, or no row has this id
             raise Http404 from error
-        last = Decision.objects.filter(kind=kind, subject=subject, decided_at__isnull=False).order_by("-decided_at")
+        earlier = Decision.objects.filter(kind=kind, subject=subject)
+        if page.question is None and kind in KINDS_OF_REQUESTS:
+            last = earlier.order_by("-created_at")  # the request may have ended before anybody here decided
+        else:
+            last = earlier.filter(decided_at__isnull=False).order_by("-decided_at")
         return page.handle_post() or self._page(request, page, page.proposal or last.first())
 
     def change_view(
@@ -236,8 +248,22 @@ class DecisionAdmin(ReadOnlyAdmin):
             "ids": ids,
             "names": reading.case.names if reading else {},
             **(page.context() if page else {}),
+            **_notes(page, decision),
         }
         return TemplateResponse(request, "console/decision.html", context)
+
+
+def _notes(page: DecisionPage | None, decision: Decision | None) -> dict[str, Any]:
+    """Return the template's variables about the state of a move or a new key. Other kinds of decisions have none."""
+    if page is not None and page.decision_kind.name in KINDS_OF_REQUESTS:
+        if page.question is not None:
+            return notes_while_open(page.subject)
+        return notes_when_closed(page.subject, decision) if page.proposal is None else {"meaning": ""}
+    if decision is None or decision.kind not in KINDS_OF_REQUESTS:
+        return {}
+    if current_question(DECISION_KINDS[decision.kind], decision.subject, {})[0] is not None:
+        return {"meaning": "", "newer_url": decision_url(decision.kind, decision.subject)}
+    return notes_when_closed(decision.subject, decision)
 
 
 def links(subjects: dict[str, str]) -> list[dict[str, Any]]:

@@ -17,11 +17,11 @@ from audit.models import Deletion
 from audit.services import DeleteShare
 from audit.statement import DeletionStatement
 from console.pages.decisions import DecisionPage
-from console.summaries.reshares import with_signed
+from console.summaries.reshares import deletion_change, with_signed
 from console.summaries.words import key_text
 from console.toolkit.admins import GrowingAdmin, names_on
 from console.toolkit.labels import badge
-from console.toolkit.parties import change_of, quorum_text, vertex_label
+from console.toolkit.parties import quorum_text, vertex_label
 from console.toolkit.progress import PartyRow, missing_parties
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, readings_of
@@ -128,7 +128,7 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     has_ended = reshare.state in _ENDED if reshare is not None else deletion.state == Deletion.State.ABORTED
     key = key_text(reading.case, reading.case.loaded["key_id"])
     holder = "this vertex" if deletion.own else vertex_label(names.get(deletion.keygen_id))
-    change = change_of(old.parties, new.parties, (old.threshold, new.threshold), names)
+    change = deletion_change(statement, names)
     asks = deletion.own and deletion.state == Deletion.State.PENDING
     stated = format_html(
         _HEADINGS[Deletion.State(deletion.state)] + ": {change}.", key=key, holder=holder, change=change

@@ -85,11 +85,19 @@ def load_deletions(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     }
 
 
+def deletion_change(statement: DeletionStatement, names: Mapping[str, str]) -> Text:
+    """Return the change of quorums for which an old share is deleted."""
+    old, new = statement.old, statement.new
+    change = change_of(old.parties, new.parties, (old.threshold, new.threshold), names)
+    is_refresh = (set(old.parties), old.threshold) == (set(new.parties), new.threshold)
+    return format_html("this is a refresh, so {}", change) if is_refresh else change
+
+
 def deletion_summary(case: Case) -> Summary:
     """Return the summary of the decision to delete this vertex's old share."""
     statement, loaded = DeletionStatement.parse(case.statement), case.loaded or {}
     old, new, names = statement.old, statement.new, with_signed(case.names, loaded.get("signed", {}))
-    change = change_of(old.parties, new.parties, (old.threshold, new.threshold), names)
+    change = deletion_change(statement, names)
     key = key_text(case, loaded.get("key_id", statement.key.key_id))
     warnings = stranger_warnings([party for party in new.parties if party not in old.parties], names)
     if statement.exports:

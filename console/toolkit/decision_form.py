@@ -23,6 +23,7 @@ from vertex.throttles import password_wait
 
 MAX_WRONG = 5
 _WRONG = "vertex_wrong_answers"
+_MISSING = {"reason": "Write a reason.", "password": "Enter your password.", "passkey": "Confirm with your passkey."}
 
 
 class _Lines(forms.CharField):
@@ -79,6 +80,18 @@ class DecisionForm(forms.Form):
             for answer in ("confirm", "reject")
         }
         return {"nonce": nonce, "json": json.dumps(asked)}
+
+    def faults(self) -> str:
+        """Return in sentences why this form is invalid."""
+        found = []
+        for name, errors in self.errors.items():
+            if name in _MISSING and self.has_error(name, "required"):
+                found.append(_MISSING[name])
+            elif name in ("reason", "password"):
+                found.append(f"{name.capitalize()}: {errors[0]}")
+            else:
+                found.append("The form is incomplete: read the page and answer again.")
+        return " ".join(dict.fromkeys(found))
 
     def is_confirmed(self) -> bool:
         """Return whether the operator's passkey or password confirms this valid form.

@@ -8,7 +8,18 @@ from django.conf import settings
 
 from console.toolkit.chains import CHAINS, chain_name
 from console.toolkit.kind_sentences import NOUNS, UNITS
-from console.toolkit.typed_fields import Amount, Lines, Name, Number, ServiceForm, Several, Text, Tick, whole_number
+from console.toolkit.typed_fields import (
+    Amount,
+    Lines,
+    Name,
+    Number,
+    ServiceForm,
+    Several,
+    Text,
+    Tick,
+    Time,
+    whole_number,
+)
 from keys.message_digest import HASH_ALGOS
 from keys.models import Rule
 from keys.policies import editing
@@ -20,6 +31,8 @@ from keys.serializers.policies import MAX_PEM, MAX_URL
 
 _ACTIONS = {action: NOUNS[action][1].capitalize() for action in ACTIONS}
 _LIMITS = ("max_value", "max_value_per_day", "max_fee")
+_WITH_FEES = {"max_value": "one transaction", "max_value_per_day": "a day"}
+_ONE_ETH = 10**18
 
 
 class RuleForm(ServiceForm):
@@ -108,12 +121,23 @@ class EthereumForm(RuleForm):
                 tick = f"“{self.fields[f'no_{name}'].label}”"
                 both = f"You wrote an amount and ticked {tick}. Choose one."
                 self.add_error(name, both if given[f"no_{name}"] else f"Write an amount, or tick {tick}.")
+        if given.get("max_fee") is not None:
+            self._check_fee(int(given["max_fee"]))
         if "to" in given and "recipients" in given:
             self._check_recipients(given["to"], given["recipients"])
         found = super().parameters()
         if given.get("to") == "any":
             found.pop("recipients", None)
         return found
+
+    def _check_fee(self, fee: int) -> None:
+        """Refuse a highest fee that would limit nothing, because a lower limit includes the fee."""
+        for name, period in _WITH_FEES.items():
+            if (limit := self.cleaned_data.get(name)) is not None and fee > int(limit):
+                gwei = "It looks like a gas price in gwei. Write the whole fee in ETH, such as 0.002."
+                advice = gwei if fee >= _ONE_ETH else "Write a lower fee, or raise that limit."
+                self.add_error("max_fee", f"This exceeds the limit for {period}, which includes fees. {advice}")
+                return
 
     def _check_recipients(self, to: str, addresses: list[str]) -> None:
         if to == "listed" and not addresses:
@@ -170,8 +194,8 @@ class TimeWindowForm(RuleForm):
     purpose = "Allow calls only at some times of the week."
 
     weekdays = Several("Days", {day: day.capitalize() for day in WEEKDAYS})
-    begin = Text(label="From", help_text="Such as 09:00. A whole day lasts from 00:00 until 24:00.")
-    end = Text(label="Until", help_text="Such as 17:30. An earlier time than “From” is on the next day.")
+    begin = Time(label="From", help_text="Such as 09:00. A whole day lasts from 00:00 until 24:00.")
+    end = Time(label="Until", help_text="Such as 17:30. An earlier time than “From” is on the next day.")
     timezone = Text(label="Time zone", initial="UTC", help_text="Such as Europe/Berlin.")
     actions = _concerned()
 
@@ -181,7 +205,15 @@ class TimeWindowForm(RuleForm):
             self.add_error("begin", "A day begins at 00:00.")
         elif "end" in found and found.get("begin") == found["end"]:
             self.add_error("end", "It equals “From”. A whole day lasts from 00:00 until 24:00.")
+        elif "begin" in found and "end" in found and self["end"].data.strip() != found["end"]:
+            self._check_short_end(found["begin"], found["end"])
         return found
+
+    def _check_short_end(self, begin: str, end: str) -> None:
+        """Refuse "9:00 until 5:00", which may mean the afternoon, but would allow calls all night."""
+        afternoon = f"{int(end[:2]) + 12}{end[2:]}"
+        if end < begin < afternoon:
+            self.add_error("end", f"Write {afternoon} for the afternoon, or {end} for the next morning.")
 
 
 class AllowedActionsForm(RuleForm):

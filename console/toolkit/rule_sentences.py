@@ -156,20 +156,20 @@ def _written_out(
 
 def _name_html(name: str, url: str) -> SafeString:
     if url:
-        return format_html('<a class="vx-link vx-name" href="{}">{}</a>', url, _printable(name))
-    return format_html('<b class="vx-name">{}</b>', _printable(name))
+        return format_html('<a class="vx-link vx-name" href="{}">{}</a>', url, printable(name))
+    return format_html('<b class="vx-name">{}</b>', printable(name))
 
 
 def _sentence_html(sentence: str) -> SafeString | str:
     if not isinstance(sentence, Listing):
-        return _printable(sentence)
-    values = format_html_join("", "<li>{}</li>", ((whole(_printable(each)),) for each in sentence.values))
+        return printable(sentence)
+    values = format_html_join("", "<li>{}</li>", ((whole(printable(each)),) for each in sentence.values))
     if len(sentence.values) <= _OPEN_VALUES and sum(map(len, sentence.values)) <= _OPEN_CHARACTERS:
         return format_html("{} <ul>{}</ul>", sentence.lead, values)
     return format_html("<details><summary>{}</summary> <ul>{}</ul></details>", sentence.lead, values)
 
 
-def _printable(text: Any) -> str:
+def printable(text: Any) -> str:
     """Return a text with escapes for the characters that are invisible, or that reorder the text around them."""
     return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in str(text))
 

@@ -64,6 +64,14 @@ def whole_number(text: str) -> int:
     return int(text)
 
 
+class Time(Text):
+    """A time of day. Its value has two digits for the hour, also if the operator typed `9:00`."""
+
+    def clean(self, value: Any) -> str:
+        text: str = super().clean(value)
+        return f"0{text}" if re.fullmatch(r"[0-9]:[0-9]{2}", text) else text
+
+
 class Amount(Text):
     """An amount in ETH. Its value is the exact number of wei as text, or None if the field is empty."""
 

@@ -68,6 +68,9 @@ MISTAKES: list[tuple[str, Fields, str, str]] = [
     ("ethereum", {"max_value_per_day": " "}, "max_value_per_day", "or tick “No limit for a day”"),
     ("ethereum", {"no_max_fee": ""}, "max_fee", "Write an amount"),
     ("ethereum", {"max_fee": "1"}, "max_fee", "Choose one"),
+    ("ethereum", {"max_fee": "0.2", "no_max_fee": ""}, "max_fee", "exceeds the limit for one transaction"),
+    ("ethereum", {"max_fee": "0.7", "no_max_fee": "", "max_value": "1"}, "max_fee", "exceeds the limit for a day"),
+    ("ethereum", {"max_fee": "30", "no_max_fee": ""}, "max_fee", "looks like a gas price in gwei"),
     ("ethereum", {"recipients": " ,"}, "recipients", "at least one address"),
     (
         "ethereum",
@@ -88,7 +91,8 @@ MISTAKES: list[tuple[str, Fields, str, str]] = [
     ("rate", {"calls": "0"}, "calls", "greater than or equal to 1"),
     ("rate", {"seconds": "367", "unit": "day"}, "seconds", "at most 366 days"),
     ("rate", {"unit": ""}, "unit", "required"),
-    ("time_window", {"begin": "5:00"}, "begin", "HH:MM"),
+    ("time_window", {"begin": "9"}, "begin", "HH:MM"),
+    ("time_window", {"end": "5:00"}, "end", "Write 17:00 for the afternoon, or 05:00 for the next morning"),
     ("time_window", {"begin": ""}, "begin", "required"),
     ("time_window", {"begin": "24:00"}, "begin", "begins at 00:00"),
     ("time_window", {"end": "09:00"}, "end", "equals “From”"),
@@ -135,6 +139,18 @@ def test_amounts_are_exact(client: Client) -> None:
     for text, wei in amounts.items():
         write(client, "ethereum", name=text, max_value=text)
         assert Rule.objects.get(name=text).parameters["max_value"] == str(wei)
+
+
+def test_fee_may_equal_a_limit(client: Client) -> None:
+    write(client, "ethereum", max_fee="0.1", no_max_fee="")
+    assert Rule.objects.get().parameters["max_fee"] == str(10**17)
+
+
+def test_hour_may_have_one_digit(client: Client) -> None:
+    for begin, end in (("9:00", "17:00"), ("22:00", "6:30"), ("9:00", "05:00")):
+        write(client, "time_window", name=end, begin=begin, end=end)
+        stored = Rule.objects.get(name=end).parameters
+        assert (stored["begin"], stored["end"]) == (begin.zfill(5), end.zfill(5))
 
 
 def test_recipients_are_open_or_closed_only_by_choice(client: Client) -> None:
