@@ -16,7 +16,7 @@ import httpx
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from playwright.sync_api import BrowserContext, Page, expect
 
-from tests.end_to_end.pages import misfits
+from tests.end_to_end.widths import misfits
 
 Program = Iterator[str]  # yields what it waits for
 KEY, USER, POLICY, PREFIX = "Hot wallet", "Payments", "Only payments", b"pay "

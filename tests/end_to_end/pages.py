@@ -9,17 +9,13 @@ from playwright.sync_api import Browser, Page, expect
 from cluster.vertex import Vertex
 from tests.cluster.outside import Caller, Party, keygen, sign
 from tests.cluster.test_outcomes import reshared
+from tests.end_to_end.widths import misfits
 from tests.keys.console.test_payments import TO, TRANSFER
 from tests.keys.policies.test_ethereum import dynamic
 from tests.peers.made import new_keys
 
-WIDTHS = (390, 1360)
 HOOK = "hooks.example"
 PEER = "a-custodian"
-# Returns the values that a person must compare, but whose end is beyond the window's edge.
-CUT_OFF = """[...document.querySelectorAll(".vx-whole")]
-    .filter(each => each.getBoundingClientRect().right > document.documentElement.clientWidth)
-    .map(each => each.textContent)"""
 
 
 def named_party(vertex: Vertex, user: str, key: str) -> Party:
@@ -79,18 +75,6 @@ def ask_move(parties: list[Party]) -> None:
     lists = [party.user.ok("POST /party-list", {"key_ids": [party.key_id]})["party_list"] for party in others]
     key = {"key_id": first.key_id, "keygen_ids": [party.keygen_id for party in parties], "new_threshold": 2}
     first.user.ok("POST /moves", {"keys": [key], "party_lists": lists})
-
-
-def misfits(page: Page, pictures: Path | None, name: str, suffix: str = "") -> Iterator[str]:
-    """Yield what doesn't fit into the window at each width. Store screenshots if there is a directory for them."""
-    for width in WIDTHS:
-        page.set_viewport_size({"width": width, "height": 900})
-        too_wide = page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
-        if too_wide > 0:
-            yield f"{too_wide} pixels too wide at {width}"
-        yield from (f"{value} is cut off at {width}" for value in page.evaluate(CUT_OFF))
-        if pictures is not None:
-            page.screenshot(path=pictures / f"{name}-{width}{suffix}.png", full_page=True)
 
 
 @dataclass
