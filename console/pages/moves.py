@@ -162,7 +162,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     return live | {
         "heading": format_html("Move of {}: {}.", counted(len(keys), "key"), change),
         "state": badge(move.state),
-        "asked_by": move.user.name if move.user is not None else "",
+        "asked_by": f"the API user {move.user.name}" if move.user is not None else "",
         "missing": plan_words.missing_text([*waits, *missing]),
     }
 

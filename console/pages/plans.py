@@ -1,6 +1,6 @@
 """The progress of requests through one vertex, and the pages of those for a new key or a refresh."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from django.contrib import admin, messages
@@ -51,6 +51,12 @@ def progress_url(plan: Plan) -> str:
     return reverse("admin:reshare_move_change", args=[plan.id]) if plan.kind == "move" else page_url(plan)
 
 
+def _asker(actor: str, names: Mapping[str, str]) -> Text:
+    """Return an actor with its role, so that no name can pass for another role."""
+    role = {"operator": "the operator ", "user": "the API user "}.get(actor.partition(":")[0], "")
+    return format_html("{}{}", role, actor_name(actor, names))
+
+
 def _states(plans: Iterable[Plan]) -> list[PlanState]:
     rows = list(plans)
     members, now = Members.read() if rows else None, clock.now()
@@ -81,7 +87,7 @@ def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str
         "heading": plan_words.heading_of(state),
         "phase": phase,
         "state": plan_words.phase_badge(phase),
-        "asked_by": actor_name(plan.asked_by, names_of([plan.asked_by])),
+        "asked_by": _asker(plan.asked_by, names_of([plan.asked_by])),
         "plan": plan,
         "is_open": is_open,
         "reason": refusal.text if refusal is not None and state.in_stage("left_out", "idle") else "",
@@ -147,7 +153,7 @@ class PlanAdmin(GrowingAdmin):
 
     @display(description="asked by")
     def asker(self, plan: Plan) -> Text:
-        return actor_name(plan.asked_by, names_on(plan))
+        return _asker(plan.asked_by, names_on(plan))
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None

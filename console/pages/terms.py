@@ -59,7 +59,7 @@ class TermsPage(DecisionPage):
             self.terms_form.refuse(error)
             return None
         messages.success(self.request, "The terms are stored. Read them, and decide. Only answers about them count.")
-        return HttpResponseRedirect(self.request.path)
+        return HttpResponseRedirect(f"{self.request.path}#top")  # a browser would stay at the form, below the warnings
 
     def context(self) -> dict[str, Any]:
         context = super().context() | {"has_terms": self.terms is not None, "terms_form": self.terms_form}

@@ -164,7 +164,7 @@ def _facts(case: Case) -> Iterator[Fact]:
     if "terms" in statement:
         yield from _terms(statement)
     else:
-        yield "owner", statement["user"] or "none"
+        yield "owner", format_html("the API user {}", bold(statement["user"])) if statement["user"] else "none"
         if plan["role"] == "stays":
             yield "peers that may ask for signatures", _change_of_callers(plan["callers"])
         # A statement omits the policies that have no rules.

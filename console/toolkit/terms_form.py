@@ -127,7 +127,12 @@ class TermsForm(RequestForm):
                 self.default_owner(initiator),
                 "The API user that has the key here. Its default policy applies too.",
             ),
-            "policy_id": _Row("Policy", Policy, "no policy of this vertex", "The decision shows its rules."),
+            "policy_id": _Row(
+                "Policy",
+                Policy,
+                "no policy of this vertex",
+                "If the key gets further rules or other callers, it has a copy of this policy.",
+            ),
             "take_rules": Tick("Take the rules that the other vertices pass on", "They apply beside the policy."),
             "callers": vertices_field(
                 "Peers that may ask for signatures",
@@ -137,7 +142,8 @@ class TermsForm(RequestForm):
             ),
             "no_callers": Tick("No peer may ask for signatures"),
             "callers_sign_anything": Tick(
-                "These peers need no such rule", "This waiver lets them have anything signed that no rule refuses."
+                "Waiver: peers need no rule that judges what is signed",
+                "It lets them have anything signed that no rule refuses.",
             ),
             "keys_a_day": _KeysADay(
                 label="Standing approval: keys a day",

@@ -149,6 +149,7 @@ class _Company:
         expect(page.locator("#decide")).to_have_count(0)
         self._look("terms-form")
         page.click("text=Store the terms")
+        expect(page.locator("main h1")).to_be_in_viewport()
         expect(page.locator("dt:text-is('Peers that may ask for signatures') + dd")).to_have_text(asker)
         yield from self._approve_move()
 
