@@ -37,7 +37,7 @@ class Package:
         return True
 
 
-BROWSER = frozenset({"end-to-end", "image"})
+BROWSER = frozenset({"end-to-end", "companies", "image"})
 PACKAGES = (
     Package("softhsm2", "softhsm2-util", frozenset({"unit"}), "the PKCS#11 keystore"),
     Package("chromium", "chromium", BROWSER, "the pages in a browser"),

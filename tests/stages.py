@@ -72,6 +72,7 @@ STAGES = (
     Stage("check", "package", "package", ("-n", "2")),
     Stage("check", "attacks", "mpc/attacks/test_table.py", ("-n", "2"), only_computes=True),
     Stage("check", "model", "reshare/model", ("-n", "2", "--timeout=600"), only_computes=True),
+    Stage("check", "companies", "end_to_end/test_companies.py", ("--timeout=600",)),
     Stage("check", "cluster", "cluster", ("--timeout=600",)),
     Stage("check", "faults", "faults", ("--timeout=900",)),
     Stage("check", "image", "image", ("--timeout=900",)),
