@@ -27,7 +27,8 @@ _CACHED_FOR = 1.0  # seconds; anybody can call a probe, so results are cached
 
 
 def _redis() -> bool:
-    return bool(liveness.connection().ping())
+    liveness.check_writable()
+    return True
 
 
 def _relay() -> bool:

@@ -1,6 +1,6 @@
 """The SQL of the sweep, the health probe and `doctor`."""
 
-from django.db import connection
+from django.db import OperationalError, connection
 
 from vertex.postgres.rows import execute
 
@@ -19,10 +19,14 @@ def has_unattended_work() -> bool:
 
 
 def database_answers() -> bool:
-    """Return whether the database answers a query correctly. Raise Django's database error if it does not answer."""
+    """Return True if the database answers and accepts changes. Otherwise raise Django's database error."""
     with connection.cursor() as cursor:
-        cursor.execute("SELECT 1")
-        return bool(cursor.fetchone() == (1,))
+        cursor.execute("SHOW transaction_read_only")
+        is_writable = cursor.fetchone() == ("off",)
+    if not is_writable:
+        connection.connection.close()  # so that the pool connects again, perhaps to the new primary
+        raise OperationalError("the database is read-only")
+    return True
 
 
 def role_owns_tables() -> bool:

@@ -20,8 +20,22 @@ FAULT_FOR = 40  # seconds; a worker repeats the fault of its keystore sooner
 
 @lru_cache(maxsize=1)
 def connection() -> redis.Redis:
-    """Return this process's Redis client (thread-safe, pooled). After a lost connection it retries once."""
-    return redis.Redis.from_url(settings.REDIS_URL, socket_timeout=2, retry=Retry(NoBackoff(), 1))
+    """Return this process's Redis client (thread-safe, pooled).
+
+    If a connection is lost, silent or leads to a replica, the client repeats the command once on a new one.
+    """
+    return redis.Redis.from_url(
+        settings.REDIS_URL,
+        socket_timeout=redis_commands.TIMEOUT,
+        socket_connect_timeout=redis_commands.TIMEOUT,
+        retry=Retry(NoBackoff(), 1),
+        retry_on_error=[redis.ReadOnlyError],
+    )
+
+
+def check_writable() -> None:
+    """Raise RedisError unless Redis accepts changes. A replica raises ReadOnlyError."""
+    connection().delete(_name("nothing"))
 
 
 def _name(what: str) -> str:

@@ -11,11 +11,11 @@ from contextlib import contextmanager
 from itertools import compress
 from threading import Lock
 
-import psycopg
 from django.db import connection
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from vertex import queries
+from vertex.postgres.prepared import Connection
 
 _WAITING = tuple(Lock() for _ in range(64))  # the queues of `queued_database_lock`; numbers share them
 
@@ -81,15 +81,16 @@ class ProcessLock:
         for driver_only in ("pool", "context", "prepare_threshold", "cursor_factory"):
             parameters.pop(driver_only, None)
         self._number = number
-        self._connection = psycopg.connect(**parameters, autocommit=True)
+        self._connection = Connection.connect(**parameters, autocommit=True)
 
     def try_take(self) -> bool:
-        """Take the lock if it is free. Return whether it was."""
+        """Take the lock if it is free. Return whether it was. Raise the errors of `check_held`."""
+        self.check_held()
         return queries.try_lock_on(self._connection, self._number)
 
     def check_held(self) -> None:
-        """Raise psycopg.Error if the connection is broken, and the lock is therefore lost."""
-        queries.ping_on(self._connection)
+        """Raise psycopg.Error if the connection is broken or read-only. The new primary doesn't know the lock."""
+        queries.check_writable_on(self._connection)
 
     def close(self) -> None:
         """Close the connection, which releases the lock."""

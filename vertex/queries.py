@@ -51,6 +51,7 @@ def unlock_on(database: BaseDatabaseWrapper, number: int) -> None:
         cursor.execute(_UNLOCK, [number])
 
 
-def ping_on(database: psycopg.Connection[Any]) -> None:
-    """Raise psycopg.Error if this connection is broken."""
-    database.execute("SELECT 1")
+def check_writable_on(database: psycopg.Connection[Any]) -> None:
+    """Raise psycopg.OperationalError if this connection is broken or read-only."""
+    if database.execute("SHOW transaction_read_only").fetchone() != ("off",):
+        raise psycopg.OperationalError("the database is read-only")

@@ -1,6 +1,7 @@
 """Redis commands for the steps of every call, on redis-py's connections. Its client takes three times the CPU time."""
 
 import time
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
@@ -17,7 +18,7 @@ _answered_at = 0.0
 def send(*commands: Command, timeout: float = TIMEOUT) -> list[Any]:
     """Send commands in one packet, and return their answers. Raise RedisError if one fails.
 
-    If Redis has closed a kept connection, send the commands again on a new one.
+    If Redis has closed a kept connection or has become a replica, send the commands again on a new one.
     """
     global _answered_at  # noqa: PLW0603
     pool, idle = _connections(settings.REDIS_URL, timeout)
@@ -28,8 +29,13 @@ def send(*commands: Command, timeout: float = TIMEOUT) -> list[Any]:
     try:
         try:
             answers = _exchange(connection, commands)
-        except redis.ConnectionError:
+        except (redis.ConnectionError, redis.ReadOnlyError):
             answers = _exchange(connection, commands)
+    except redis.TimeoutError:
+        with suppress(IndexError):  # the unused connections are probably silent too
+            while True:
+                idle.pop().disconnect()
+        raise
     finally:
         idle.append(connection)
     _answered_at = time.monotonic()

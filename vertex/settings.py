@@ -224,14 +224,17 @@ CELERY_ACCEPT_CONTENT = ["json"]
 CELERY_TASK_DEFAULT_QUEUE = "life"
 CELERY_BROKER_CONNECTION_RETRY_ON_STARTUP = True
 CELERY_BROKER_CONNECTION_MAX_RETRIES = None
+CELERY_BROKER_CHANNEL_ERROR_RETRY = True  # otherwise a worker ends when its Redis becomes a replica
 CELERY_WORKER_HIJACK_ROOT_LOGGER = False
 CELERY_WORKER_ENABLE_REMOTE_CONTROL = False
 CELERY_WORKER_SEND_TASK_EVENTS = False
 # The prefix separates vertices that share a Redis server. Database numbers don't separate Redis channels.
 CELERY_BROKER_TRANSPORT_OPTIONS = {
     "global_keyprefix": f"{VERTEX_NAME}:",
-    "socket_timeout": None,
+    "socket_timeout": 3,
     "socket_connect_timeout": 2,
+    "socket_keepalive": True,
+    "health_check_interval": 5,  # seconds; a worker replaces a silent connection after at most two intervals
 }
 
 # --- API ----------------------------------------------------------------------------------------------------------

@@ -8,10 +8,7 @@ from django.db import connection
 
 from vertex import postgres
 
-SERVER = (
-    "-c tcp_keepalives_idle=10 -c tcp_keepalives_interval=5 -c tcp_keepalives_count=3 -c tcp_user_timeout=25000"
-    " -c plan_cache_mode=force_generic_plan"
-)
+SERVER = "-c tcp_keepalives_idle=10 -c tcp_keepalives_interval=5 -c tcp_keepalives_count=3 -c tcp_user_timeout=25000"
 CLIENT = {
     "keepalives": 1,
     "keepalives_idle": 10,
@@ -19,6 +16,7 @@ CLIENT = {
     "keepalives_count": 3,
     "tcp_user_timeout": 25_000,
     "connect_timeout": 3,
+    "target_session_attrs": "read-write",
 }
 
 
@@ -30,6 +28,7 @@ CLIENT = {
         ({"sslmode": "verify-full"}, 0, {"options": SERVER, "sslmode": "verify-full"}),
         ({"options": "-c search_path=ours"}, 0, {"options": f"{SERVER} -c search_path=ours"}),
         ({"keepalives_idle": 60}, 0, {"options": SERVER, "keepalives_idle": 60}),
+        ({"target_session_attrs": "any"}, 0, {"options": SERVER, "target_session_attrs": "any"}),
     ],
 )
 def test_options_for_the_driver_include_those_of_the_url(

@@ -17,13 +17,11 @@ _CLIENT_OPTIONS = {
     "keepalives_count": COUNT,
     "tcp_user_timeout": UNANSWERED,
     "connect_timeout": 3,  # seconds in which a connection must be established
+    "target_session_attrs": "read-write",  # just after a failover, the address can lead to a replica
 }
 _SERVER_OPTIONS = (
     f"-c tcp_keepalives_idle={IDLE} -c tcp_keepalives_interval={INTERVAL} -c tcp_keepalives_count={COUNT}"
     f" -c tcp_user_timeout={UNANSWERED}"
-    # The prepared statements (`prepared.py`) find rows by indexed columns, so one plan fits all parameters. PostgreSQL
-    # would plan most of them anew each time, which takes longer than to execute them.
-    " -c plan_cache_mode=force_generic_plan"
 )
 
 

@@ -8,6 +8,7 @@ import select
 import time
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from queue import Empty, SimpleQueue
 from typing import Any
 
@@ -50,17 +51,23 @@ class Pool:
             raise
 
     def give_back(self, connection: Connection) -> None:
-        """Keep the connection for the next caller, or close it if it is broken or in a transaction."""
+        """Keep the connection for the next caller, or close it if it is broken or in a transaction.
+
+        If it is broken, also close the unused ones. They lead to the same server, which may be silent or read-only.
+        """
         if connection.pgconn.transaction_status == TransactionStatus.IDLE:
             self._kept.append(connection)
         else:
+            if connection.closed:
+                self.close()
             connection.close()
         self._places.put(None)
 
     def close(self) -> None:
         """Close the unused connections."""
-        while self._kept:
-            self._kept.pop().close()
+        with suppress(IndexError):  # other threads take connections too
+            while True:
+                self._kept.pop().close()
 
     def _take_kept(self) -> Connection | None:
         while True:

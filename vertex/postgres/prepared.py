@@ -10,19 +10,23 @@ import struct
 from collections.abc import Sequence
 from functools import cached_property
 from itertools import count
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn, Self
 
 import msgspec
 import psycopg
 from psycopg.adapt import PyFormat, Transformer
-from psycopg.errors import error_from_result
+from psycopg.errors import ReadOnlySqlTransaction, error_from_result
 from psycopg.pq import ConnStatus, DiagnosticField, ExecStatus, Format, TransactionStatus
 from psycopg.pq.abc import PGresult
 from psycopg.types.json import set_json_loads
 
+from vertex.postgres import queries
+from vertex.postgres.watch import Watch
+
 MAX_STATEMENTS = 300  # maximum number of prepared statements of a connection; further ones are not prepared
 _ARRAYS: dict[type, Any] = {bytes: psycopg.postgres.types["bytea"], str: psycopg.postgres.types["text"]}
 _SUCCESS = (ExecStatus.COMMAND_OK, ExecStatus.TUPLES_OK)
+_PSYCOPGS_OPTIONS = {"autocommit", "context", "cursor_factory", "prepare_threshold", "row_factory"}
 _AUTO, _BINARY, _IDLE = PyFormat.AUTO, Format.BINARY, TransactionStatus.IDLE
 
 
@@ -36,12 +40,37 @@ class _Statement(NamedTuple):
 
 
 class Connection(psycopg.Connection[Any]):
-    """psycopg's connection with `run` and `run_later`. Only one thread may use it at a time."""
+    """psycopg's connection with `run` and `run_later`. Only one thread may use it at a time.
+
+    A call raises OperationalError if the server has abandoned it (`vertex.postgres.watch`), or has become read-only.
+    """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._names: dict[tuple[Any, ...], bytes] = {}  # by the statement and its parameters' types
         self.unsent: list[_Statement] = []
+        self._watch = Watch()
+
+    @classmethod
+    def connect(cls, conninfo: str = "", **options: Any) -> Self:
+        made = super().connect(conninfo, **options | {"autocommit": True})
+        try:
+            for_libpq = {name: value for name, value in options.items() if name not in _PSYCOPGS_OPTIONS}
+            made._watch.start(made, {"conninfo": conninfo, **for_libpq})
+            made._watch.session = queries.begin_session(made)
+        except BaseException:
+            made.close()
+            raise
+        made.autocommit = options.get("autocommit", False)
+        return made
+
+    def wait(self, *args: Any, **kwargs: Any) -> Any:
+        """Wait for the server as psycopg does. All calls of its cursors pass through here."""
+        try:
+            with self._watch:
+                return super().wait(*args, **kwargs)
+        except ReadOnlySqlTransaction as error:
+            self._leave_read_only_server(error)
 
     def run(self, sql: str, parameters: Sequence[Any] = ()) -> tuple[int, list[tuple[Any, ...]]]:
         """Run a statement with the parameters for its ``%s``. Return the number of found or changed rows, and the rows.
@@ -90,7 +119,8 @@ class Connection(psycopg.Connection[Any]):
     def rollback(self) -> None:
         self.unsent.clear()
         if self.pgconn.transaction_status != _IDLE:
-            self._checked(self.pgconn.exec_(b"ROLLBACK"))
+            with self._watch:
+                self._checked(self.pgconn.exec_(b"ROLLBACK"))
 
     @cached_property
     def _adapter(self) -> psycopg.abc.Transformer:
@@ -119,7 +149,9 @@ class Connection(psycopg.Connection[Any]):
         if name is None:
             numbers = count(1)
             name = b"vertex_%d" % len(self._names) if len(self._names) < MAX_STATEMENTS or sql == "BEGIN" else b""
-            self._checked(self.pgconn.prepare(name, re.sub("%s", lambda _: f"${next(numbers)}", sql).encode(), types))
+            numbered = re.sub("%s", lambda _: f"${next(numbers)}", sql)
+            with self._watch:
+                self._checked(self.pgconn.prepare(name, numbered.encode(), types))
             if name:
                 self._names[sql, types] = name
         return name
@@ -134,7 +166,8 @@ class Connection(psycopg.Connection[Any]):
         """Run the unsent statements, and return their results. The server skips all statements after a failed one."""
         statements, self.unsent = self.unsent, []
         try:
-            results = self._results(statements)
+            with self._watch:
+                results = self._results(statements)
         except BaseException:  # unread results would be taken for those of later statements
             self.pgconn.finish()
             raise
@@ -172,7 +205,15 @@ class Connection(psycopg.Connection[Any]):
         # Errors without a code come from libpq, which may not have marked a lost connection as bad yet.
         if self.pgconn.status == ConnStatus.BAD or not result.error_field(DiagnosticField.SQLSTATE):
             raise psycopg.OperationalError(result.get_error_message())
-        raise error_from_result(result)
+        error = error_from_result(result)
+        if isinstance(error, ReadOnlySqlTransaction):
+            self._leave_read_only_server(error)
+        raise error
+
+    def _leave_read_only_server(self, error: ReadOnlySqlTransaction) -> NoReturn:
+        """Close the connection, and raise the error of a lost one. A new connection can lead to the new primary."""
+        self.close()
+        raise psycopg.OperationalError(f"the database is read-only: {error}") from error
 
 
 def _array(items: list[Any], oid: int) -> bytes:
