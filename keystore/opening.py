@@ -134,7 +134,12 @@ def _read_settings() -> Config:
         path=values.VERTEX_KEYSTORE,
         master_key=values.VERTEX_MASTER_KEY,
         other_master_key=values.VERTEX_MASTER_KEY_OTHER,
-        pkcs11=TokenAccess(values.VERTEX_PKCS11_MODULE, values.VERTEX_PKCS11_TOKEN, values.VERTEX_PKCS11_PIN),
+        pkcs11=TokenAccess(
+            module=values.VERTEX_PKCS11_MODULE,
+            label=values.VERTEX_PKCS11_TOKEN,
+            pin=values.VERTEX_PKCS11_PIN,
+            modifiable=values.VERTEX_PKCS11_MODIFIABLE,
+        ),
         vault=VaultAccess(
             url=values.VERTEX_VAULT_URL,
             token=values.VERTEX_VAULT_TOKEN,

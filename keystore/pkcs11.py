@@ -9,13 +9,15 @@ not be reported as destroyed.
 
 import os
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from keystore.base import KeyGone, KeystoreClosed, Tampered
 from keystore.journal import FileJournal, Root
 from keystore.resealing import reseal
 from keystore.sealing import KEY, Envelope, MasterKeys, Sealer, checked_ref, new_ref
-from keystore.token import Place, Token
+from keystore.token import Token
+from keystore.token_objects import Place
 
 
 class Pkcs11Keystore:
@@ -30,11 +32,12 @@ class Pkcs11Keystore:
 
     def __init__(self, root: Path, token: Token, masters: MasterKeys) -> None:
         # The marker key is made before the header, because a header without a marker key means that the keys were lost.
-        self._root = Root(root, masters, ("journal",), lambda identifier: Pkcs11Keys(token, identifier).make_marker())
+        self._root = Root(root, masters, ("journal",), lambda identifier: token.make(Place(identifier).marker))
         self.id = self._root.id
-        self.keys = Pkcs11Keys(token, self.id)
-        if not self.keys.has_marker():
+        place = token.open_place(self.id)
+        if place is None:
             raise KeystoreClosed("this token does not hold the keys of this keystore: check VERTEX_PKCS11_TOKEN")
+        self.keys = Pkcs11Keys(token, place)
         self.journal = FileJournal(self._root.parts["journal"], Sealer(masters, self.id, "journal"))
         self._sealed = (self.journal, token.guard.records) if token.guard else (self.journal,)
 
@@ -62,50 +65,44 @@ class Pkcs11Keys:
     No key is cached, so that a key destroyed by one process can't be used by another.
     """
 
-    def __init__(self, token: Token, identifier: str) -> None:
+    def __init__(self, token: Token, place: Place) -> None:
         self._token = token
-        self._place = Place(label=f"vertex {identifier}", marker=f"vertex keystore {identifier}")
+        self._place = place
 
     def make(self) -> str:
         ref = new_ref()
-        self._token.make(self._place.label, bytes.fromhex(ref))
+        self._token.make(self._place.name(ref))
         return ref
 
     def wrap(self, ref: str, plaintext: bytes, aad: bytes) -> bytes:
         content_key = os.urandom(KEY)
-        box = self._token.encrypt(self._place, _id(ref), content_key, _id(ref))
+        box = self._token.encrypt(self._place, checked_ref(ref), content_key)
         if box is None:
             raise KeyGone(ref)
         return Envelope.seal(content_key, box, ref, plaintext, aad)
 
     def unwrap(self, ref: str, sealed: bytes, aad: bytes) -> bytes:
+        with suppress(Tampered):  # the token may have returned wrong bytes, which CBC doesn't notice
+            return self._open(checked_ref(ref), sealed, aad, confirm=False)
         try:
-            box, rest = Envelope.split(sealed)
-            content_key = self._token.decrypt(self._place, _id(ref), box, _id(ref))
-        except (Tampered, ValueError):
+            return self._open(ref, sealed, aad, confirm=True)
+        except Tampered:
             if not self.exists(ref):
                 raise KeyGone(ref) from None
-            raise Tampered("the token can't decrypt a sealed value") from None
+            raise
+
+    def _open(self, ref: str, sealed: bytes, aad: bytes, *, confirm: bool) -> bytes:
+        box, rest = Envelope.split(sealed)
+        content_key = self._token.decrypt(self._place, ref, box, confirm=confirm)
         if content_key is None:
             raise KeyGone(ref)
         return Envelope.open(content_key, rest, ref, aad)
 
     def destroy(self, ref: str) -> None:
-        self._token.destroy(self._place, _id(ref))
+        self._token.destroy(self._place, checked_ref(ref))
 
     def exists(self, ref: str) -> bool:
-        return self._token.exists(self._place, _id(ref))
+        return self._token.exists(self._place, checked_ref(ref))
 
     def list(self) -> list[str]:
-        return sorted(identifier.hex() for identifier in self._token.identifiers(self._place))
-
-    def has_marker(self) -> bool:
-        """Return whether the token has the marker key, which shows that it holds this keystore's keys."""
-        return self._token.has_label(self._place.marker)
-
-    def make_marker(self) -> None:
-        self._token.make(self._place.marker, b"marker")
-
-
-def _id(ref: str) -> bytes:
-    return bytes.fromhex(checked_ref(ref))
+        return sorted(self._token.refs(self._place))

@@ -115,6 +115,7 @@ class Envelope:
     """Data encrypted under a random content key. Only a PKCS#11 token or Vault can decrypt the content key.
 
     The format is ``03 ‖ length (2) ‖ encrypted content key ‖ nonce (12) ‖ ciphertext ‖ tag (16)``.
+    `keystore.token_ciphers` has the formats of a content key that a token has encrypted.
     """
 
     @staticmethod

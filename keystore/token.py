@@ -1,42 +1,44 @@
 """Access to AES keys in a PKCS#11 token. The keys never leave the token.
 
 The Python binding initialises the vendor's library without support for threads. So a lock lets only one thread of a
-process call the library at a time. A forked process has to initialise the library again.
+process call the library at a time. The library is initialised again in a forked process, and after an error, because
+some libraries don't reconnect otherwise.
 """
 
 import os
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from typing import Any, NamedTuple
+from contextlib import contextmanager, suppress
+from typing import Any, TypeVar
 
-from keystore.base import KeystoreClosed, KeystoreUnavailable
+from keystore.base import KeystoreClosed, KeystoreUnavailable, LoginRefused
 from keystore.pin_guard import PinGuard
+from keystore.token_ciphers import Cipher, cipher_of, proven_cipher, reported_ciphers
 from keystore.token_login import TokenAccess as TokenAccess
 from keystore.token_login import TokenLogin
+from keystore.token_objects import Name, Place, SharedLabelPlace, find_keys, generate_key
 
-NONCE = 12
-_TAG_BITS = 128
+Result = TypeVar("Result")
+
 # Seconds that a thread waits for the lock. They don't limit how long a call of the vendor's library takes.
 WAIT_SECONDS = 10.0
-_initialised: dict[str, int] = {}  # id of the process that initialised a library, by the library's path
+_SEARCHES = 2  # YubiHSM's library omits a key from a search if one request for it fails
+_MAKE_ROOM = "delete keys that you no longer need, or enlarge the token"
+_loaded: set[str] = set()  # the paths of the libraries that this process or its parent has initialised
+# An object for each library's present initialisation, by the library's path. Sessions of an earlier one are void.
+_epochs: dict[str, object] = {}
 _locks: dict[str, threading.Lock] = defaultdict(threading.Lock)  # one lock for each library, by the library's path
 os.register_at_fork(after_in_child=_locks.clear)
+os.register_at_fork(after_in_child=_epochs.clear)
 
 
-class Place(NamedTuple):
-    """The label of a keystore's keys in the token, and the label of its marker key.
-
-    The marker key shows that this is the right token.
-    """
-
-    label: str
-    marker: str
+class TokenFailed(KeystoreUnavailable):
+    """The vendor's library has returned an error in an open session. The next call starts it afresh."""
 
 
 class Token:
-    """A PKCS#11 token. Its keys are found by label and id (bytes). Raises KeystoreClosed, KeystoreUnavailable.
+    """A PKCS#11 token. Its keys are found by their references. Raises KeystoreClosed, KeystoreUnavailable.
 
     Without `guard` a refused PIN is tried again at each call. `final_try` allows the token's last attempt.
     """
@@ -51,146 +53,187 @@ class Token:
         self.guard = guard
         self._login = TokenLogin(pkcs11, access, guard, final_try=final_try)
         self._session: Any = None
-        with self._locked_session():
-            pass  # log in now, so that a wrong PIN is reported at once
+        self._epoch: object = None
+        # This logs in, so that a wrong PIN is reported at once.
+        self._reported = self._call(lambda session: reported_ciphers(pkcs11, session.token.slot))
+        self._cipher: Cipher = self._reported[0]
 
     def __repr__(self) -> str:
         return f"Token({self._access.label})"
 
-    def make(self, label: str, identifier: bytes) -> None:
+    def open_place(self, keystore_id: str) -> Place | None:
+        """Find a keystore's marker key, and choose the mechanism by a probe with it. Return None if it is missing."""
+
+        def find(session: Any) -> Place | None:
+            for place in (Place(keystore_id), SharedLabelPlace(keystore_id)):
+                if (marker := self._usable_key(session, place.marker)) is not None:
+                    try:
+                        self._cipher = proven_cipher(self._pkcs11, self._reported, marker)
+                    except KeystoreUnavailable:
+                        self._reset()
+                        raise
+                    return place
+            return None
+
+        return self._call(find)
+
+    def make(self, name: Name) -> None:
         """Create an AES-256 key that is stored in the token and can't be extracted."""
-        attribute = self._pkcs11.Attribute
-        template = {
-            attribute.TOKEN: True,
-            attribute.PRIVATE: True,
-            attribute.SENSITIVE: True,
-            attribute.EXTRACTABLE: False,
-            attribute.MODIFIABLE: False,
-            attribute.ENCRYPT: True,
-            attribute.DECRYPT: True,
-            attribute.WRAP: False,
-            attribute.UNWRAP: False,
-            attribute.SIGN: False,
-            attribute.VERIFY: False,
-            attribute.DERIVE: False,
-        }
-        with self._locked_session() as session:
-            session.generate_key(
-                self._pkcs11.KeyType.AES, 256, id=identifier, label=label, store=True, template=template
-            )
-
-    def encrypt(self, place: Place, identifier: bytes, plaintext: bytes, aad: bytes) -> bytes | None:
-        """Encrypt with AES-GCM. Return ``nonce ‖ ciphertext ‖ tag``, or None if the token has no such key."""
-        nonce = os.urandom(NONCE)
-        sealed = self._with_key(place, identifier, lambda key: key.encrypt(plaintext, **self._gcm(nonce, aad)))
-        return None if sealed is None else nonce + sealed
-
-    def decrypt(self, place: Place, identifier: bytes, sealed: bytes, aad: bytes) -> bytes | None:
-        """Decrypt a value that `encrypt` returned. Return None if its key was destroyed.
-
-        Raises ValueError if the value doesn't authenticate.
-        """
-        return self._with_key(place, identifier, lambda key: self._decrypted(key, sealed, aad))
-
-    def _decrypted(self, key: Any, sealed: bytes, aad: bytes) -> bytes:
-        """Decrypt a value. Raise ValueError if the value is invalid, KeystoreUnavailable if the token is broken.
-
-        Vendors report an invalid value by different errors. So after any error, a test value shows whether the token
-        still works.
-        """
         try:
-            return bytes(key.decrypt(sealed[NONCE:], **self._gcm(sealed[:NONCE], aad)))
-        except (self._pkcs11.PKCS11Error, ValueError) as error:
-            probe = self._gcm(os.urandom(NONCE), aad)
-            if key.decrypt(key.encrypt(b"probe", **probe), **probe) != b"probe":
-                raise KeystoreUnavailable("the token can't decrypt a value that it has just encrypted") from error
-            raise ValueError("the value was changed, or belongs to another key") from error
+            with self._locked_session() as session:  # not repeated, because a failed call may have made the key
+                generate_key(self._pkcs11, session, name, modifiable=self._access.modifiable)
+        except TokenFailed as error:
+            if isinstance(error.__cause__, self._pkcs11.FunctionFailed):  # how a full YubiHSM 2 answers
+                text = (
+                    f"the token refuses a new key (FunctionFailed), so it is busy or full. If it is full, {_MAKE_ROOM}"
+                )
+                raise TokenFailed(text) from error
+            raise
 
-    def destroy(self, place: Place, identifier: bytes) -> None:
-        """Call C_DestroyObject for every key with this id, and verify that none is left."""
-        with self._locked_session() as session:
-            for key in self._find_keys(session, place.label, identifier):
+    def encrypt(self, place: Place, ref: str, content_key: bytes) -> bytes | None:
+        """Encrypt a content key. Return its box, or None if the token has no such key."""
+        return self._with_key(place, ref, lambda key: self._cipher.encrypt(key, content_key, bytes.fromhex(ref)))
+
+    def decrypt(self, place: Place, ref: str, box: bytes, *, confirm: bool = False) -> bytes | None:
+        """Decrypt a box that `encrypt` returned. Return None if its key was destroyed.
+
+        Raises Tampered if the box is invalid. The result may be wrong, so the caller must authenticate it. `confirm`
+        rules out that the token is the cause of a wrong result.
+        """
+        cipher, aad = cipher_of(self._pkcs11, box), bytes.fromhex(ref)
+
+        def decrypt(key: Any) -> bytes:
+            if not confirm:
+                with suppress(self._pkcs11.PKCS11Error):
+                    return cipher.decrypt(key, box, aad)
+            if all(cipher.name != each.name for each in self._reported):
+                raise KeystoreUnavailable(f"this value needs CKM_{cipher.name}: enable it in the token again")
+            return cipher.decrypt_confirmed(key, box, aad)
+
+        return self._with_key(place, ref, decrypt)
+
+    def destroy(self, place: Place, ref: str) -> None:
+        """Call C_DestroyObject for every key with this reference, and verify that none is left."""
+
+        def destroy(session: Any) -> None:
+            for key in self._find_keys(session, place.name(ref)):
                 key.destroy()
-            if self._find_keys(session, place.label, identifier):
+            if self._find_keys(session, place.name(ref)):
                 raise KeystoreUnavailable("the token still has the key that it should have destroyed")
             self._check_marker(session, place)
 
-    def identifiers(self, place: Place) -> list[bytes]:
-        """Return the ids of all keys of a keystore."""
-        with self._locked_session() as session:
-            found = [bytes(key[self._pkcs11.Attribute.ID]) for key in self._find_keys(session, place.label)]
+        self._call(destroy)
+
+    def refs(self, place: Place) -> list[str]:
+        """Return the references of all keys of a keystore."""
+
+        def read(session: Any) -> list[str]:
+            keys = [key for _ in range(_SEARCHES) for key in self._find_keys(session, place.all_keys)]
+            found = {place.ref(self._pkcs11, key) for key in keys}
             self._check_marker(session, place)
-            return found
+            return [ref for ref in found if ref is not None]
 
-    def exists(self, place: Place, identifier: bytes) -> bool:
-        return self._with_key(place, identifier, lambda key: b"") is not None
+        # NetHSM's library caches the list, and would miss the changes of other processes.
+        return self._call(read, afresh=place.all_keys.label is None)
 
-    def has_label(self, label: str) -> bool:
-        """Return whether there is any key with this label."""
-        with self._locked_session() as session:
-            return bool(self._find_keys(session, label))
+    def exists(self, place: Place, ref: str) -> bool:
+        # The key is used, because a library's cache may still have a key that another process has destroyed.
+        return self._with_key(place, ref, self._cipher.probe) is not None
 
-    def _with_key(self, place: Place, identifier: bytes, use: Callable[[Any], bytes]) -> bytes | None:
-        with self._locked_session() as session:
-            found = self._find_keys(session, place.label, identifier)
-            if found:
-                return bytes(use(found[0]))
-            self._check_marker(session, place)
+    def _with_key(self, place: Place, ref: str, use: Callable[[Any], bytes]) -> bytes | None:
+        def find_and_use(session: Any) -> bytes | None:
+            for _ in range(_SEARCHES):
+                if (key := self._usable_key(session, place.name(ref))) is not None:
+                    return use(key)
+                self._check_marker(session, place)
             return None
 
+        return self._call(find_and_use)
+
     def _check_marker(self, session: Any, place: Place) -> None:
-        """Raise KeystoreUnavailable if the marker key is missing.
+        """Raise KeystoreUnavailable if the marker key is missing, PKCS11Error if it doesn't work.
 
         Without this check, all keys would seem to be destroyed if the login has ended or this is the wrong token.
         Pass the ``session`` that found no key. If its login has ended, it can't find the marker key either.
         """
-        if not self._find_keys(session, place.marker):
-            self._close_session()  # the login may have ended, so log in again at the next call
+        marker = self._usable_key(session, place.marker)
+        if marker is None:
+            self._reset()  # the login may have ended, so log in again at the next call
             raise KeystoreUnavailable("this keystore's keys are no longer in the token; check VERTEX_PKCS11_TOKEN")
+        self._cipher.probe(marker)
 
-    def _find_keys(self, session: Any, label: str, identifier: bytes | None = None) -> list[Any]:
-        attribute = self._pkcs11.Attribute
-        wanted = {attribute.CLASS: self._pkcs11.ObjectClass.SECRET_KEY, attribute.LABEL: label}
-        if identifier is not None:
-            wanted[attribute.ID] = identifier
-        return list(session.get_objects(wanted))
+    def _usable_key(self, session: Any, name: Name) -> Any:
+        """Return the key with this name, or None."""
+        found = self._find_keys(session, name)
+        if found and not (hasattr(found[0], "encrypt") and hasattr(found[0], "decrypt")):
+            # The binding ignores errors while it reads a key's attributes, and then omits these methods.
+            raise self._pkcs11.FunctionFailed("it doesn't report that a key encrypts and decrypts")
+        return found[0] if found else None
 
-    def _gcm(self, nonce: bytes, aad: bytes) -> dict[str, Any]:
-        parameters = self._pkcs11.GCMParams(nonce, aad, _TAG_BITS)
-        return {"mechanism": self._pkcs11.Mechanism.AES_GCM, "mechanism_param": parameters}
+    def _find_keys(self, session: Any, name: Name) -> list[Any]:
+        return find_keys(self._pkcs11, session, name)
+
+    def _call(self, work: Callable[[Any], Result], *, afresh: bool = False) -> Result:
+        """Do repeatable work in the session. After an error of the token, repeat it once with a fresh library."""
+        with suppress(TokenFailed), self._locked_session(afresh=afresh) as session:
+            return work(session)
+        with self._locked_session() as session:
+            return work(session)
 
     @contextmanager
-    def _locked_session(self) -> Iterator[Any]:
+    def _locked_session(self, *, afresh: bool = False) -> Iterator[Any]:
         """Yield the session with the token, and let other threads wait meanwhile.
 
-        After an error the session is closed, so that the next call logs in again.
+        With `afresh`, and at the call after an error, the library is initialised again and the user logs in again.
         """
-        lock = _locks[self._access.module]
+        module = self._access.module
+        lock = _locks[module]
         if not lock.acquire(timeout=WAIT_SECONDS):
             raise KeystoreUnavailable(f"the token stayed busy for {WAIT_SECONDS:g} s; try again later")
         try:
-            if self._session is None:
-                self._session = self._open_session()
-            yield self._session
-        except self._pkcs11.PKCS11Error as error:
-            self._close_session()
-            raise KeystoreUnavailable(f"the token refuses the call: {type(error).__name__}") from error
+            if afresh:
+                self._reset()
+            if self._session is None or self._epoch is not _epochs.get(module):
+                self._open_session()
+            try:
+                yield self._session
+            except self._pkcs11.PKCS11Error as error:
+                self._reset()
+                raise TokenFailed(self._explain(error)) from error
         finally:
             lock.release()
 
-    def _open_session(self) -> Any:
-        module = self._access.module
-        library = self._pkcs11.lib(module)
-        if _initialised.setdefault(module, os.getpid()) != os.getpid():
-            library.reinitialize()
-            _initialised[module] = os.getpid()
-        return self._login.open_session(library)
+    def _explain(self, error: Exception) -> str:
+        if isinstance(error, self._pkcs11.DeviceMemory):
+            return f"the token refuses the call, because it is full: {_MAKE_ROOM}"
+        cause = f"{type(error).__name__} ({error})" if str(error) else type(error).__name__
+        return f"the token refuses the call: {cause}. If this lasts, check the device, its connection and its load"
 
-    def _close_session(self) -> None:
-        """End the session with the token. The next call logs in again."""
+    def _open_session(self) -> None:
+        module, self._session = self._access.module, None
+        try:
+            library = self._pkcs11.lib(module)
+            if module not in _epochs:
+                if module in _loaded:
+                    with suppress(self._pkcs11.PKCS11Error):  # a library that has lost its device may fail here
+                        library.finalize()
+                    library.initialize()
+                _loaded.add(module)
+                _epochs[module] = object()
+            self._session, self._epoch = self._login.open_session(library), _epochs[module]
+        except self._pkcs11.PKCS11Error as error:
+            self._reset()
+            raise KeystoreUnavailable(self._explain(error)) from error
+        except LoginRefused:
+            raise
+        except KeystoreUnavailable:
+            self._reset()  # also closes the session that the binding leaves open after a failed login
+            raise
+
+    def _reset(self) -> None:
+        """End this process's sessions with the library. The next call initialises it again, and logs in."""
         session, self._session = self._session, None
-        if session is not None:
-            try:
+        current = _epochs.pop(self._access.module, None)
+        if session is not None and self._epoch is current:  # an earlier handle may now name another session
+            with suppress(self._pkcs11.PKCS11Error):
                 session.close()
-            except self._pkcs11.PKCS11Error:
-                pass  # the session is closed already

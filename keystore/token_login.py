@@ -15,11 +15,15 @@ log = structlog.get_logger()
 
 @dataclass(frozen=True)
 class TokenAccess:
-    """The path of the vendor's PKCS#11 library, the token's label and the user's PIN."""
+    """The path of the vendor's PKCS#11 library, the token's label and the user's PIN.
+
+    `modifiable` accepts a token that lets its user change a key's attributes.
+    """
 
     module: str
     label: str
     pin: str = field(repr=False)
+    modifiable: bool = False
 
     def current_pin(self, known: str = "") -> str:
         """Return the PIN that is configured now. `known` is the one that was read last."""
@@ -67,7 +71,8 @@ class TokenLogin:
             if self._has_counted(library):
                 text = f"a login with VERTEX_PKCS11_PIN failed ({type(error).__name__})"
                 raise LoginRefused(f"{text}, and the token has counted wrong PINs") from error
-            raise KeystoreUnavailable(f"the token refuses the login: {type(error).__name__}") from error
+            text = f"the token refuses the login: {type(error).__name__}"
+            raise KeystoreUnavailable(f"{text}. If this lasts, check the device and its connection") from error
 
     def _has_counted(self, library: Any) -> bool:
         """Return whether the token reports a wrong PIN since its last successful login."""

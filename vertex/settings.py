@@ -26,6 +26,7 @@ VERTEX_KEYSTORE_KIND: str = env("VERTEX_KEYSTORE_KIND")
 # Set to 1 to confirm that nothing copies or snapshots the keystore's volume. Otherwise workers log a warning.
 VERTEX_KEYSTORE_UNCOPIED: bool = env("VERTEX_KEYSTORE_UNCOPIED")
 VERTEX_PKCS11_MODULE: str = env("VERTEX_PKCS11_MODULE")
+VERTEX_PKCS11_MODIFIABLE: bool = env("VERTEX_PKCS11_MODIFIABLE")
 VERTEX_PKCS11_TOKEN: str = env("VERTEX_PKCS11_TOKEN")
 VERTEX_PKCS11_PIN: str = env("VERTEX_PKCS11_PIN")
 VERTEX_VAULT_URL: str = env("VERTEX_VAULT_URL")

@@ -54,6 +54,7 @@ SETTINGS = {
     "VERTEX_KEYSTORE_KIND": Setting(Choice(("files", "pkcs11", "vault")), "files"),
     "VERTEX_KEYSTORE_UNCOPIED": optional(switch, False),
     "VERTEX_PKCS11_MODULE": optional(path),
+    "VERTEX_PKCS11_MODIFIABLE": optional(switch, False),
     "VERTEX_PKCS11_TOKEN": optional(one_line),
     "VERTEX_PKCS11_PIN": optional(one_line, secret=True, exact=True),  # a token locks after a few wrong PINs
     "VERTEX_VAULT_URL": optional(addresses.http_url),

@@ -23,6 +23,7 @@ class WatchedToken:
     def __init__(self, file):
         self.file, self.added_flags, self.after_login = file, TokenFlag(0), lambda: None
         self.module = pkcs11.lib(SOFTHSM)
+        self.initialize, self.finalize = self.module.initialize, self.module.finalize
         file.touch()
 
     def get_token(self, token_label):

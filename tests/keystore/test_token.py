@@ -25,7 +25,7 @@ def test_key_cannot_be_read_from_the_token(place: Pkcs11) -> None:
     store = place.open()
     ref = store.keys.make()
     with Token(place.access())._locked_session() as session:
-        (key,) = session.get_objects({pkcs11.Attribute.ID: bytes.fromhex(ref)})
+        (key,) = session.get_objects({pkcs11.Attribute.LABEL: store.id[:8] + ref})
         wanted = ("TOKEN", "PRIVATE", "SENSITIVE", "EXTRACTABLE", "NEVER_EXTRACTABLE", "MODIFIABLE", "WRAP", "DERIVE")
         found = {name: key[getattr(pkcs11.Attribute, name)] for name in wanted}
         with pytest.raises(pkcs11.PKCS11Error):
@@ -71,7 +71,7 @@ def test_lost_login_is_not_taken_for_a_destroyed_key(place: Pkcs11) -> None:
     assert store.keys.exists(ref), "the next call must log in again"
 
 
-@pytest.mark.parametrize("call", ["exists", "destroy", "wrap", "unwrap", "list"])
+@pytest.mark.parametrize("call", ["exists", "destroy", "wrap", "unwrap"])
 def test_key_counts_as_destroyed_only_if_the_login_is_still_valid(
     place: Pkcs11, monkeypatch: pytest.MonkeyPatch, call: str
 ) -> None:
@@ -80,14 +80,14 @@ def test_key_counts_as_destroyed_only_if_the_login_is_still_valid(
     store = place.open()
     ref = store.keys.make()
     sealed = store.keys.wrap(ref, SECRET, b"")
-    arguments = {"wrap": (ref, SECRET, b""), "unwrap": (ref, sealed, b""), "list": ()}.get(call, (ref,))
+    arguments = {"wrap": (ref, SECRET, b""), "unwrap": (ref, sealed, b"")}.get(call, (ref,))
     locked_session = Token._locked_session
 
     @contextmanager
-    def lock_and_close(token: Token) -> Iterator[Any]:
-        with locked_session(token) as session:
+    def lock_and_close(token: Token, **options: bool) -> Iterator[Any]:
+        with locked_session(token, **options) as session:
             yield session
-        token._close_session()
+        token._reset()
 
     logout(store)
     with monkeypatch.context() as patch:
@@ -95,6 +95,13 @@ def test_key_counts_as_destroyed_only_if_the_login_is_still_valid(
         with pytest.raises(KeystoreUnavailable, match="no longer in the token"):
             getattr(store.keys, call)(*arguments)
     assert store.keys.unwrap(ref, sealed, b"") == SECRET
+
+
+def test_list_is_complete_after_a_lost_login(place: Pkcs11) -> None:
+    store = place.open()
+    ref = store.keys.make()
+    logout(store)
+    assert store.keys.list() == [ref]
 
 
 def logout(store: Keystore) -> None:
