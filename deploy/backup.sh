@@ -10,6 +10,7 @@ set -euo pipefail
 umask 077
 DAYS=${BACKUP_DAYS:-14}
 STAMP=%Y%m%dT%H%M%SZ
+FORGET_RECOVERY='sed -i -e /^restore_command/d -e /^recovery_end_command/d -e /^recovery_target/d postgresql.auto.conf'
 server=(-h postgres -U vertex_backup -w)
 
 keep() {
@@ -31,15 +32,38 @@ keep() {
 }
 
 copy_daily() { # FOLDER
+    local last=ok
     while true; do
         rm -rf "$1/new"
+        report $last
         if [[ -z $(find "$1/whole" -mindepth 1 -maxdepth 1 -newermt '-1 day') ]]; then
-            # A copy gets its name when it is complete. Only then delete old copies.
-            pg_basebackup "${server[@]}" -D "$1/new" -F tar -z -X fetch -c fast &&
-                mv "$1/new" "$1/whole/$(date -u +$STAMP)" && delete_old
+            # Stream the changes during the copy, because the server may delete them before it ends. That takes a second
+            # connection and a temporary slot. A copy gets its name when it is complete. Only then delete old copies.
+            if pg_basebackup "${server[@]}" -D "$1/new" -F tar -z -X stream -c fast &&
+                mv "$1/new" "$1/whole/$(date -u +$STAMP)"; then
+                last=ok
+                delete_old || true
+            else
+                last=failed
+            fi
+            report $last
         fi
         sleep 60
     done
+}
+
+# Record the time of the newest copy and the result of the last attempt for `doctor` (node/copies_check.py), which can't
+# see the copies. This role may write no table, but it may change its own settings, and all roles can read them.
+report() { # ok|failed
+    local copy state
+    copy=$(newest "$(date -u +$STAMP)" /backup/*/whole/*Z)
+    state="copy=${copy##*/} attempt=$1"
+    [[ $state != "${reported:-}" ]] || return 0
+    # A synchronous replica that is down must not hold up the copies.
+    if psql "${server[@]}" -d postgres -q -c "SET synchronous_commit = local" \
+        -c "ALTER ROLE CURRENT_USER SET application_name = '$state'"; then
+        reported=$state
+    fi
 }
 
 delete_old() { # old copies, and the changes that no copy needs any more
@@ -62,16 +86,21 @@ restore() { # [TIME]
     rm -rf "$new"
     mkdir -p "$new"
     tar -xzf "$whole/base.tar.gz" -C "$new"
-    rm -rf "$new/restored" # exists if the copied database had itself been restored
+    # Copies of earlier releases have their changes in base.tar.gz, and may contain the folder of a restore.
+    [[ ! -e $whole/pg_wal.tar.gz ]] || tar -xzf "$whole/pg_wal.tar.gz" -C "$new/pg_wal"
+    rm -rf "$new/restored"
     mkdir "$new/restored"
     find /backup/*/wal -type f -exec cp {} "$new/restored" \;
     for each in "$new"/restored/*.partial; do # the last file in a folder was incomplete
-        [[ ! -e $each ]] || mv -n "$each" "${each%.partial}"
+        [[ ! -e $each ]] || ends_before "$each" "$new/pg_wal/$(basename "$each" .partial)" ||
+            mv -n "$each" "${each%.partial}"
     done
-    sed -i '/^\(restore_command\|recovery_target\)/d' "$new/postgresql.auto.conf"
+    (cd "$new" && $FORGET_RECOVERY)
     timeline=${timeline##*/}
     {
         echo "restore_command = 'cp restored/%f %p'"
+        # Otherwise each later copy and replica would contain these files and settings.
+        echo "recovery_end_command = 'rm -rf restored; $FORGET_RECOVERY'"
         echo "recovery_target_timeline = $((16#${timeline%%-*}))"
         [[ -z ${1:-} ]] || echo "recovery_target_time = '$(date -u -d "$1" +'%F %T.%6N+00')'"
         [[ -z ${1:-} ]] || echo "recovery_target_action = promote"
@@ -85,6 +114,12 @@ restore() { # [TIME]
     [[ ! -e $data ]] || mv "$data" "$data.before-$(date -u +$STAMP)"
     mv "$new" "$data"
     echo "restored from the copy ${whole##*/} and the changes since then: start postgres now"
+}
+
+# Recovery prefers a received file to the same file of the copy, even if it is shorter. Zeros fill the rest of both.
+ends_before() { # FILE OTHER: succeed if OTHER exists, and FILE has a zero where they first differ
+    local byte
+    [[ -e $2 ]] && read -r _ byte _ < <(cmp -l "$1" "$2") && [[ $byte == 0 ]]
 }
 
 newest() { # TIME PATH…: print the path whose name contains the latest time that is not after TIME

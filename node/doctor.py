@@ -18,6 +18,7 @@ from keys.models import Operator
 from keys.sessions.relays import relay, resolve
 from node import queries
 from node.clock_check import read_offsets, wrong_clocks
+from node.copies_check import wrong_copies
 from peers.alarms import UNFINISHED, alarming_peers
 from relay.client import Message, RelayRefused, RelayUnavailable
 from reshare.services.reconcile import NotDurable, check_durability
@@ -82,6 +83,11 @@ def _database() -> Iterator[Fault]:
             "its changes are not archived, so a lost disk loses shares",
             "start the service `backup`, or read its log: docs/backup.md",
         )
+
+
+def _backup() -> Iterator[Fault]:
+    for what, mend in wrong_copies(queries.report_of_copies(), datetime.now(UTC)):
+        yield Fault(what, mend)
 
 
 def _redis() -> Iterator[Fault]:
@@ -170,6 +176,7 @@ def _keystore() -> Iterator[Fault]:
 CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "settings": _settings,
     "database": _database,
+    "backup": _backup,
     "redis": _redis,
     "relay": _relay,
     "clocks": _clocks,

@@ -41,6 +41,20 @@ def changes_are_unarchived() -> bool:
     with connection.cursor() as cursor:
         cursor.execute(
             "SELECT current_setting('archive_mode') = 'off'"
-            " AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active)"
+            " AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active AND NOT temporary)"
         )
         return bool(cursor.fetchone()[0])
+
+
+def report_of_copies() -> str | None:
+    """Return what deploy/backup.sh has recorded about its copies, which may be nothing.
+
+    Return None if the script doesn't back up this server, so that its slot is missing.
+    """
+    with connection.cursor() as cursor:
+        cursor.execute(
+            "SELECT coalesce(array_to_string(rolconfig, ' '), '') FROM pg_roles, pg_replication_slots"
+            " WHERE rolname = 'vertex_backup' AND slot_name = 'backup'"
+        )
+        row = cursor.fetchone()
+        return str(row[0]) if row else None

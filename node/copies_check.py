@@ -1,0 +1,33 @@
+"""The check of the database's daily copies. It reads the report that deploy/backup.sh stores in the database."""
+
+import re
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+
+OVERDUE = timedelta(days=2)  # as in `backup.sh check`
+REPORT = re.compile(r"copy=(?P<copy>\d{8}T\d{6}Z)? attempt=(?P<attempt>ok|failed)")
+READ_LOG = "read `docker compose logs backup`"
+
+
+def wrong_copies(report: str | None, now: datetime) -> Iterator[tuple[str, str]]:
+    """Yield what is wrong with the copies, and its remedy. `report` is None if other means back up the database."""
+    if report is None:
+        return
+    found = REPORT.search(report)
+    if found is None:
+        yield (
+            "the service `backup` does not report its copies",
+            "run this release's backup.sh: `vertex init update`, then `docker compose up -d --force-recreate backup`",
+        )
+        return
+    copied = datetime.fromisoformat(found["copy"]) if found["copy"] else None
+    newest = f"the newest copy is of {copied:%Y-%m-%d %H:%M} UTC" if copied else "no copy is complete"
+    if found["attempt"] == "failed":
+        yield (
+            f"the last attempt to copy the database failed, and {newest}",
+            f"{READ_LOG}; a copy needs free space, two of max_wal_senders and one of max_replication_slots",
+        )
+    elif copied is None:
+        yield f"{newest} yet, so a lost disk loses the database", f"wait for the first copy, or {READ_LOG}"
+    elif now - copied > OVERDUE:
+        yield f"the daily copy of the database is overdue: {newest}", f"start the service `backup`, or {READ_LOG}"

@@ -1,0 +1,33 @@
+"""Tests of what `doctor` concludes from the report of the service `backup`."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from node.copies_check import wrong_copies
+
+NOW = datetime(2026, 12, 17, 12, tzinfo=UTC)
+WELL = {
+    "other means back up the database": None,
+    "a copy of today": "application_name=copy=20261217T010000Z attempt=ok",
+    "a copy of two days ago": "application_name=copy=20261215T120000Z attempt=ok work_mem=8MB",
+}
+WRONG = {
+    "the script of an earlier release": ("", "does not report its copies", "this release's backup.sh"),
+    "the first copy is running": ("copy= attempt=ok", "no copy is complete yet", "wait for the first copy"),
+    "the first copy fails": ("copy= attempt=failed", "failed, and no copy is complete", "free space"),
+    "today's copy fails": ("copy=20261216T110000Z attempt=failed", "failed, and the newest copy is of", "free space"),
+    "an overdue copy": ("copy=20261215T115959Z attempt=ok", "overdue: the newest copy is of 2026-12-15 11:59", "start"),
+}
+
+
+@pytest.mark.parametrize("report", WELL.values(), ids=WELL)
+def test_recent_copies_are_no_fault(report):
+    assert list(wrong_copies(report, NOW)) == []
+
+
+@pytest.mark.parametrize(("report", "what", "mend"), WRONG.values(), ids=WRONG)
+def test_missing_copies_are_a_fault_with_a_remedy(report, what, mend):
+    [found] = wrong_copies(report, NOW)
+    assert what in found[0]
+    assert mend in found[1]
