@@ -4,6 +4,7 @@ import ssl
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from itertools import starmap
 from uuid import uuid4
 
 import httpx
@@ -16,13 +17,14 @@ from django.http.request import validate_host
 
 from keys.models import Operator
 from keys.sessions.relays import relay, resolve
-from node import queries
+from node import queries, server_checks
 from node.clock_check import read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
 from peers.alarms import UNFINISHED, alarming_peers
 from relay.client import Message, RelayRefused, RelayUnavailable
 from reshare.services.reconcile import NotDurable, check_durability
 from vertex import liveness
+from vertex.postgres.prepared import ReadOnly
 from vertex.relay_version import RelayTooOld, check_relay_version
 from vertex.version import VERSION
 
@@ -69,6 +71,11 @@ def _settings() -> Iterator[Fault]:
 
 
 def _database() -> Iterator[Fault]:
+    try:
+        yield from starmap(Fault, server_checks.pooler_faults())
+    except ReadOnly as error:
+        yield Fault(str(error), server_checks.FIND_PRIMARY)
+        return
     executor = MigrationExecutor(connection)
     if executor.migration_plan(executor.loader.graph.leaf_nodes()):
         yield Fault("the tables belong to another release", "run `vertex migrate` as the tables' owner")
@@ -91,11 +98,7 @@ def _backup() -> Iterator[Fault]:
 
 
 def _redis() -> Iterator[Fault]:
-    policy = liveness.connection().config_get("maxmemory-policy").get("maxmemory-policy")
-    if policy != "noeviction":
-        yield Fault(
-            f"Redis forgets work when it is full (maxmemory-policy {policy})", "set maxmemory-policy noeviction"
-        )
+    yield from starmap(Fault, server_checks.redis_faults())
 
 
 def _relay() -> Iterator[Fault]:

@@ -1,5 +1,8 @@
 """The SQL of the sweep, the health probe and `doctor`."""
 
+from typing import Any
+
+import psycopg
 from django.db import OperationalError, connection
 
 from vertex.postgres.rows import execute
@@ -27,6 +30,17 @@ def database_answers() -> bool:
         connection.connection.close()  # so that the pool connects again, perhaps to the new primary
         raise OperationalError("the database is read-only")
     return True
+
+
+def server_process(database: psycopg.Connection[Any]) -> int:
+    """Return the id of the server's process that runs this connection's next statement."""
+    [(pid,)] = database.execute("SELECT pg_backend_pid()")
+    return int(pid)
+
+
+def pgbouncer_settings(console: psycopg.Connection[Any]) -> dict[str, str]:
+    """Return the settings of PgBouncer. `console` is a connection to its database `pgbouncer`."""
+    return {name: value for name, value, *_ in psycopg.ClientCursor(console).execute("SHOW CONFIG")}
 
 
 def role_owns_tables() -> bool:

@@ -19,7 +19,7 @@ from relay.routes import Request, find
 from relay.scripts import Scripts
 from relay.settings import Settings, SettingsError
 from relay.store import Store
-from relay.wakes import Wakes
+from relay.wakes import QUIET, Wakes
 from server.tuning import tune_process
 from vertex.version import RELAY_API_VERSION, VERSION
 
@@ -35,8 +35,7 @@ class Service:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self.scripts = Scripts(settings.redis_url)
-        # Without a time-out, because redis-py 8 closes a silent subscription after five seconds by default.
-        self.subscriber = Redis.from_url(settings.redis_url, socket_timeout=None, socket_keepalive=True)
+        self.subscriber = Redis.from_url(settings.redis_url, socket_timeout=QUIET, socket_keepalive=True)
         self.wakes = Wakes(self.subscriber, settings.max_waiters)
         self.store = Store(self.scripts, settings, self.wakes)
 

@@ -55,7 +55,7 @@ class Scripts:
             connection = await self._idle.get()
             try:
                 return await _call(connection, "EVALSHA", digest, 1, key, *arguments)
-            except (exceptions.NoScriptError, exceptions.ConnectionError):
+            except (exceptions.NoScriptError, exceptions.ConnectionError, exceptions.ReadOnlyError):
                 # All scripts are idempotent but `post`, and a letter may arrive twice.
                 return await _call(connection, "EVAL", text, 1, key, *arguments)
             finally:
@@ -69,4 +69,8 @@ class Scripts:
 async def _call(connection: Any, *command: Any) -> Any:
     """Send a command and return its answer. redis-py closes the connection if this is interrupted."""
     await connection.send_packed_command(hiredis.pack_command(command), check_health=False)
-    return await connection.read_response()
+    try:
+        return await connection.read_response()
+    except exceptions.ReadOnlyError:  # after a failover, a new connection can lead to the new primary
+        await connection.disconnect()
+        raise

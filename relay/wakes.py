@@ -21,6 +21,7 @@ from relay.http import ClientDisconnected, Receive
 from relay.wire import Joined
 
 CHANNEL = "relay:wake"
+QUIET = 5.0  # seconds without a signal after which Redis gets a ping, and in which it must answer
 RECONNECT = 0.5  # seconds between attempts to subscribe again
 
 log = logging.getLogger("relay")
@@ -137,12 +138,19 @@ class Wakes:
     async def _listen(self) -> None:
         async with self._redis.pubsub() as pubsub:
             await pubsub.subscribe(CHANNEL)
-            async for item in pubsub.listen():
-                if item["type"] == "message":
+            is_pinged = False
+            while True:
+                item = await pubsub.get_message(timeout=QUIET)
+                if item is None and is_pinged:
+                    raise TimeoutError
+                is_pinged = item is None
+                if item is None:
+                    await pubsub.ping()
+                elif item["type"] == "message":
                     for name in item["data"].decode().split(" "):
                         self.changes += name == "changed"
                         self.wake(name)
-                else:  # a new subscription; signals before it may have been lost, so wake all requests
+                elif item["type"] == "subscribe":  # earlier signals may have been lost, so wake all requests
                     self.subscribed.set()
                     self.changes += 1
                     self._wake_all()

@@ -19,12 +19,16 @@ INSTALL = ("apt-get", "install", "--yes", "--no-install-recommends")
 
 @dataclass(frozen=True, slots=True)
 class Package:
-    """A Debian package. `file` is a program or shared library in it. `tests` describes the tests that need it."""
+    """A Debian package. `file` is a program or shared library in it. `tests` describes the tests that need it.
+
+    `service` is the service that Debian starts with the package, and that the tests don't use.
+    """
 
     name: str
     file: str
     stages: frozenset[str]
     tests: str
+    service: str = ""
 
     @property
     def installed(self) -> bool:
@@ -40,6 +44,7 @@ class Package:
 BROWSER = frozenset({"end-to-end", "companies", "image"})
 PACKAGES = (
     Package("softhsm2", "softhsm2-util", frozenset({"unit"}), "the PKCS#11 keystore"),
+    Package("pgbouncer", "/usr/sbin/pgbouncer", frozenset({"unit"}), "the pooler PgBouncer", service="pgbouncer"),
     Package("chromium", "chromium", BROWSER, "the pages in a browser"),
     Package("libatomic1", "libatomic.so.1", BROWSER, "the pages in a browser"),  # Playwright's driver needs this
     Package("curl", "curl", frozenset({"cluster", "image"}), "the documents' commands with curl"),
@@ -60,13 +65,17 @@ def missing(stages: Collection[str]) -> list[Package]:
 
 def install(stages: Collection[str]) -> None:
     """Install the packages that these stages need, if this process is root on Debian. Print an error if it fails."""
-    names = [package.name for package in missing(stages)]
+    packages = missing(stages)
+    names = [package.name for package in packages]
     if not names or os.geteuid() != 0 or shutil.which("apt-get") is None:
         return
     print(f"installing {', '.join(names)}", flush=True)
     environment = os.environ | {"DEBIAN_FRONTEND": "noninteractive"}
-    for command in (("apt-get", "update"), (*INSTALL, *names)):
-        done = subprocess.run([*command, "-qq"], env=environment, capture_output=True, text=True, check=False)
+    commands: list[tuple[str, ...]] = [("apt-get", "update", "-qq"), (*INSTALL, *names, "-qq")]
+    for service in (package.service for package in packages if package.service):
+        commands += [("/usr/sbin/service", service, "stop"), ("/usr/sbin/update-rc.d", service, "disable")]
+    for command in commands:
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
         if done.returncode:
             print(done.stderr, file=sys.stderr)
 

@@ -77,9 +77,7 @@ class ProcessLock:
     """A lock that a process holds for as long as it runs. The lock has a connection of its own, outside the pool."""
 
     def __init__(self, number: int) -> None:
-        parameters = {**connection.get_connection_params()}
-        for driver_only in ("pool", "context", "prepare_threshold", "cursor_factory"):
-            parameters.pop(driver_only, None)
+        parameters = connection.libpq_parameters()  # type: ignore[attr-defined]
         self._number = number
         self._connection = Connection.connect(**parameters, autocommit=True)
 

@@ -6,6 +6,7 @@ from typing import Any
 import psycopg
 from django.db.backends.base.base import BaseDatabaseWrapper
 
+from vertex.postgres.prepared import ReadOnly
 from vertex.postgres.rows import execute, fetch_each
 
 _TRY_LOCK = "SELECT pg_try_advisory_lock(%s)"
@@ -54,4 +55,4 @@ def unlock_on(database: BaseDatabaseWrapper, number: int) -> None:
 def check_writable_on(database: psycopg.Connection[Any]) -> None:
     """Raise psycopg.OperationalError if this connection is broken or read-only."""
     if database.execute("SHOW transaction_read_only").fetchone() != ("off",):
-        raise psycopg.OperationalError("the database is read-only")
+        raise ReadOnly

@@ -40,8 +40,8 @@ _HOURS = 24
 _COUNTED = 1_000  # maximum number of keys that the page counts
 _PATIENCE = timedelta(seconds=10)  # the page shows calls that have waited longer than this for other parties
 PARTS = {
-    "database": ("Database", "does not answer"),
-    "redis": ("Redis", "does not answer"),
+    "database": ("Database", "does not answer, or is read-only"),
+    "redis": ("Redis", "does not answer, or is read-only"),
     "relay": ("Relay", "does not answer: no protocol can run"),
     "reconciled": (
         "Reconciliation",

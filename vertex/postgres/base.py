@@ -33,6 +33,11 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def get_new_connection(self, conn_params: dict[str, Any]) -> Connection:
         return prepared.Connection.connect(**conn_params)
 
+    def libpq_parameters(self) -> dict[str, Any]:
+        """Return the parameters for a connection outside Django and the pool."""
+        parameters = self.get_connection_params()
+        return {name: value for name, value in parameters.items() if name not in prepared.PSYCOPGS_OPTIONS}
+
     # Django checks before each of these calls that the thread runs no event loop. No such thread uses the database.
     ensure_connection = unwrap(base.DatabaseWrapper.ensure_connection)
     commit = unwrap(base.DatabaseWrapper.commit)

@@ -26,8 +26,15 @@ from vertex.postgres.watch import Watch
 MAX_STATEMENTS = 300  # maximum number of prepared statements of a connection; further ones are not prepared
 _ARRAYS: dict[type, Any] = {bytes: psycopg.postgres.types["bytea"], str: psycopg.postgres.types["text"]}
 _SUCCESS = (ExecStatus.COMMAND_OK, ExecStatus.TUPLES_OK)
-_PSYCOPGS_OPTIONS = {"autocommit", "context", "cursor_factory", "prepare_threshold", "row_factory"}
+PSYCOPGS_OPTIONS = {"autocommit", "context", "cursor_factory", "prepare_threshold", "row_factory"}
 _AUTO, _BINARY, _IDLE = PyFormat.AUTO, Format.BINARY, TransactionStatus.IDLE
+
+
+class ReadOnly(psycopg.OperationalError):
+    """The server accepts no changes, as after a failover. Callers treat it like a server that is down."""
+
+    def __init__(self) -> None:
+        super().__init__("the database is read-only")
 
 
 class _Statement(NamedTuple):
@@ -53,11 +60,24 @@ class Connection(psycopg.Connection[Any]):
 
     @classmethod
     def connect(cls, conninfo: str = "", **options: Any) -> Self:
-        made = super().connect(conninfo, **options | {"autocommit": True})
+        """Return a new connection. Raise ReadOnly if `target_session_attrs` is `read-write`, and no server is.
+
+        PgBouncer tells libpq the state in which it first found its server, so ask the session too.
+        """
+        must_write = options.get("target_session_attrs") == "read-write"
         try:
-            for_libpq = {name: value for name, value in options.items() if name not in _PSYCOPGS_OPTIONS}
+            made = super().connect(conninfo, **options | {"autocommit": True})
+        except psycopg.OperationalError as error:
+            if not must_write or "session is read-only" not in str(error):
+                raise
+            made = super().connect(conninfo, **options | {"autocommit": True, "target_session_attrs": "any"})
+        try:
+            for_libpq = {name: value for name, value in options.items() if name not in PSYCOPGS_OPTIONS}
             made._watch.start(made, {"conninfo": conninfo, **for_libpq})
-            made._watch.session = queries.begin_session(made)
+            made._watch.session, is_read_only = queries.begin_session(made)
+            if must_write and is_read_only:
+                queries.spoil_session(made)
+                raise ReadOnly
         except BaseException:
             made.close()
             raise
@@ -213,7 +233,7 @@ class Connection(psycopg.Connection[Any]):
     def _leave_read_only_server(self, error: ReadOnlySqlTransaction) -> NoReturn:
         """Close the connection, and raise the error of a lost one. A new connection can lead to the new primary."""
         self.close()
-        raise psycopg.OperationalError(f"the database is read-only: {error}") from error
+        raise ReadOnly from error
 
 
 def _array(items: list[Any], oid: int) -> bytes:

@@ -1,6 +1,8 @@
 """The SQL that sets up a connection, and that finds its session on the server."""
 
+import re
 from collections.abc import Iterable
+from itertools import chain
 from typing import Any
 
 import psycopg
@@ -8,20 +10,29 @@ import psycopg
 Session = tuple[int, str]  # process id and time of start, because another server can have the same process id
 
 _SESSION = "pid, extract(epoch FROM backend_start)::text"
+# The prepared statements (`prepared.py`) find rows by indexed columns, so one plan fits all parameters. PostgreSQL
+# would plan most of them anew each time, which takes longer than to execute them.
+_PLAN_MODE = {"plan_cache_mode": "force_generic_plan"}
+_OPTION = re.compile(r"(?:-c\s*|--)(tcp[\w-]+|plan.cache.mode)=(\w+)(?!\S)")
 
 
-def begin_session(connection: psycopg.Connection[Any]) -> Session:
-    """Set the plan mode, unless the URL's `options` have set it. Return the connection's session.
+def begin_session(connection: psycopg.Connection[Any]) -> tuple[Session, bool]:
+    """Set the server's options for a new connection. Return its session, and whether it is read-only.
 
-    The prepared statements (`prepared.py`) find rows by indexed columns, so one plan fits all parameters. PostgreSQL
-    would plan most of them anew each time, which takes longer than to execute them. PgBouncer drops startup options.
+    PgBouncer drops the startup parameter `options`, so set those again on which the vertex relies.
     """
-    is_given = "plan_cache_mode" in connection.info.options.replace("-", "_")
-    setting = "" if is_given else "SET plan_cache_mode = force_generic_plan; "
-    cursor = psycopg.Cursor(connection)
-    cursor.execute(f"{setting}SELECT {_SESSION} FROM pg_stat_get_activity(pg_backend_pid())")  # noqa: S608
-    [(pid, start)] = cursor.set_result(-1).fetchall()
-    return pid, start
+    settings = _PLAN_MODE | {name.replace("-", "_"): value for name, value in _OPTION.findall(connection.info.options)}
+    query = (
+        f"SELECT {_SESSION}, current_setting('transaction_read_only') = 'on'"  # noqa: S608
+        f"{', set_config(%s, %s, false)' * len(settings)} FROM pg_stat_get_activity(pg_backend_pid())"
+    )
+    [(pid, start, is_read_only, *_)] = psycopg.Cursor(connection).execute(query, [*chain(*settings.items())])
+    return (pid, start), is_read_only
+
+
+def spoil_session(connection: psycopg.Connection[Any]) -> None:
+    """Leave a transaction open, so that a pooler closes its own connection to the server when this one ends."""
+    connection.execute("BEGIN")
 
 
 def working_sessions(connection: psycopg.Connection[Any]) -> set[Session]:

@@ -10,13 +10,13 @@ import socket
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
+from math import ceil
 from typing import Any
 from weakref import WeakSet
 
 import psycopg
 import structlog
 from psycopg.conninfo import make_conninfo
-from psycopg.pq import PGconn, Ping
 
 from vertex.postgres import queries
 
@@ -24,6 +24,8 @@ log = structlog.get_logger()
 
 EVERY = 5.0  # seconds between two checks, and in which the server must answer one
 STRIKES = 3  # number of checks in a row that must find a call abandoned
+# libpq puts this after the severity of a server's error, in every language. Errors of a login have no SQLSTATE.
+_FROM_SERVER = ":  "
 
 
 class Watch:
@@ -122,19 +124,16 @@ def check() -> None:
             log.warning("database_is_silent", connections=len(abandoned))
             for watch in abandoned:
                 watch.cut()
-            with suppress(psycopg.Error), closing(_connect(server)) as connection:
+            with suppress(psycopg.Error), closing(connect_briefly(server)) as connection:
                 queries.end_sessions(connection, [watch.session for watch in abandoned if watch.session])
 
 
 def _working(server: str, watches: list[Watch]) -> list[Watch]:
     """Return the watches on whose calls the server works, or may work."""
     try:
-        connection = _connect(server)
-    except psycopg.errors.ConnectionTimeout:
-        return []
-    except psycopg.OperationalError:  # a server that refuses the login, for example because it is full, still works
-        answer = PGconn.ping(make_conninfo(server, connect_timeout=int(EVERY)).encode())
-        return watches if answer == Ping.OK else []
+        connection = connect_briefly(server)
+    except psycopg.OperationalError as error:  # a server that refuses the login, for example if it is full, still works
+        return watches if _FROM_SERVER in str(error) else []
     with suppress(psycopg.Error), closing(connection):
         sessions = queries.working_sessions(connection)
         return [watch for watch in watches if watch.session in sessions]
@@ -148,5 +147,6 @@ class _Brief(psycopg.Connection[Any]):
         return super().wait(gen, interval, EVERY)
 
 
-def _connect(server: str) -> _Brief:
-    return _Brief.connect(server, autocommit=True, connect_timeout=int(EVERY))
+def connect_briefly(server: str) -> psycopg.Connection[Any]:
+    """Return a connection for short statements, without the setup of a session. `server` is a connection string."""
+    return _Brief.connect(server, autocommit=True, connect_timeout=ceil(EVERY))

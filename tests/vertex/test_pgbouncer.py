@@ -1,0 +1,120 @@
+"""Tests against a real PgBouncer, with the configuration of docs/operators.md."""
+
+import os
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+from django.db import OperationalError, connection
+
+from cluster.embedded import free_port, until
+from cluster.process import spawn
+from cluster.rundir import RunDir, server_user
+from node import doctor, server_checks
+from tests import packages
+from tests.faults.wire import Wire
+from tests.vertex.servers import database_address, database_url, read_only_database, using_database
+from vertex import postgres, queries
+from vertex.postgres import rows
+
+pytestmark = pytest.mark.django_db(transaction=True)
+
+MANUAL = Path(__file__).parents[2] / "docs/operators.md"
+WRITE = "DELETE FROM keys_operation WHERE false"
+
+
+@contextmanager
+def pgbouncer(query: str = "", **changes: str) -> Iterator[Any]:
+    """Make a PgBouncer the thread's database. It has the documented settings with these changes."""
+    packages.need("pgbouncer")
+    [block] = re.findall(r"```ini\n(pool_mode.*?)```", MANUAL.read_text(), re.DOTALL)
+    user, password = connection.settings_dict["USER"], connection.settings_dict["PASSWORD"]
+    documented = dict(line.split(" = ") for line in block.replace("vertex_app", user).splitlines())
+    run_dir, port = RunDir(tmpfs=True), free_port()
+    home, log = run_dir.make("pgbouncer", user=server_user()), run_dir.path / "log"
+    own = {"listen_addr": "127.0.0.1", "listen_port": port, "unix_socket_dir": "", "auth_file": "users"}
+    lines = "".join(f"{name} = {value}\n" for name, value in (own | documented | changes).items())
+    with Wire(database_address()) as server:
+        (home / "users").write_text(f'"{user}" "{password}"\n')
+        (home / "ini").write_text(f"[databases]\n* = host=127.0.0.1 port={server.port}\n[pgbouncer]\n{lines}")
+        child = spawn("pgbouncer", ["/usr/sbin/pgbouncer", "ini"], log=log, env={}, cwd=home, user=server_user())
+        try:
+            until(lambda: "process up" in log.read_text(), child)
+            with using_database(database_url(port, query=query)) as database:
+                yield database
+        finally:
+            child.kill()
+            child.wait(10)
+            run_dir.remove()
+
+
+@pytest.mark.parametrize(
+    ("query", "mode"), [("", "force_generic_plan"), ("?options=-c%20plan_cache_mode%3Dauto", "auto")]
+)
+def test_session_gets_the_plan_mode_and_the_keepalives(query: str, mode: str) -> None:
+    with pgbouncer(query):
+        assert rows.fetch("SHOW plan_cache_mode") == [(mode,)]
+        assert rows.execute("SELECT FROM pg_settings WHERE name LIKE 'tcp%' AND source = 'session'") == 4
+
+
+def test_next_client_of_a_session_inherits_no_lock_and_no_prepared_statement() -> None:
+    with pgbouncer(default_pool_size="1") as database:
+        for _ in range(2):
+            assert not rows.execute("SELECT FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()")
+            queries.lock(1)
+            database.close()
+            database.close_pool()
+
+
+def test_pgbouncer_soon_probes_an_idle_client() -> None:
+    with pgbouncer() as database:
+        queries.ping()
+        ours = f"0100007F:{database.connection.info.port:04X}"
+
+        def timers() -> list[str]:
+            sockets = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()]
+            return [each[5] for each in sockets if each[1] == ours and each[3] == "01"]
+
+        while (timer := timers()[0]).startswith("01"):  # the last answer is not acknowledged yet
+            pass
+    kind, ticks = timer.split(":")
+    assert (kind, int(ticks, 16) <= postgres.IDLE * os.sysconf("SC_CLK_TCK")) == ("02", True)
+
+
+FAULTS = {
+    "documented": ({}, []),
+    "transaction mode": ({"pool_mode": "transaction"}, ["set its pool_mode = session"]),
+    "transaction mode in turns": (
+        {"pool_mode": "transaction", "server_round_robin": "1", "min_pool_size": "3"},
+        ["set its pool_mode = session"],
+    ),
+    "no keepalives": (
+        {"tcp_keepidle": "0", "tcp_user_timeout": "0"},
+        ["set in pgbouncer.ini: tcp_keepidle = 10, tcp_user_timeout = 25000"],
+    ),
+    "late keepalives": ({"tcp_keepidle": "7200"}, ["set in pgbouncer.ini: tcp_keepidle = 10"]),
+    "keepalives off": ({"tcp_keepalive": "0"}, ["set in pgbouncer.ini: tcp_keepalive = 1"]),
+    "hidden settings": ({"tcp_keepidle": "0", "stats_users": ""}, []),
+}
+
+
+@pytest.mark.parametrize(("changes", "mends"), FAULTS.values(), ids=FAULTS)
+def test_doctor_names_the_wrong_settings(changes: dict[str, str], mends: list[str]) -> None:
+    with pgbouncer(**changes):
+        assert [
+            fault.mend for fault in doctor.CHECKS["database"]() if "pool" in fault.mend or "ini" in fault.mend
+        ] == mends
+
+
+def test_doctor_finds_no_fault_without_a_pooler() -> None:
+    assert list(server_checks.pooler_faults()) == []
+
+
+def test_server_that_pgbouncer_first_found_read_only_is_used_once_it_is_writable() -> None:
+    with pgbouncer():
+        with read_only_database(), pytest.raises(OperationalError, match="read-only"):
+            queries.ping()
+        assert rows.execute(WRITE) == 0
