@@ -135,7 +135,7 @@ def _cipher_type(box: bytes) -> type[Cipher] | None:
 
 def reported_ciphers(pkcs11: Any, slot: Any) -> list[Cipher]:
     """Return the mechanisms that a token reports, the preferred one first. Raises KeystoreClosed if it has none."""
-    ciphers = [cipher for cipher in (Gcm(pkcs11), Cbc(pkcs11)) if cipher.is_reported(slot)]
+    ciphers: list[Cipher] = [cipher for cipher in (Gcm(pkcs11), Cbc(pkcs11)) if cipher.is_reported(slot)]
     if not ciphers:
         raise KeystoreClosed(
             "the token offers neither CKM_AES_GCM nor CKM_AES_CBC: enable one of them, or update the token's firmware"

@@ -72,7 +72,7 @@ def test_mechanism_is_one_that_softhsm_reports(tokens, tmp_path, mechanisms, exp
 
     outcome = worker(work)
     empty_token()
-    assert (expected if isinstance(expected, str) else "ok") in outcome
+    assert expected in outcome if isinstance(expected, str) else outcome == "ok"
 
 
 def test_token_whose_mechanisms_all_fail_is_not_opened(on):
