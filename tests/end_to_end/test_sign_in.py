@@ -69,6 +69,69 @@ def test_passkey_signs_in_and_confirms_only_what_the_page_shows(page: Page, vert
     expect(page.get_by_text("You have none yet.")).to_be_visible()
 
 
+# Imitates old browsers and the extensions of password managers. `convert` gives binary fields their form.
+UNUSUAL = """
+    const kind = sessionStorage.kind;
+    const bytes = (buffer) => new Uint8Array(buffer);
+    const convert = {
+        "toJSON throws": (buffer) => buffer,
+        "views": (buffer) => new Uint8Array([7, ...bytes(buffer), 7]).subarray(1, -1),
+        "numbered bytes": (buffer) => ({ ...bytes(buffer) }),
+        "base64": (buffer) => btoa(String.fromCharCode(...bytes(buffer))),
+    }[kind];
+    if (kind === "old browser") {
+        delete PublicKeyCredential.prototype.toJSON;
+        delete PublicKeyCredential.parseCreationOptionsFromJSON;
+        delete PublicKeyCredential.parseRequestOptionsFromJSON;
+    }
+    for (const method of convert ? ["create", "get"] : []) {
+        const original = navigator.credentials[method].bind(navigator.credentials);
+        navigator.credentials[method] = async (options) => {
+            const { id, rawId, type, response } = await original(options);
+            const plain = { id, rawId: convert(rawId), type, response: {} };
+            for (const name in response) {
+                if (response[name] instanceof ArrayBuffer) plain.response[name] = convert(response[name]);
+            }
+            return kind === "toJSON throws" ? Object.setPrototypeOf(plain, PublicKeyCredential.prototype) : plain;
+        };
+    }
+"""
+FAILURES = {
+    "navigator.credentials.create = async () => null": "no passkey was chosen",
+    "navigator.credentials.create = async () => ({ response: {} })": "incomplete",
+    "navigator.credentials.create = () => Promise.reject('the vault is locked')": "the vault is locked",
+    "navigator.credentials.create = () => Promise.reject(new DOMException('', 'NotAllowedError'))": "NotAllowedError",
+    "navigator.credentials.create = () => Promise.reject()": "gave no reason",
+    "delete Navigator.prototype.credentials": "this browser has no passkeys",
+    "document.querySelector('[data-passkey]').dataset.passkey = '{'": "JSON",
+}
+
+
+def test_passkey_is_added_and_used_in_old_browsers_and_password_managers(page: Page, vertex: Vertex) -> None:
+    enter(page, vertex)
+    page.add_init_script(UNUSUAL)
+    for kind in ("old browser", "toJSON throws", "views", "numbered bytes", "base64"):
+        page.evaluate("kind => { sessionStorage.kind = kind }", kind)
+        page.goto("/console/account/")
+        page.fill("input[name=name]", kind)
+        page.click("text=Add a passkey")
+        outcome = page.locator("button[name=remove], [data-passkey-error]:not(:empty)")
+        expect(outcome).to_be_visible()
+        assert outcome.inner_text() == "Remove", kind
+        page.click("button[name=remove]")  # the passkey must sign its removal
+        expect(page.get_by_text("You have none yet."), kind).to_be_visible()
+
+
+def test_each_failure_of_a_passkey_shows_a_message(page: Page, vertex: Vertex) -> None:
+    enter(page, vertex)
+    page.goto("/console/account/")
+    page.fill("input[name=name]", "laptop")
+    for script, message in FAILURES.items():
+        page.evaluate(f"() => {{ {script} }}")
+        page.click("text=Add a passkey")
+        expect(page.locator("[data-passkey-error]")).to_contain_text(message)
+
+
 def test_operator_connects_the_account_of_the_organisation_and_signs_in_with_it(page: Page, vertex: Vertex) -> None:
     enter(page, vertex)
     page.goto("/console/account/")
