@@ -13,10 +13,11 @@ from deploy.questions import InvalidAnswer
 from vertex import environment, variables
 from vertex_input.environment import Environment
 from vertex_input.files import read_text
-from vertex_input.kinds import certificate_file
+from vertex_input.kinds import authority_file, certificate_file
 from vertex_input.values import unquoted
 
 SERVICES = (*PROCESSES, "migrate", "relay")
+_FILE_KINDS = (authority_file, certificate_file)
 
 
 @dataclass
@@ -59,7 +60,7 @@ def services(environments: Mapping[str, Mapping[str, str]], mounted: Mapping[str
         settings = relay.settings.SETTINGS if service == "relay" else variables.SETTINGS
         on_host, unknown = dict(given), []
         for name, path in given.items():
-            names_file = name.endswith("_FILE") or (name in settings and settings[name].kind is certificate_file)
+            names_file = name.endswith("_FILE") or (name in settings and settings[name].kind in _FILE_KINDS)
             if names_file and unquoted(path) in mounted:
                 on_host[name] = str(mounted[unquoted(path)])
             elif names_file and unquoted(path) and name.removesuffix("_FILE") in settings:

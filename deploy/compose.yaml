@@ -47,7 +47,7 @@ services:
       <<: *environment
       VERTEX_ADMIN_TOKEN_FILE: /run/secrets/admin_token
       VERTEX_METRICS_TOKEN_FILE: /run/secrets/metrics_token
-    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, admin_token, metrics_token]
+    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, admin_token, metrics_token]
     stop_grace_period: 35s # the server waits up to 30 s for running calls
     depends_on: *after-migration
 
@@ -59,7 +59,7 @@ services:
       <<: *environment
       VERTEX_MASTER_KEY_FILE: /run/secrets/master_key
       VERTEX_MASTER_KEY_OTHER_FILE: /run/secrets/master_key_other
-    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, master_key, master_key_other]
+    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, master_key, master_key_other]
     volumes: ["keystore:/keystore"] # this volume must never be copied, snapshotted or backed up
     stop_grace_period: 30s
     healthcheck: { test: [CMD, python, -m, vertex.probe, worker], interval: 15s, start_period: 60s }
@@ -69,7 +69,7 @@ services:
     <<: *vertex
     command: [python, manage.py, listen]
     environment: *environment
-    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate]
+    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca]
     healthcheck: { test: [CMD, python, -m, vertex.probe, listen], interval: 15s, start_period: 60s }
     depends_on: *after-migration
 
@@ -82,7 +82,7 @@ services:
       DATABASE_URL_FILE: /run/secrets/owner_database_url
       REDIS_URL_FILE: /run/secrets/redis_url
       VERTEX_SECRET_KEY_FILE: /run/secrets/secret_key
-    secrets: [owner_database_url, redis_url, secret_key, relay_certificate, operators]
+    secrets: [owner_database_url, redis_url, secret_key, relay_certificate, private_ca, operators]
     healthcheck: { disable: true }
     depends_on:
       postgres: { condition: service_healthy }
@@ -136,6 +136,7 @@ secrets:
   metrics_token: { file: secrets/metrics_token }
   operators: { file: secrets/operators }
   owner_database_url: { file: secrets/owner_database_url }
+  private_ca: { file: secrets/private_ca }
   redis_url: { file: secrets/redis_url }
   relay_api_key: { file: secrets/relay_api_key }
   relay_certificate: { file: secrets/relay_certificate }

@@ -95,6 +95,7 @@ def convert(old: FirstRelease) -> Converted:
         "secrets/backup_password": backup,
         "secrets/operators": "[]",
         "secrets/owner_database_url": owner_url,
+        "secrets/private_ca": "",
         "secrets/relay_certificate": "",
     }
     override = _override(old, rest)

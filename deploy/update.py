@@ -83,14 +83,15 @@ def _replace_release(directory: Path) -> list[str]:
         raise _not_an_installation(directory)
     files = release_files(vertex.COPIES if is_vertex else relay.COPIES)
     secrets = [each["file"] for each in read_yaml(files["compose.yaml"])["secrets"].values()]
-    if missing := [name for name in secrets if not (directory / name).exists()]:
+    added = _added_secrets(directory) if is_vertex else {}
+    if missing := [name for name in secrets if name not in added and not (directory / name).exists()]:
         raise InvalidAnswer(f"{directory} lacks {', '.join(missing)}: restore it. Nothing was changed")
     warnings = check.installation(directory, files["compose.yaml"])
     settings, image = _with_new_image(read_text(directory / ".env"))
     renewed = _renewed_certificate(directory) if is_vertex else {}
     present = {name: read_text(directory / name) for name in files if (directory / name).exists()}
     previous = {f"{name}.previous": text for name, text in present.items() if text != files[name]}
-    put(directory, _recoded(directory))
+    put(directory, _recoded(directory) | added)
     put(directory, ignore_file(directory) | previous | files | renewed | {".env": settings, FORMAT_FILE: str(FORMAT)})
     notes = [f"It runs the image {image}, which VERTEX_IMAGE in .env names.", *warnings]
     if previous:
@@ -98,6 +99,13 @@ def _replace_release(directory: Path) -> list[str]:
             f"Replaced files are kept as {', '.join(previous)}. Your changes belong in {first_release.OVERRIDE}."
         )
     return [*notes, "It has a new self-signed certificate."] if renewed else notes
+
+
+def _added_secrets(directory: Path) -> dict[str, str]:
+    """Return the empty files that the directory of an earlier release lacks. A file that is in use must be restored."""
+    name = "secrets/private_ca"
+    is_new = not (directory / name).exists() and f"/run/{name}" not in read_text(directory / "vertex.env")
+    return {name: ""} if is_new else {}
 
 
 def _recoded(directory: Path) -> dict[str, str]:

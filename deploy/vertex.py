@@ -64,6 +64,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "secrets/metrics_token": new_secret(),
         "secrets/operators": msgspec.json.encode(first_operators).decode(),
         "secrets/owner_database_url": f"postgresql://vertex_owner:{owner}@postgres/vertex",
+        "secrets/private_ca": "",
         "secrets/relay_api_key": access.api_key,
         "secrets/relay_certificate": access.certificate,
         "secrets/secret_key": new_secret(),

@@ -18,8 +18,13 @@ def now() -> datetime:
 
 def date_of(answer: httpx.Response) -> float | None:
     """Return the time (Unix seconds) in an answer's header `Date`, or None if it has no valid one."""
+    return http_date(answer.headers.get("date", ""))
+
+
+def http_date(text: str) -> float | None:
+    """Return the time (Unix seconds) that a header's value names, or None if it is no date."""
     try:
-        moment = parsedate_to_datetime(answer.headers.get("date", ""))
+        moment = parsedate_to_datetime(text)
     except (ValueError, OverflowError):
         return None
     return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()

@@ -18,6 +18,7 @@ from django.http.request import validate_host
 from keys.models import Operator
 from keys.sessions.relays import relay, resolve
 from node import queries, server_checks
+from node.certificate_check import refused_certificates
 from node.clock_check import read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
 from peers.alarms import UNFINISHED, alarming_peers
@@ -155,6 +156,11 @@ def _address() -> Iterator[Fault]:
         yield Fault(f"the certificate of {url} ends on {ends:%Y-%m-%d}", "renew it")
 
 
+def _certificates() -> Iterator[Fault]:
+    for what, mend in refused_certificates():
+        yield Fault(what, mend)
+
+
 def _people() -> Iterator[Fault]:
     approvers = Operator.objects.filter(is_active=True, groups__name="approver").count()
     if settings.VERTEX_TWO_PERSON and approvers < 2:
@@ -185,6 +191,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "clocks": _clocks,
     "processes": _processes,
     "address": _address,
+    "certificates": _certificates,
     "people": _people,
     "peers": _peers,
 }

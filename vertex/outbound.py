@@ -80,3 +80,23 @@ def relay_authorities() -> str:
 def relay_trust() -> ssl.SSLContext:
     """Return the TLS context of httpx for calls to relays."""
     return ssl.create_default_context(cadata=relay_authorities())
+
+
+def trust() -> ssl.SSLContext:
+    """Return the shared TLS context for calls to webhook endpoints and rule servers."""
+    return _shared_trust(settings.VERTEX_PRIVATE_CA)
+
+
+def new_trust(private: str) -> ssl.SSLContext:
+    """Return a TLS context that trusts the usual authorities, and those in the file `private` unless that is "".
+
+    `SSL_CERT_FILE` doesn't count, because it may name only the relay's authority.
+    """
+    context = ssl.create_default_context(cafile=certifi.where())
+    if private:
+        context.load_verify_locations(cadata=certificates(Path(private)))
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # the file may have an issuing authority without its root
+    return context
+
+
+_shared_trust = cache(new_trust)

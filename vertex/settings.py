@@ -77,6 +77,8 @@ VERTEX_PROXIES: int = env("VERTEX_PROXIES")
 VERTEX_WEBHOOK_HOSTS: list[str] = env("VERTEX_WEBHOOK_HOSTS")
 # Hosts (host[:port]) of servers that a policy's rule may ask for approval. Empty: none.
 VERTEX_RULE_HOSTS: list[str] = env("VERTEX_RULE_HOSTS")
+# PEM file with further certificate authorities for webhook endpoints, rule servers and the OpenID provider.
+VERTEX_PRIVATE_CA: str = env("VERTEX_PRIVATE_CA")
 VERTEX_SWEEP: float = env("VERTEX_SWEEP")
 VERTEX_LEASE: float = env("VERTEX_LEASE")
 # Maximum number of a user's keys that have no share yet, and seconds after which such a key is deleted.

@@ -5,7 +5,19 @@ from vertex.rates import Rate, rate
 from vertex_input import addresses, values
 from vertex_input.environment import LITERAL, Setting, one_line, optional
 from vertex_input.errors import InputError
-from vertex_input.kinds import DAY, Choice, Duration, Seconds, Secret, Size, Whole, certificate_file, hex_key, path
+from vertex_input.kinds import (
+    DAY,
+    Choice,
+    Duration,
+    Seconds,
+    Secret,
+    Size,
+    Whole,
+    authority_file,
+    certificate_file,
+    hex_key,
+    path,
+)
 from vertex_input.values import switch
 
 MIN_SECRET = 32  # minimum length of a secret, in characters
@@ -92,6 +104,7 @@ SETTINGS = {
     "VERTEX_PROXIES": Setting(Whole(0, 100), 0),
     "VERTEX_WEBHOOK_HOSTS": optional(addresses.hosts, []),
     "VERTEX_RULE_HOSTS": optional(addresses.hosts, []),
+    "VERTEX_PRIVATE_CA": optional(authority_file),
     "VERTEX_SWEEP": Setting(Duration(), 2.0),
     "VERTEX_LEASE": Setting(Duration(), 15.0),
     "VERTEX_MAX_UNUSED_KEYS": Setting(Whole(), 1_000),

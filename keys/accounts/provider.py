@@ -11,15 +11,18 @@ from typing import Any
 import requests
 from authlib.integrations.base_client import OAuthError
 from authlib.integrations.django_client import OAuth
+from authlib.integrations.requests_client import OAuth2Session
 from django.conf import settings
 from django.db import transaction
 from django.http import HttpRequest
 from joserfc.errors import JoseError
+from requests.adapters import HTTPAdapter
 
 from audit import services as audit
 from keys.accounts.operators import OperatorGroups, groups_set
 from keys.accounts.provider_groups import groups_in, has_too_many
 from keys.models import Operator
+from vertex import certificate_faults, outbound
 from vertex.errors import ApiError
 
 TIMEOUT = 5  # seconds that the provider may take for each answer
@@ -27,9 +30,25 @@ TIMEOUT = 5  # seconds that the provider may take for each answer
 LEEWAY = 600
 
 
+class _PrivateTrust(HTTPAdapter):
+    """Connections that also trust the authorities in `VERTEX_PRIVATE_CA`."""
+
+    def build_connection_pool_key_attributes(self, *args: Any, **kwargs: Any) -> Any:
+        host, pool = super().build_connection_pool_key_attributes(*args, **kwargs)
+        # Not the shared context, because requests adds the authorities of REQUESTS_CA_BUNDLE to it.
+        return host, {**pool, "ssl_context": outbound.new_trust(settings.VERTEX_PRIVATE_CA)}
+
+
+def _session(*args: Any, **kwargs: Any) -> Any:
+    session = OAuth2Session(*args, **kwargs)
+    if settings.VERTEX_PRIVATE_CA:
+        session.mount("https://", _PrivateTrust())
+    return session
+
+
 @cache
 def client() -> Any:
-    return OAuth().register(
+    registered = OAuth().register(
         "provider",
         client_id=settings.VERTEX_OIDC_CLIENT,
         client_secret=settings.VERTEX_OIDC_SECRET,
@@ -40,6 +59,8 @@ def client() -> Any:
             "default_timeout": TIMEOUT,
         },
     )
+    registered.client_cls = _session
+    return registered
 
 
 def ask_provider(request: HttpRequest, back: str) -> str:
@@ -50,6 +71,7 @@ def ask_provider(request: HttpRequest, back: str) -> str:
     try:
         page: str = client().authorize_redirect(request, back).url
     except (requests.RequestException, OAuthError, RuntimeError, ValueError) as error:
+        _raise_for_certificate(error)
         raise ApiError("not_ready", "the OpenID provider doesn't answer as it should: try again later") from error
     return page
 
@@ -62,8 +84,10 @@ def claims_in(request: HttpRequest) -> dict[str, Any]:
         if not (claims["iss"] and claims["sub"]):
             raise KeyError
     except (requests.RequestException, OAuthError, JoseError, RuntimeError, ValueError, KeyError) as error:
+        _raise_for_certificate(error)
         text = "the sign-in at the OpenID provider failed or took too long: begin again"
         raise ApiError("bad_request_params", text) from error
+    certificate_faults.record({settings.VERTEX_OIDC_URL: ""})
     if claims.get(settings.VERTEX_OIDC_GROUPS_CLAIM) is None and not has_too_many(claims):
         return _userinfo(token) | {name: value for name, value in claims.items() if value is not None}
     return dict(claims)
@@ -76,11 +100,19 @@ def _userinfo(token: dict[str, Any]) -> dict[str, Any]:
             return {}
         claims = dict(client().userinfo(token=token))
     except (requests.RequestException, OAuthError, ValueError, TypeError) as error:
+        _raise_for_certificate(error)
         text = "the OpenID provider's token lists no groups, and its userinfo endpoint failed: try again later"
         raise ApiError("not_ready", text) from error
     if claims.get("sub") != token["userinfo"]["sub"]:  # OpenID Connect Core, section 5.3.2
         raise ApiError("bad_request_params", "the OpenID provider's userinfo is about another account: begin again")
     return claims
+
+
+def _raise_for_certificate(error: Exception) -> None:
+    """Raise ApiError `not_ready` if the provider's certificate caused the error."""
+    if problem := certificate_faults.problem_in(error):
+        certificate_faults.record({settings.VERTEX_OIDC_URL: problem})
+        raise ApiError("not_ready", f"the OpenID provider's {problem}") from error
 
 
 def account_in(claims: dict[str, Any]) -> str:

@@ -27,7 +27,7 @@ from keys.calls import wakes
 from keys.calls.waiting_places import WaitingPlaces
 from keys.models import Rule, RuleRequest
 from keys.policies.request import GuardedCall
-from vertex import outbound
+from vertex import certificate_faults, outbound
 from vertex.celery import app
 from vertex.errors import ApiError
 
@@ -166,7 +166,11 @@ def _post(url: str, token: str) -> _Answer:
     try:
         status, body, date = outbound.run(_exchange(url, token))
     except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
+        if problem := certificate_faults.problem_in(error):
+            certificate_faults.record({url: problem})
+            raise NoServerApproval(f"the rule's server can't be asked, because its {problem}") from error
         raise NoServerApproval("the rule's server did not answer") from error
+    certificate_faults.record({url: ""})
     return _Answer(status, body, 0 if date is None else round(date - clock.now().timestamp()))
 
 
@@ -176,7 +180,9 @@ async def _exchange(url: str, token: str) -> tuple[int, bytes, float | None]:
     body = bytearray()
     async with (
         asyncio.timeout(settings.VERTEX_RULE_TIMEOUT),  # for the whole exchange; httpx's timeout restarts at each byte
-        httpx.AsyncClient(timeout=settings.VERTEX_RULE_TIMEOUT, follow_redirects=False, trust_env=False) as client,
+        httpx.AsyncClient(
+            timeout=settings.VERTEX_RULE_TIMEOUT, follow_redirects=False, trust_env=False, verify=outbound.trust()
+        ) as client,
         client.stream("POST", url, content=token, headers=headers) as response,
     ):
         if response.status_code != httpx.codes.OK:

@@ -27,13 +27,13 @@ from keys import clock
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.webhooks import queries, signing
 from keys.webhooks.events import QUEUE, SEND, request_sending
-from vertex import liveness, outbound
+from vertex import certificate_faults, liveness, outbound
 
 log = structlog.get_logger()
 State = WebhookDelivery.State
 BATCH = 20
 SENDERS = 4  # maximum number of a worker's threads that send messages; the other threads can sign meanwhile
-TIMEOUT = 10.0  # maximum time in seconds for one attempt to send a message
+TIMEOUT = 20.0  # seconds for one attempt to send a message; less than `LEASE`, and than a worker gets to stop
 LEASE = timedelta(seconds=60)
 GONE = 410
 DISABLED = "the endpoint is disabled: it answered 410"
@@ -50,6 +50,9 @@ class Answer:
 
     status: int | None = None
     error: str = ""
+    certificate_problem: str = ""
+    retry_after: str = ""  # the header `Retry-After`
+    date: float | None = None  # the header `Date`, in Unix seconds
 
     @property
     def accepted(self) -> bool:
@@ -89,8 +92,12 @@ def send_due() -> int:
     claimed = _claim()
     if claimed:
         connection.close()  # hold no database connection while waiting for endpoints
+        problems: dict[str, str] = {}
         for delivery, answer in zip(claimed, outbound.run(_send_all(claimed)), strict=True):
             _record_answer(delivery, answer)
+            if answer.status is not None or answer.certificate_problem:
+                problems[delivery.endpoint.url] = answer.certificate_problem
+        certificate_faults.record(problems)
     return len(claimed)
 
 
@@ -108,7 +115,9 @@ def _claim() -> list[WebhookDelivery]:
 
 async def _send_all(deliveries: Iterable[WebhookDelivery]) -> list[Answer]:
     # Follow no redirects and use no proxy, because they could lead to a host that isn't allowed.
-    async with httpx.AsyncClient(timeout=TIMEOUT, follow_redirects=False, trust_env=False) as client:
+    async with httpx.AsyncClient(
+        timeout=TIMEOUT, follow_redirects=False, trust_env=False, verify=outbound.trust()
+    ) as client:
         return await asyncio.gather(*(_send(client, delivery) for delivery in deliveries))
 
 
@@ -128,12 +137,16 @@ async def _send(client: httpx.AsyncClient, delivery: WebhookDelivery) -> Answer:
             asyncio.timeout(TIMEOUT),
             client.stream("POST", endpoint.url, content=payload, headers=headers) as response,
         ):
-            return Answer(status=response.status_code)  # don't read the body, which may be endless
+            # Don't read the body, which may be endless.
+            retry_after = response.headers.get("retry-after", "")
+            return Answer(status=response.status_code, retry_after=retry_after, date=clock.date_of(response))
     except signing.Unsealable:
         return Answer(error="the secret was sealed under another VERTEX_SECRET_KEY: make the endpoint again")
     except TimeoutError:
         return Answer(error=f"no answer within {TIMEOUT:.0f} s")
     except (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError) as error:
+        if problem := certificate_faults.problem_in(error):
+            return Answer(error=f"the endpoint's {problem}", certificate_problem=problem)
         return Answer(error=type(error).__name__)
 
 
@@ -150,7 +163,7 @@ def _record_answer(delivery: WebhookDelivery, answer: Answer) -> None:
     elif gone or delivery.endpoint.disabled_at is not None or delivery.attempts >= MAX_ATTEMPTS:
         fields |= {"state": State.FAILED, "finished_at": Now()}
     else:
-        fields["next_at"] = Now() + _pause(delivery.attempts)
+        fields["next_at"] = Now() + max(_pause(delivery.attempts), _requested_pause(answer))
     mine = WebhookDelivery.objects.filter(id=delivery.id, state=State.PENDING, attempts=delivery.attempts)
     if not mine.update(**fields):
         return
@@ -174,6 +187,16 @@ def _pause(attempts: int) -> timedelta:
     seconds = min(LONGEST, FIRST * FACTOR ** (attempts - 1))
     scatter = 1 + _JITTER * (secrets.randbelow(2001) - 1000) / 1000
     return timedelta(seconds=seconds * scatter)
+
+
+def _requested_pause(answer: Answer) -> timedelta:
+    """Return the time for which `Retry-After` asks (RFC 9110, section 10.2.3), up to a day. An invalid value is 0."""
+    seconds = 0.0
+    if answer.retry_after.isascii() and answer.retry_after.isdigit():
+        seconds = float(answer.retry_after)
+    elif (moment := clock.http_date(answer.retry_after)) is not None:
+        seconds = moment - (answer.date or clock.now().timestamp())  # the endpoint's clock may differ from ours
+    return timedelta(seconds=min(max(seconds, 0), LONGEST))
 
 
 def _disable(endpoint: WebhookEndpoint) -> None:

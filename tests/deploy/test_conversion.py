@@ -53,6 +53,7 @@ def test_secrets_are_carried_over(tmp_path: Path) -> None:
         "redis_url": f"redis://:{'8b' * 32}@redis:6379/0",
         "relay_redis_url": f"redis://:{'8b' * 32}@redis:6379/1",
         "relay_certificate": "",
+        "private_ca": "",
         "operators": "[]",
     }
     assert hashlib.sha256(b"8b" * 32).hexdigest() in files["redis.conf"]

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from deploy.compose_files import read_yaml
 from deploy.init import main
 from tests.deploy import first_release
 from tests.deploy.test_init import access, fast_hashes, here, make_vertex
@@ -39,6 +40,28 @@ def test_update_names_all_values_that_the_vertex_would_refuse_and_changes_nothin
     named = [line.split()[1].strip("'") for line in capsys.readouterr().err.splitlines()[1:]]
     assert sorted(named) == ["VERTEX_MASTER_KEY", "VERTEX_PASSKEY", "VERTEX_SWEEP", "VERTEX_TWO_PERSON"]
     assert contents(alpha) == before
+
+
+def test_update_adds_the_file_of_the_private_authority_for_all_that_read_the_settings(alpha):
+    (alpha / "secrets/private_ca").unlink()
+    assert main(["update", str(alpha)]) == 0
+    assert (alpha / "secrets/private_ca").read_text() == ""
+    services = read_yaml((alpha / "compose.yaml").read_text())["services"]
+    readers = {name for name, each in services.items() if "vertex.env" in each.get("env_file", [])}
+    assert {name for name, each in services.items() if "private_ca" in each.get("secrets", [])} == readers != set()
+
+
+def test_update_keeps_the_private_authority_and_refuses_an_empty_or_lost_one(alpha, capsys):
+    file, certificate = alpha / "secrets/private_ca", (alpha / "secrets/certificate").read_text()
+    append(alpha / "vertex.env", "VERTEX_PRIVATE_CA=/run/secrets/private_ca")
+    assert main(["update", str(alpha)]) == 1
+    assert "VERTEX_PRIVATE_CA" in capsys.readouterr().err
+    file.unlink()
+    assert main(["update", str(alpha)]) == 1
+    assert "lacks secrets/private_ca" in capsys.readouterr().err
+    file.write_text(certificate)
+    assert main(["update", str(alpha)]) == 0
+    assert file.read_text() == certificate
 
 
 def test_update_checks_a_relay(tmp_path, access, capsys):

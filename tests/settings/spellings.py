@@ -1,5 +1,7 @@
 """Every setting of vertex and relay, and the spellings of each kind of setting with their meanings."""
 
+import certifi
+
 import relay.settings
 from vertex import variables
 from vertex.rates import Rate
@@ -58,6 +60,7 @@ SPELLINGS = {
     ),
     "path": {"/srv/a b": "/srv/a b", "keystore": "keystore", "~/keystore": NO, "-----BEGIN CERTIFICATE-----": NO},
     "certificate_file": {"/dev/null": "/dev/null", "/nonexistent": NO, "/": NO, __file__: NO},
+    "authority_file": {certifi.where(): certifi.where()} | each(("/dev/null", "/nonexistent", "/", __file__), NO),
     "http_url": _NO_URLS
     | {text: text for text in ("https://a.example", "http://[::1]:8900/", "https://a.example/realms/A")}
     | {"HTTPS://a.example": "https://a.example"},

@@ -154,6 +154,20 @@ def test_relays_certificate_from_windows_is_trusted(tmp_path, settings, encoding
     assert outbound.relay_authorities.__wrapped__().endswith(certificate)
 
 
+@pytest.mark.parametrize("content", [None, "", " \n", "no certificate"], ids=["missing", "empty", "blank", "text"])
+def test_private_authority_without_a_certificate_is_refused(tmp_path, content):
+    if content is not None:
+        (tmp_path / "ca").write_text(content)
+    assert "VERTEX_PRIVATE_CA names a file that" in refusal(VERTEX_PRIVATE_CA=str(tmp_path / "ca"))
+
+
+def test_private_authority_is_trusted_besides_the_usual_ones(tmp_path, settings):
+    usual = outbound.trust().cert_store_stats()["x509"]
+    (tmp_path / "ca").write_text(self_signed("company.test", 1)[0], "utf-16")
+    settings.VERTEX_PRIVATE_CA = load(VERTEX_PRIVATE_CA=str(tmp_path / "ca"))["VERTEX_PRIVATE_CA"]
+    assert outbound.trust().cert_store_stats()["x509"] == usual + 1 > 1
+
+
 def test_listed_host_is_allowed_in_any_spelling(settings):
     settings.VERTEX_RULE_HOSTS = load(VERTEX_RULE_HOSTS="A.example, [::1]:8443")["VERTEX_RULE_HOSTS"]
     urls = ("https://a.example/", "https://[::1]:8443/", "https://[::1]/", "https://a.example:8443/")

@@ -138,6 +138,13 @@ def certificate_file(text: str) -> str:
     return text
 
 
+def authority_file(text: str) -> str:
+    """Return the path of a file that has at least one certificate."""
+    if not certificates(file := Path(path(certificate_file(text)))):
+        raise InputError(about_file(file, InputError(f"{file} is empty: put certificates in PEM into it")))
+    return text
+
+
 def certificates(file: Path) -> str:
     """Return the certificates (PEM) in a file, for `cadata` of the module ssl. The file may be empty."""
     return pem(files.read_text(file), str(file))

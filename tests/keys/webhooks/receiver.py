@@ -29,17 +29,18 @@ class Receiver:
     answers: list[int] = field(default_factory=lambda: [200])
     requests: list[ReceivedRequest] = field(default_factory=list)
     redirect_to: str = ""
+    headers: dict[str, str] = field(default_factory=dict)
     before_answer: Callable[[], None] = lambda: None
 
     def __post_init__(self) -> None:
         self._ended = threading.Event()
-        self._server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self, self._ended))
-        self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.01})
+        self.server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self, self._ended))
+        self._thread = threading.Thread(target=self.server.serve_forever, kwargs={"poll_interval": 0.01})
         self._thread.start()
 
     @property
     def host(self) -> str:
-        return f"127.0.0.1:{self._server.server_port}"
+        return f"127.0.0.1:{self.server.server_port}"
 
     @property
     def url(self) -> str:
@@ -47,8 +48,8 @@ class Receiver:
 
     def close(self) -> None:
         self._ended.set()
-        self._server.shutdown()
-        self._server.server_close()
+        self.server.shutdown()
+        self.server.server_close()
         self._thread.join()
 
 
@@ -64,7 +65,9 @@ def _handler(receiver: Receiver, ended: threading.Event) -> type[BaseHTTPRequest
             if not status:
                 ended.wait(30)
                 return
-            self.send_response(status)
+            self.send_response_only(status)
+            for name, value in receiver.headers.items():
+                self.send_header(name, value)
             if 300 <= status < 400:
                 self.send_header("Location", receiver.redirect_to)
             self.send_header("Content-Length", "0")

@@ -8,6 +8,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from email.utils import formatdate
 from typing import Any
 from unittest.mock import Mock
 
@@ -177,6 +178,35 @@ def test_delivery_is_tried_for_three_days(alice: Api, receiver: Receiver) -> Non
     assert (delivery.state, delivery.attempts) == (State.DELIVERED, 1)
     with pytest.raises(ApiError):
         delivery_retry(delivery_id=delivery.id, actor="admin")
+
+
+def test_next_attempt_heeds_retry_after(alice: Api, receiver: Receiver) -> None:
+    receiver.answers = [429]
+    new_endpoint(alice, receiver.url)
+    announce_event(alice)
+    delivery, noon = WebhookDelivery.objects.get(), "Sun, 06 Nov 1994 12:00:00 GMT"
+    for case, value, date, seconds in (
+        ("seconds", "600", "", 600),
+        ("date", formatdate(time.time() + 900, usegmt=True), "", 900),
+        ("date by the endpoint's clock", "Sun, 06 Nov 1994 12:20:00 GMT", noon, 1200),
+        ("date in the form of asctime", "Sun Nov  6 12:20:00 1994", noon, 1200),
+        ("more than a day", "9" * 5000, "", 86_400),
+        ("distant date", "Fri, 31 Dec 9999 23:59:59 GMT", "", 86_400),
+        ("sooner than the usual pause", "0", "", 5),
+        ("past date", noon, "", 5),
+        *((bad, bad, "", 5) for bad in ("", "-600", "600.5", "6e2", "inf", "\xb2", "soon", "600, 700")),
+    ):
+        receiver.headers = {"Retry-After": value, "Date": date}
+        WebhookDelivery.objects.update(next_at=timezone.now(), attempts=0)
+        before = timezone.now()
+        assert sending.send_due() == 1
+        assert seconds_until_due(delivery) < seconds + 1, case
+        assert (delivery.next_at - before).total_seconds() > 0.89 * seconds, case
+
+
+def test_time_limit_is_the_recommended_one_and_ends_well_before_the_lease() -> None:
+    assert 15 <= sending.TIMEOUT <= 30
+    assert sending.LEASE.total_seconds() >= 2 * sending.TIMEOUT
 
 
 def test_delivery_is_tried_again_if_the_connection_is_refused(alice: Api, receiver: Receiver) -> None:
