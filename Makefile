@@ -109,7 +109,7 @@ image:
 image-test: $(INSTALLED)
 	@$(PY) -m tests.stages image
 
-# Three of them with restarts, restored backups and rotated keys.
+# Three of them with restarts, restored backups and rotated keys. Without containers: failovers and a silent Redis.
 drill: $(INSTALLED)
 	@$(PY) -m tests.stages drill
 
