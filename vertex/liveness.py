@@ -79,7 +79,7 @@ def set_reconciled(done: bool) -> None:
         connection().set(_name("reconciled"), "1")
     else:
         connection().delete(_name("reconciled"))
-    connection().delete(_name("uncompared"))
+    connection().delete(_name("uncompared"), _name("awaited"))
 
 
 def set_uncompared(parties: Iterable[bytes]) -> None:
@@ -91,9 +91,21 @@ def set_uncompared(parties: Iterable[bytes]) -> None:
         transaction.execute()
 
 
-def set_compared(party: bytes) -> None:
-    """Record that the database now matches the keystore for one of the parties given to `set_uncompared`."""
-    connection().srem(_name("uncompared"), party)
+def set_compared(*parties: bytes) -> None:
+    """Record that the database now matches the keystore for some of the parties given to `set_uncompared`."""
+    if parties:
+        connection().srem(_name("uncompared"), *parties)
+
+
+def set_awaited(party: bytes) -> None:
+    """Record that a signature waits until this party is compared."""
+    connection().sadd(_name("awaited"), party)
+
+
+def take_awaited() -> list[bytes]:
+    """Return parties given to `set_awaited`, and forget them."""
+    [parties] = redis_commands.send(("SPOP", _name("awaited"), 100))
+    return list(parties)
 
 
 def partly_reconciled() -> bool:

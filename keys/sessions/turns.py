@@ -8,7 +8,7 @@ from keys.models import ProtocolSession
 from keys.sessions import queries
 from keys.sessions.dispatch import dispatch
 from keys.sessions.worker import run_next_session
-from vertex.liveness import compared
+from vertex.liveness import compared, set_awaited
 
 
 class Turns:
@@ -46,4 +46,9 @@ class Turns:
 
 def _signs_with_compared_key(session_id: UUID) -> bool:
     signature = ProtocolSession.objects.filter(id=session_id, kind="sign")
-    return any(compared(bytes(party)) for party in signature.values_list("share__identity__public", flat=True))
+    party = signature.values_list("share__identity__public", flat=True).first()
+    if party is None:
+        return False
+    if not (is_compared := compared(bytes(party))):
+        set_awaited(bytes(party))
+    return is_compared

@@ -7,6 +7,7 @@ import json
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
+from itertools import islice
 from threading import Lock
 from typing import Any
 
@@ -38,7 +39,7 @@ from reshare.services import queries
 from reshare.services.decommission import GONE, decommissioned
 from reshare.services.receive_receipts import ensure_row
 from vertex.errors import ApiError
-from vertex.liveness import set_compared, set_reconciled, set_uncompared
+from vertex.liveness import set_compared, set_reconciled, set_uncompared, take_awaited
 from vertex.locks import try_database_lock
 
 log = structlog.get_logger()
@@ -46,7 +47,7 @@ log = structlog.get_logger()
 DURABLE = ("fsync", "synchronous_commit", "full_page_writes")
 LIVING = ("quarantined", "active", "retiring", "parked")
 SHARES = "share/"  # the journal entry of a share is `share/<identity>/<gid>`
-
+_AT_ONCE = 100  # the number of parties that are compared between two questions for waiting signatures
 
 _HERE = Lock()
 _LOCK = 0x7265_636F  # number of the database lock that lets only one worker reconcile at a time
@@ -94,14 +95,13 @@ def reconcile() -> None:
     destroy_banned_pairs()
     generations: defaultdict[bytes, list[bytes]] = defaultdict(list)
     for identity, gid in acceptor_record.all_records():
-        if not over.has(identity, gid):
-            generations[identity].append(gid)
-    _compare_parties(generations)
+        generations[identity].append(gid)
+    _compare_parties(generations, over)
     set_reconciled(True)
     log.info("reconciled", vertex=settings.VERTEX_NAME)
 
 
-def _compare_parties(generations: Mapping[bytes, list[bytes]]) -> None:
+def _compare_parties(generations: Mapping[bytes, list[bytes]], over: "_Over") -> None:
     """Apply the commit rule to these generations (`gid`), by party. Raise the first error at the end.
 
     All other parties can sign meanwhile. One of these can't before its turn has succeeded, because it might use an old
@@ -109,7 +109,7 @@ def _compare_parties(generations: Mapping[bytes, list[bytes]]) -> None:
     """
     set_uncompared(generations)
     failures: dict[bytes, Exception] = {}
-    for identity, gids in generations.items():
+    for identity, gids in _with_work(generations, over):
         party = PartyIdentity.objects.filter(public=identity).first()
         for gid in gids if party is not None and not decommissioned(party) else ():
             try:
@@ -121,6 +121,19 @@ def _compare_parties(generations: Mapping[bytes, list[bytes]]) -> None:
             set_compared(identity)
     if failures:
         raise next(iter(failures.values()))
+
+
+def _with_work(generations: Mapping[bytes, list[bytes]], over: "_Over") -> Iterator[tuple[bytes, list[bytes]]]:
+    """Yield each party with its generations that are not over, and mark the parties without any as compared.
+
+    Parties for which signatures wait come first, because reading all records takes minutes in a large Vault.
+    """
+    left, in_order = dict(generations), iter(generations)
+    while left:
+        turn = {party: left.pop(party) for party in (*take_awaited(), *islice(in_order, _AT_ONCE)) if party in left}
+        work = {party: [gid for gid in gids if not over.has(party, gid)] for party, gids in turn.items()}
+        set_compared(*(party for party, gids in work.items() if not gids))
+        yield from ((party, gids) for party, gids in work.items() if gids)
 
 
 def check_durability() -> None:

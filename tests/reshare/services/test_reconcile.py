@@ -87,6 +87,22 @@ def test_compared_key_signs_while_another_one_cannot_be_compared(
     assert not signs(untouched), "after a restart, the database may be another one"
 
 
+def test_keys_for_which_signatures_wait_are_compared_first(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    keys = [vertex.keygen("ab", 2) for _ in range(3)]
+    for key in keys:
+        reshare(vertex, key, [], 2)
+    in_order = list(dict.fromkeys(identity for identity, _ in acceptor_record.all_records()))
+    [last] = [party for key in keys for party in key if bytes(party.share.identity.public) == in_order[-1]]
+    set_reconciled(False)
+    session = ProtocolSession.objects.get(operation=vertex.ask_sign(last, vertex.room(2)).id)
+    Turns("sign", threads=4).run("sign", session.id, False)
+    seen: list[bytes] = []
+    monkeypatch.setattr(reconcile, "advance", lambda identity, gid: seen.append(identity))
+    monkeypatch.setattr(reconcile, "_AT_ONCE", 2)
+    reconcile.reconcile()
+    assert seen == [in_order[-1], *in_order[:-1]]
+
+
 def test_repeated_tasks_reconcile_only_once(marks: list[bool]) -> None:
     for _ in range(3):
         tasks.reconcile_task()
