@@ -1,4 +1,4 @@
-"""The commands that use py-rattler: `lock` writes the lock files for this platform, `install` installs one of them.
+"""The commands that use py-rattler: `lock` writes a lock file for this platform, `install` installs one.
 
 `install` prints its progress to standard error, and the cause of a failure to standard output.
 """
@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 import rattler
 
-from cluster.programs import SERVERS, Programs, platform
+from cluster.programs import LOCKED, SERVERS, Programs, platform
 
 # The oldest system on which the locked builds must run.
 SYSTEM = {"__glibc": "2.28", "__linux": "4.18", "__unix": "0"}
@@ -87,13 +87,14 @@ async def install(lock: Path, prefix: Path, channel: str) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m cluster.conda", description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
-    commands.add_parser("lock")
+    commands.add_parser("lock").add_argument("name", nargs="?", choices=LOCKED, default=SERVERS.name)
     installing = commands.add_parser("install")
     for name, kind in (("lock", Path), ("prefix", Path), ("channel", str)):
         installing.add_argument(name, type=kind)
     given = parser.parse_args()
     try:
-        asyncio.run(lock(SERVERS) if given.command == "lock" else install(given.lock, given.prefix, given.channel))
+        locks = given.command == "lock"
+        asyncio.run(lock(LOCKED[given.name]) if locks else install(given.lock, given.prefix, given.channel))
     except KeyboardInterrupt:
         return 130
     except Exception as error:  # the library's errors have no common base class

@@ -1,6 +1,6 @@
 """Programs from conda-forge, such as PostgreSQL and Valkey. They are installed once into the user's cache folder.
 
-A lock file in `locks/` names each package and its SHA-256, for one platform. `python -m cluster.conda lock` writes it.
+A lock file in `locks/` names each package and its SHA-256, for one platform. `cluster.conda lock NAME` writes it.
 """
 
 import fcntl
@@ -96,6 +96,13 @@ SERVERS = Programs(
     specs=("postgresql=18", "valkey-server=9"),
     instead="To use servers of your own instead, set DATABASE_URL and REDIS_URL.",
 )
+VAULT = Programs(
+    name="vault",
+    title="Vault's programs",
+    specs=("vault=2",),
+    instead="Only the tests and the benchmark of the keystore in Vault need them.",
+)
+LOCKED = {programs.name: programs for programs in (SERVERS, VAULT)}
 
 
 def platform() -> str:

@@ -10,6 +10,7 @@ import structlog
 from celery.signals import worker_ready
 
 from keystore import keystore
+from keystore.vault import VaultKeystore
 from vertex import liveness
 
 log = structlog.get_logger()
@@ -30,7 +31,10 @@ def check_keystore(*, failed_before: bool) -> bool:
 
 def _fault() -> str:
     try:
-        keystore().keys.exists(_NO_KEY)
+        store = keystore()
+        store.keys.exists(_NO_KEY)
+        if isinstance(store, VaultKeystore):
+            store.check_mounts()
     except Exception as error:  # no error may end the checks
         return str(error) or type(error).__name__
     return ""

@@ -28,8 +28,9 @@ from keystore.sealing import (
     open_header,
     reseal_header,
 )
-from keystore.vault_http import VaultClient
-from keystore.vault_kv import Records, VaultJournal
+from keystore.vault_http import Forbidden, VaultClient
+from keystore.vault_kv import NO_VERSION, Records, VaultJournal
+from keystore.vault_migration import migrate
 
 _HEADER = "keystore"
 _PREFIX = re.compile(r"[a-z0-9-]{1,64}\Z")
@@ -54,13 +55,16 @@ class VaultKeystore:
     def __init__(self, client: VaultClient, places: VaultPlaces, masters: MasterKeys) -> None:
         if not _PREFIX.match(places.prefix):
             raise KeystoreClosed("the prefix in Vault must be 1 to 64 lower-case letters, digits and hyphens")
-        _check_mounts(client, places)
+        self._client, self._places = client, places
+        self.check_mounts()
         self._header = Header(Records(client, places.kv, places.prefix), masters)
         self.id = self._header.read_id() or self._create(client, places, masters)
         self.keys = VaultKeys(client, places, self.id)
         if not self.keys.has_marker():
             raise KeystoreClosed("this Transit mount has no keys of this keystore: check VERTEX_VAULT_TRANSIT")
-        records = Records(client, places.kv, f"{places.prefix}/journal", check=self._check_header)
+        records = Records(client, places.kv, f"{places.prefix}/records", check=self._check_header)
+        self._header.lock()
+        migrate(Records(client, places.kv, f"{places.prefix}/journal", check=self._check_header), records)
         self.journal = VaultJournal(records, Sealer(masters, self.id, "journal"))
 
     def __repr__(self) -> str:
@@ -79,6 +83,24 @@ class VaultKeystore:
         Yield the name of each record once it is stored.
         """
         return reseal((self.journal,), self._header)
+
+    def check_mounts(self) -> None:
+        """Raise KeystoreClosed if the mounts' settings are unsafe for a keystore (docs/keystore.md)."""
+        places = self._places
+        transit = self._client.get(f"{places.transit}/config/keys")
+        if transit.missing or transit.value("disable_upsert") is not True:
+            # Without this setting, encrypting under a deleted key would create a new key of that name.
+            raise KeystoreClosed(f"Vault: set disable_upsert=true at {places.transit}/config/keys")
+        kv = self._client.get(f"{places.kv}/config")
+        if kv.missing or kv.value("cas_required") is not True or kv.value("max_versions") != 1:
+            # Without these settings, KV would keep replaced records, and a writer could overwrite a newer record.
+            raise KeystoreClosed(f"Vault: set cas_required=true and max_versions=1 at {places.kv}/config")
+        if kv.body["data"].get("delete_version_after", "0s") != "0s":
+            raise KeystoreClosed(f"Vault would let records expire: set delete_version_after=0s at {places.kv}/config")
+
+    def is_at_standby(self) -> bool:
+        """Return whether the address leads to a standby of Vault, which may answer with old data."""
+        return self._client.is_standby()
 
     def _create(self, client: VaultClient, places: VaultPlaces, masters: MasterKeys) -> str:
         """Create a new keystore and return its id.
@@ -115,7 +137,16 @@ class Header:
         return None if record is None else open_header(record.value, self._masters)
 
     def create(self, header: bytes) -> bool:
-        return self._records.write(_HEADER, 0, header)
+        return self._records.write(_HEADER, NO_VERSION, header, locked=True)
+
+    def lock(self) -> None:
+        """Keep code for layout 1 from opening the keystore, and from taking moved records for missing ones."""
+        record = self._records.read(_HEADER)
+        if record is not None and not record.locked:
+            self._records.write(_HEADER, record.version, record.value, locked=True)
+            record = self._records.read(_HEADER)
+        if record is None or not record.locked:
+            raise KeystoreUnavailable("a worker of an earlier release changes the keystore's header; stop it")
 
     def stale(self) -> list[str]:
         record = self._records.read(_HEADER)
@@ -124,7 +155,7 @@ class Header:
     def reseal(self) -> Iterator[str]:
         record = self._records.read(_HEADER)
         header = reseal_header(record.value, self._masters) if record is not None else None
-        if record is not None and header is not None and self._records.write(_HEADER, record.version, header):
+        if record and header and self._records.write(_HEADER, record.version, header, locked=True):
             yield _HEADER
 
 
@@ -181,7 +212,7 @@ class VaultKeys:
 
     def refs_of_any_keystore(self) -> set[str]:
         """Return the references of all keys with this vertex's prefix, even if they belong to another keystore."""
-        answer = self._client.get(f"{self._mount}/keys", list="true")
+        answer = self._client.list(f"{self._mount}/keys")
         names = [] if answer.missing else answer.value("keys")
         ours = (str(name).removeprefix(self._prefix) for name in names if str(name).startswith(self._prefix))
         return {ref for ref in ours if is_ref(ref)}
@@ -211,14 +242,19 @@ class VaultKeys:
     def _destroy(self, name: str) -> None:
         """Delete a key. Vault allows this only if the key's option `deletion_allowed` is true, so set that first.
 
-        Vault's refusals are ignored, because `destroy` verifies that the key is gone.
+        Vault's refusals are ignored, because `destroy` verifies that the key is gone. The key is not looked up first,
+        because a standby may not know a new key yet.
         """
-        if not self._client.get(self._key(name)).missing:
-            self._client.post(f"{self._key(name)}/config", {"deletion_allowed": True})
-            self._client.delete(self._key(name))
+        self._client.post(f"{self._key(name)}/config", {"deletion_allowed": True})
+        self._client.delete(self._key(name))
 
     def _crypt(self, verb: str, ref: str, body: dict[str, str], field: str) -> str:
-        answer = self._client.post(f"{self._mount}/{verb}/{self._prefix}{ref}", body)
+        try:
+            answer = self._client.post(f"{self._mount}/{verb}/{self._prefix}{ref}", body)
+        except Forbidden:  # to Vault's policies, encrypting under a missing key is the creation of a key
+            if not self.exists(ref):
+                raise KeyGone(ref) from None
+            raise
         if answer.status == 400 or answer.missing:
             if not self.exists(ref):
                 raise KeyGone(ref)
@@ -228,15 +264,3 @@ class VaultKeys:
 
     def _key(self, name: str) -> str:
         return f"{self._mount}/keys/{name}"
-
-
-def _check_mounts(client: VaultClient, places: VaultPlaces) -> None:
-    """Raise KeystoreClosed if the mounts' settings are unsafe for a keystore (docs/keystore.md)."""
-    transit = client.get(f"{places.transit}/config/keys")
-    if transit.missing or transit.value("disable_upsert") is not True:
-        # Without this setting, encrypting under a deleted key would create a new key of that name.
-        raise KeystoreClosed(f"Vault: set disable_upsert=true at {places.transit}/config/keys")
-    kv = client.get(f"{places.kv}/config")
-    if kv.missing or kv.value("cas_required") is not True or kv.value("max_versions") != 1:
-        # Without these settings, KV would keep replaced records, and a writer could overwrite a newer record.
-        raise KeystoreClosed(f"Vault: set cas_required=true and max_versions=1 at {places.kv}/config")

@@ -22,9 +22,14 @@ from vertex_input.kinds import certificates
 # The maximum number of connections, enough for one per thread of a worker.
 _CONNECTIONS = 64
 _IDLE_SECONDS = 30
+_LIST_SECONDS = 60.0  # Transit lists all its keys in one answer
 _TEXT = 200
 _REFUSED = (httpx.codes.BAD_REQUEST, httpx.codes.UNAUTHORIZED, httpx.codes.FORBIDDEN)  # the statuses of a failed login
 _KEEP_SECONDS = 60  # the time without another login after a new token was refused too
+
+
+class Forbidden(KeystoreUnavailable):
+    """Vault has refused a call with status 403, although the login was renewed if that could help."""
 
 
 @dataclass(frozen=True)
@@ -98,14 +103,27 @@ class VaultClient:
     def __repr__(self) -> str:
         return f"VaultClient({self._access.url})"
 
-    def get(self, path: str, **query: str) -> Answer:
-        return self._authorized("GET", path, query=query)
+    def get(self, path: str) -> Answer:
+        return self._authorized("GET", path)
+
+    def list(self, path: str) -> Answer:
+        return self._authorized("GET", path, query={"list": "true"})
 
     def post(self, path: str, body: dict[str, Any]) -> Answer:
         return self._authorized("POST", path, body)
 
     def delete(self, path: str) -> Answer:
         return self._authorized("DELETE", path)
+
+    def is_standby(self) -> bool:
+        """Return whether Vault's address leads to a standby. Return False if a proxy doesn't pass the question on."""
+        request = self._http.build_request("GET", "sys/health")
+        request.headers.pop("X-Vault-Namespace", None)  # only the root namespace has this path
+        try:
+            health = self._http.send(request).json()
+        except (httpx.HTTPError, ValueError):
+            return False
+        return isinstance(health, dict) and True in (health.get("standby"), health.get("performance_standby"))
 
     def retry_login(self) -> None:
         """Forget that the secret id was refused, and log in once."""
@@ -129,8 +147,10 @@ class VaultClient:
         self, method: str, path: str, body: dict[str, Any] | None, query: dict[str, str] | None, token: str
     ) -> httpx.Response:
         headers = {"X-Vault-Token": token} if token else {}
+        seconds = self._access.timeout
+        timeout = httpx.Timeout(seconds, read=max(seconds, _LIST_SECONDS) if query else seconds)
         try:
-            return self._http.request(method, path, json=body, params=query or None, headers=headers)
+            return self._http.request(method, path, json=body, params=query, headers=headers, timeout=timeout)
         except (httpx.HTTPError, httpx.InvalidURL) as error:
             raise KeystoreUnavailable(
                 f"Vault does not answer ({type(error).__name__}); check VERTEX_VAULT_URL"
@@ -211,4 +231,5 @@ def _parse_answer(response: httpx.Response) -> Answer:
     nothing_there = status == httpx.codes.NOT_FOUND and (body.get("errors") == [] or isinstance(body.get("data"), dict))
     if status in (httpx.codes.OK, httpx.codes.BAD_REQUEST) or nothing_there:
         return answer
-    raise KeystoreUnavailable(f"Vault refuses the request: {status} {answer.errors[:_TEXT]}")
+    error = Forbidden if status == httpx.codes.FORBIDDEN else KeystoreUnavailable
+    raise error(f"Vault refuses the request: {status} {answer.errors[:_TEXT]}")

@@ -3,14 +3,17 @@
 import base64
 import binascii
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 from keystore.base import JournalChanged, JournalExists, KeystoreUnavailable
-from keystore.sealing import Sealer, flat_name, journal_name
+from keystore.sealing import Sealer
 from keystore.vault_http import VaultClient
+from keystore.vault_paths import kind_of, name_at, path_of
 
-_FIELD = "sealed"
-_NONE = 0  # the version number that stands for a missing secret
+NO_VERSION = 0  # the version number that stands for a missing secret
+THREADS = 8  # the calls at once for work on many records
+_FIELD, _LOCKED_FIELD = "sealed", "sealed_for_layout_2"
 _MISMATCH = "check-and-set parameter did not match"
 # The maximum number of tries to write a record. Conflicts are rare, because a lock in the database orders most writers.
 _TRIES = 16
@@ -18,8 +21,11 @@ _TRIES = 16
 
 @dataclass(frozen=True)
 class Record:
+    """A secret. A `locked` one has its value in another field, so that code for layout 1 can't read or replace it."""
+
     version: int
     value: bytes = field(repr=False)
+    locked: bool = False
 
 
 class Records:
@@ -29,6 +35,10 @@ class Records:
         self._client = client
         self._data, self._metadata = f"{mount}/data/{path}", f"{mount}/metadata/{path}"
         self._check_mount = check
+        self._place = f"{mount}/{path}"
+
+    def __str__(self) -> str:
+        return self._place
 
     def read(self, name: str) -> Record | None:
         """Return a secret, or None if there is none.
@@ -38,33 +48,45 @@ class Records:
         answer = self._client.get(f"{self._data}/{name}")
         if answer.missing:
             if answer.body.get("data") is not None:
-                raise KeystoreUnavailable("a record of the keystore was deleted by somebody else; undelete it in Vault")
+                raise KeystoreUnavailable(f"{self}/{name} was deleted by somebody else; undelete it in Vault")
             self._check_mount()
             return None
-        version, text = answer.value("metadata", "version"), answer.value("data", _FIELD)
+        locked = _LOCKED_FIELD in answer.value("data")
+        version, text = answer.value("metadata", "version"), answer.value("data", _LOCKED_FIELD if locked else _FIELD)
         try:
-            return Record(int(version), base64.b64decode(str(text), validate=True))
+            return Record(int(version), base64.b64decode(str(text), validate=True), locked)
         except (ValueError, binascii.Error):
             raise KeystoreUnavailable("a record of the keystore was changed in Vault") from None
 
-    def write(self, name: str, version: int, value: bytes) -> bool:
+    def write(self, name: str, version: int, value: bytes, *, locked: bool = False) -> bool:
         """Write a secret if Vault's present version of it is `version`. Return whether it was written.
 
         Version 0 means that the secret must not exist yet.
         """
-        body = {"options": {"cas": version}, "data": {_FIELD: base64.b64encode(value).decode()}}
-        answer = self._client.post(f"{self._data}/{name}", body)
+        data = {_LOCKED_FIELD if locked else _FIELD: base64.b64encode(value).decode()}
+        answer = self._client.post(f"{self._data}/{name}", {"options": {"cas": version}, "data": data})
         if answer.status == 400 and _MISMATCH in answer.errors:
             return False
         answer.value("version")
         return True
 
-    def names(self) -> list[str]:
-        answer = self._client.get(self._metadata, list="true")
+    def paths(self, folder: str = "") -> list[str]:
+        """Return the paths of all secrets in a folder and below it. `folder` is empty, or ends with ``/``."""
+        found: list[str] = []
+        folders = [folder]
+        with ThreadPoolExecutor(THREADS) as threads:
+            while folders:
+                entries = [entry for listed in threads.map(self._entries, folders) for entry in listed]
+                found += [entry for entry in entries if not entry.endswith("/")]
+                folders = [entry for entry in entries if entry.endswith("/")]
+        return found
+
+    def _entries(self, folder: str) -> list[str]:
+        answer = self._client.list(f"{self._metadata}/{folder}")
         if answer.missing:
             self._check_mount()
             return []
-        return sorted(str(name) for name in answer.value("keys"))
+        return [f"{folder}{entry}" for entry in answer.value("keys")]
 
     def destroy(self, name: str) -> None:
         """Delete a secret's metadata, which permanently deletes all its versions, and verify that they are gone."""
@@ -76,14 +98,14 @@ class Records:
 
 
 class VaultJournal:
-    """The journal in Vault's KV mount. Names have ``.`` instead of ``/`` there, so that one call lists all records."""
+    """The journal in Vault's KV mount. `vault_paths` says where each record is."""
 
     def __init__(self, records: Records, sealer: Sealer) -> None:
         self._records = records
         self._sealer = sealer
 
     def create(self, name: str, data: bytes) -> None:
-        if not self._records.write(flat_name(name), _NONE, self._sealer.seal(name, data)):
+        if not self._records.write(path_of(name), NO_VERSION, self._sealer.seal(name, data)):
             raise JournalExists(name)
 
     def replace(self, name: str, data: bytes) -> None:
@@ -101,38 +123,39 @@ class VaultJournal:
 
         If another worker changes the record between the check and the write, try both again.
         """
-        flat, sealed = flat_name(name), self._sealer.seal(name, data)
+        path, sealed = path_of(name), self._sealer.seal(name, data)
         for _ in range(_TRIES):
-            record = self._records.read(flat)
+            record = self._records.read(path)
             check(record)
-            if self._records.write(flat, record.version if record else _NONE, sealed):
+            if self._records.write(path, record.version if record else NO_VERSION, sealed):
                 return
         raise KeystoreUnavailable(f"a record of the keystore changed during each of {_TRIES} tries to write it")
 
     def read(self, name: str) -> bytes | None:
-        return self._unseal(name, self._records.read(flat_name(name)))
+        return self._unseal(name, self._records.read(path_of(name)))
 
     def list(self, prefix: str) -> list[str]:
-        return sorted(name for name in map(journal_name, self._records.names()) if name.startswith(prefix))
+        paths = self._records.paths(f"{kind_of(prefix)}/" if prefix.find("/") > 0 else "")
+        return sorted(name for name in map(name_at, paths) if name.startswith(prefix))
 
     def destroy(self, name: str) -> None:
-        self._records.destroy(flat_name(name))
+        self._records.destroy(path_of(name))
 
     def stale(self) -> Iterator[str]:
-        for flat in self._records.names():
-            record = self._records.read(flat)
+        for path in self._records.paths():
+            record = self._records.read(path)
             if record is not None and not self._sealer.is_current(record.value):
-                yield journal_name(flat)
+                yield name_at(path)
 
     def reseal(self, name: str) -> bool:
         """Encrypt one record again under the current master key.
 
         Return False if that was not necessary, or if another worker has just written the record.
         """
-        flat = flat_name(name)
-        record = self._records.read(flat)
+        path = path_of(name)
+        record = self._records.read(path)
         sealed = self._sealer.reseal_if_stale(name, record.value) if record else None
-        return record is not None and sealed is not None and self._records.write(flat, record.version, sealed)
+        return record is not None and sealed is not None and self._records.write(path, record.version, sealed)
 
     def _unseal(self, name: str, record: Record | None) -> bytes | None:
         return self._sealer.unseal(name, record.value) if record else None

@@ -17,6 +17,8 @@ from django.http.request import validate_host
 
 from keys.models import Operator
 from keys.sessions.relays import relay, resolve
+from keystore import keystore
+from keystore.vault import VaultKeystore
 from node import queries, server_checks
 from node.certificate_check import refused_certificates
 from node.clock_check import read_offsets, wrong_clocks
@@ -176,10 +178,17 @@ def _peers() -> Iterator[Fault]:
 
 
 def _keystore() -> Iterator[Fault]:
+    in_vault = settings.VERTEX_KEYSTORE_KIND == "vault"  # there, reading every record can take minutes
     try:
-        call_command("keystore_check")
+        call_command("keystore_check", quick=in_vault and not settings.VERTEX_MASTER_KEY_OTHER)
     except CommandError as error:
         yield Fault(str(error), "see docs/keystore.md")
+        return
+    if isinstance(store := keystore(), VaultKeystore) and store.is_at_standby():
+        yield Fault(
+            "VERTEX_VAULT_URL leads to a standby, which may answer with old data",
+            "use an address that always leads to the active node: docs/keystore.md",
+        )
 
 
 CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {

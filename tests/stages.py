@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.process import StartError
-from cluster.programs import SERVERS
+from cluster.programs import SERVERS, VAULT
 from cluster.rundir import RunDir
 from tests import packages, vectors
 
@@ -96,6 +96,11 @@ def main(names: list[str]) -> int:
         except StartError as error:
             print(error, file=sys.stderr)
             return 1
+    if stages & {"unit", "life cycle", "cluster"}:
+        try:
+            VAULT.folder()
+        except StartError as error:
+            print(f"{error} These tests are skipped.", file=sys.stderr)
     front = [stage for stage in chosen if not stage.only_computes] or chosen
     with ThreadPoolExecutor(1) as background:
         beside = [background.submit(stage.run, in_background=True) for stage in chosen if stage not in front]

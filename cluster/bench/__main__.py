@@ -7,11 +7,11 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from cluster.bench import company, cpu, delay, growth, move, peers, rest, schnorr, service
+from cluster.bench import company, cpu, delay, growth, move, peers, rest, schnorr, service, vault_start
 from cluster.bench.figures import say
 from cluster.cluster import Cluster
 
-ALONE: dict[str, Any] = {"delay": delay, "growth": growth, "company": company}
+ALONE: dict[str, Any] = {"delay": delay, "growth": growth, "company": company, "vault": vault_start}
 
 
 def main() -> int:

@@ -117,19 +117,23 @@ class Side:
         self._together("keygen", {"num_parties": 2, "threshold": 2, "others_keygen_ids": ids})
         self.sign()
         self._callers = {"user": user.user, "admin": user.admin}
+        self.key_id = self._key[0].key_id
 
     def fill(self, size: Size) -> None:
         """Copy the rows of the key and its signature until the database has the given size."""
-        key = self._key[0].key_id
-        fill(self._database_url, key, size)
+        fill(self._database_url, self.key_id, size)
         with psycopg.connect(self._database_url) as connection:
-            self._examples = examples(connection, key)
+            self._examples = examples(connection, self.key_id)
             entries = journal_names(connection)
         # A key has three records and three data keys. These are empty, because `reconcile` only lists their names.
         for entry in entries:
             for kind in ("share", "keygen", "stored"):
                 (self._vertex.keystore / "journal" / f"{kind}.{entry}").touch(mode=0o600)
                 (self._vertex.keystore / "keys" / secrets.token_hex(16)).touch(mode=0o600)
+        self.disconnect()
+
+    def disconnect(self) -> None:
+        """Close the connections to both vertices, which have been idle for too long."""
         for caller in (*self._callers.values(), self._partner.user):
             caller.close()
 

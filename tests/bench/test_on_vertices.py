@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from cluster.bench import company, delay, growth, move, peers, rest, service, sustained, waiting
+from cluster.bench import company, delay, growth, move, peers, rest, service, sustained, vault_start, waiting
 from cluster.bench.queries import Size
 from cluster.cluster import Cluster
 from tests.bench.test_figures import names_of
@@ -135,3 +135,10 @@ def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
     assert compared.bar == pytest.approx(compared.more["single"] / rest.GAIN)
     assert compared.more["ratio"] == pytest.approx(compared.more["single"] / compared.value)
     assert [figure.bar for figure in figures] == [8.0, 2000.0, 120.0, None, compared.bar, 4000.0, 3000.0, rest.LIST_BAR]
+
+
+def test_vertex_with_a_filled_vault_signs_after_each_start(cluster: Cluster) -> None:
+    figures = list(vault_start.measure(cluster, Size(20, 20, 21)))
+    cluster.destroy_vertex(cluster.vertices[-1].name)
+    assert [(figure.bar, figure.more) for figure in figures] == [(60, {"keys": 20})] * 2
+    assert all(figure.value > 0 for figure in figures)

@@ -1,6 +1,7 @@
-"""Fixtures with keystores of each kind, a replacement for a Vault server, and the tokens of SoftHSM."""
+"""Fixtures with keystores of each kind, a real Vault, and the tokens of SoftHSM."""
 
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -8,7 +9,8 @@ import pytest
 from keystore import Keystore
 from tests import packages
 from tests.keystore.providers import Files, Pkcs11, Provider, Vault, create_softhsm_tokens, empty_token
-from tests.keystore.vault_server import VaultServer
+from tests.keystore.vault_proxy import VaultProxy
+from tests.vaults import empty_vault
 
 SOFTHSM_AT: list[Path] = []  # a global, because pytest runs the fixture `tokens` once for each folder that imports it
 
@@ -26,20 +28,23 @@ def tokens(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def vault() -> Iterator[VaultServer]:
-    server = VaultServer()
-    yield server
-    server.close()
+def vault() -> Iterator[VaultProxy]:
+    """A real Vault with the storage `file` and new mounts, behind a proxy that can make requests fail."""
+    with closing(VaultProxy(empty_vault("file"))) as proxy:
+        yield proxy
 
 
-@pytest.fixture(params=["files", "pkcs11", "vault"])
+@pytest.fixture(params=["files", "pkcs11", "vault", "vault-on-raft"])
 def provider(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Provider]:
-    """A keystore with empty storage. Each test that uses it runs three times: with files, PKCS#11 and Vault."""
+    """A keystore with empty storage. Each test that uses it runs with files, PKCS#11, and Vault on two storages."""
     root = tmp_path / "keystore"
     if request.param == "files":
         yield Files(root)
     elif request.param == "vault":
         yield Vault(request.getfixturevalue("vault"))
+    elif request.param == "vault-on-raft":
+        with closing(VaultProxy(empty_vault("raft"))) as proxy:
+            yield Vault(proxy)
     else:
         request.getfixturevalue("tokens")
         yield Pkcs11(root)

@@ -13,7 +13,7 @@ from typing import Any
 from keystore import Keystore, KeystoreUnavailable
 from keystore.token import Token
 from tests.keystore.providers import Provider, Vault
-from tests.keystore.vault_server import Fault
+from tests.keystore.vault_proxy import Fault
 
 Work = Callable[[Provider], object]
 # System calls that write data to disk or change names in a directory. The process can be killed before each of them.
@@ -45,7 +45,7 @@ def _lost(provider: Vault, work: Work, fault: str, step: int) -> bool:
     seen = itertools.count()
 
     def plan(request: str) -> str | None:
-        changes = request.startswith(("POST transit/keys", "DELETE", "POST secret"))
+        changes = request.startswith(("POST vertex-transit/keys", "DELETE", "POST vertex-kv"))
         return fault if changes and next(seen) == step else None
 
     provider.server.fault = plan

@@ -1,4 +1,4 @@
-"""Keystores for tests: with files, with a PKCS#11 token (SoftHSM), and with a replacement for a Vault server."""
+"""Keystores for tests: with files, with a PKCS#11 token (SoftHSM), and with a real Vault."""
 
 import os
 import secrets
@@ -14,6 +14,7 @@ from unittest.mock import Mock
 import pkcs11
 import pytest
 
+from cluster.vault import KV, TRANSIT
 from keystore import Keystore
 from keystore.files import FileKeystore
 from keystore.pkcs11 import Pkcs11Keystore
@@ -21,7 +22,7 @@ from keystore.sealing import MasterKeys
 from keystore.token import Token, TokenAccess
 from keystore.vault import VaultKeystore, VaultPlaces
 from keystore.vault_http import VaultAccess, VaultClient
-from tests.keystore.vault_server import Fault, VaultServer
+from tests.keystore.vault_proxy import Fault, VaultProxy
 
 MASTER, NEW_MASTER = bytes(range(32)), bytes(range(32, 64))
 SOFTHSM = "/usr/lib/softhsm/libsofthsm2.so"
@@ -136,29 +137,33 @@ class Pkcs11(Files):
 
 
 class Vault(Provider):
+    """A keystore in Vault, which logs in with an AppRole that has the documented policy."""
+
     name = "vault"
 
-    def __init__(self, server: VaultServer, prefix: str = "one", timeout: float = 5.0) -> None:
-        self.server, self.prefix, self.timeout = server, prefix, timeout
+    def __init__(self, server: VaultProxy, prefix: str = "one", timeout: float = 5.0) -> None:
+        self.server, self.timeout = server, timeout
+        self.places = VaultPlaces(TRANSIT, KV, prefix)
+        self.role = server.real.role(prefix) | {"VERTEX_VAULT_URL": server.url}
 
     def client(self) -> VaultClient:
-        return VaultClient(VaultAccess(self.server.url, token="root", timeout=self.timeout))
+        login = {"role_id": self.role["VERTEX_VAULT_ROLE_ID"], "secret_id": self.role["VERTEX_VAULT_SECRET_ID"]}
+        return VaultClient(VaultAccess(self.server.url, **login, timeout=self.timeout))
 
-    def open(self, master: bytes = MASTER, other: bytes | None = None) -> Keystore:
-        return VaultKeystore(self.client(), VaultPlaces(prefix=self.prefix), MasterKeys(master, other))
+    def open(self, master: bytes = MASTER, other: bytes | None = None) -> VaultKeystore:
+        return VaultKeystore(self.client(), self.places, MasterKeys(master, other))
 
     def another(self) -> Provider:
         return Vault(self.server, "another")
 
     def settings(self) -> dict[str, Any]:
-        place = {"VERTEX_VAULT_URL": self.server.url, "VERTEX_VAULT_TOKEN": "root", "VERTEX_VAULT_PREFIX": self.prefix}
-        return place | {"VERTEX_KEYSTORE_KIND": "vault", "VERTEX_KEYSTORE": ""}
+        return self.role | {"VERTEX_KEYSTORE": ""}
 
     def lose_keys(self) -> None:
-        self.server.transit.keys.clear()
+        self.server.real.mount(TRANSIT)
 
     def lose_journal(self) -> None:
-        self.server.kv.secrets.clear()
+        self.server.real.mount(KV)
 
     def lose_all(self) -> None:
         self.lose_keys()

@@ -1,4 +1,4 @@
-"""Tests of the keystore interface. Each runs with files, with PKCS#11 (SoftHSM), and with a replacement for Vault."""
+"""Tests of the keystore interface. Each runs with files, with PKCS#11 (SoftHSM), and with Vault on two storages."""
 
 import threading
 from collections.abc import Callable
@@ -116,6 +116,22 @@ def test_journal_records_are_listed_replaced_and_destroyed(provider: Provider, s
     journal.destroy("acceptor/aa/01")
     store.journal.create("acceptor/aa/01", b"again")
     assert journal.read("acceptor/aa/01") == b"again"
+
+
+DIGEST = bytes(range(224, 256)).hex()
+NAMES = [
+    *(f"{kind}/{DIGEST}/{DIGEST[::-1]}" for kind in ("share", "acceptor", "completion")),
+    *(f"share/{rest}" for rest in (DIGEST, DIGEST[1:], DIGEST + "0", "a" * 43, f"{DIGEST}/{DIGEST}/{DIGEST[:60]}")),
+    *("share", "shares/a", "session/" + DIGEST[:32], DIGEST, "a" * 32, "a" * 200, "a/" * 99 + "a"),
+]
+
+
+def test_records_with_names_of_every_length_are_stored_and_listed(store: Keystore) -> None:
+    for name in NAMES:
+        store.journal.create(name, name.encode())
+    assert [store.journal.read(name) for name in NAMES] == [name.encode() for name in NAMES]
+    for prefix in ("", "sh", "share", "share/", f"share/{DIGEST}/", "a" * 40, "a/a", "other/", "/"):
+        assert store.journal.list(prefix) == sorted(name for name in NAMES if name.startswith(prefix)), prefix
 
 
 def test_new_journal_is_empty(store: Keystore) -> None:

@@ -11,8 +11,10 @@ from pytest_django import Settings
 from audit.models import Event
 from keys import vertex_identity
 from keystore import JournalChanged, Keystore, KeystoreClosed, KeystoreUnavailable
+from keystore.vault_paths import path_of
 from tests.keystore.interruptions import interrupted_runs
 from tests.keystore.providers import MASTER, NEW_MASTER, SECRET, Files, Provider, Vault
+from tests.keystore.vault_proxy import VaultProxy
 
 NAMES = ("acceptor/01/02", "share/01/02")
 
@@ -175,11 +177,12 @@ def test_copies_that_a_killed_rotation_left_are_destroyed_with_their_key(tmp_pat
     assert not any(link.read_bytes())
 
 
-def test_vault_keeps_no_record_under_the_old_master_key(vault: object) -> None:
-    place = Vault(vault)  # type: ignore[arg-type]
+def test_vault_keeps_no_record_under_the_old_master_key(vault: VaultProxy) -> None:
+    place = Vault(vault)
     fill(place)
     rotate_to_new_key(place)
-    assert all(len(secret.versions) == 1 for secret in place.server.kv.secrets.values())
+    for path in ("keystore", *(f"records/{path_of(name)}" for name in NAMES)):
+        assert list(vault.data(f"vertex-kv/metadata/one/{path}")["versions"]) == ["2"]
 
 
 # --- tests of `manage.py keystore_rotate` -------------------------------------------------------------------------

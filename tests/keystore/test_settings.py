@@ -13,7 +13,7 @@ from keys import vertex_identity
 from keys.shares.identities import identity_create, identity_open
 from keystore import KeyGone, KeystoreClosed, KeystoreUnavailable, keystore
 from tests.keystore.providers import MASTER, Provider, Vault
-from tests.keystore.vault_server import Fault
+from tests.keystore.vault_proxy import Fault
 
 
 @pytest.fixture
@@ -116,5 +116,5 @@ def test_reprs_contain_no_secret(vault: Any) -> None:
     place = Vault(vault)
     store = place.open()
     printed = "".join(map(repr, (store, store.keys, place.client(), place.client()._access, Fault)))
-    assert "root" not in printed
+    assert place.role["VERTEX_VAULT_SECRET_ID"] not in printed
     assert MASTER.hex() not in printed

@@ -4,24 +4,25 @@ from concurrent.futures import ThreadPoolExecutor
 from uuid import uuid4
 
 import pytest
+from django.conf import settings as configured
 from django.core.management import call_command
 
 from keys.keystore_watch import check_keystore
 from keystore import KeystoreUnavailable, keystore, opening
 from node import doctor, health
 from tests.keystore.providers import MASTER, Vault
-from tests.keystore.vault_server import Fault, refusal
+from tests.keystore.vault_proxy import Fault, refusal
 from vertex import liveness
 
 LOGIN = "POST auth/approle/login"
 COUNTER_RESET = 15 * 60  # Vault forgets failed logins after so many seconds without one
+ROLE = "auth/approle/role/one"
 
 
 @pytest.fixture(autouse=True)
 def _app_role(vault, settings):
-    role = {"VERTEX_VAULT_TOKEN": "", "VERTEX_VAULT_ROLE_ID": "role", "VERTEX_VAULT_SECRET_ID": "secret"}
     own = {"VERTEX_NAME": uuid4().hex, "VERTEX_MASTER_KEY": MASTER.hex(), "INSECURE_HTTP": True}
-    for name, value in (Vault(vault).settings() | role | own).items():
+    for name, value in (Vault(vault).settings() | own).items():
         setattr(settings, name, value)
 
 
@@ -36,10 +37,17 @@ def failure(call):
     return str(error.value)
 
 
-def revoke(vault):
-    vault.tokens.clear()
-    vault.roles.clear()
+def revoke(vault, *stores):
+    """Revoke the configured secret id, and the tokens of these workers."""
+    vault.real.post(f"{ROLE}/secret-id/destroy", secret_id=configured.VERTEX_VAULT_SECRET_ID)
+    for store in stores:
+        vault.real.post("auth/token/revoke", token=store._client._token)
     vault.requests.clear()
+
+
+def allow(vault, secret_id=None):
+    """Let Vault accept a secret id, by default the configured one."""
+    vault.real.post(f"{ROLE}/custom-secret-id", secret_id=secret_id or configured.VERTEX_VAULT_SECRET_ID)
 
 
 def let_pass(seconds, settings):
@@ -50,37 +58,38 @@ def let_pass(seconds, settings):
 
 def test_revoked_secret_id_is_tried_once_until_vault_has_forgotten_it(vault, settings):
     stores = [new_worker() for _ in range(3)]
-    revoke(vault)
+    revoke(vault, *stores)
     with ThreadPoolExecutor(6) as threads:
         errors = list(threads.map(failure, [store.keys.list for store in stores * 4]))
     let_pass(COUNTER_RESET, settings)
     errors.append(failure(new_worker))
     assert vault.requests.count(LOGIN) == 1
     assert all("invalid role or secret ID" in error and "VERTEX_VAULT_SECRET_ID" in error for error in errors)
-    vault.roles["role", "secret"] = "worker"
+    allow(vault)
     let_pass(60, settings)
     assert [store.keys.list() for store in stores] == [[]] * 3
 
 
 def test_new_secret_id_in_the_file_is_tried_at_once(vault, tmp_path, monkeypatch):
-    (tmp_path / "id").write_text("secret")
+    (tmp_path / "id").write_text(configured.VERTEX_VAULT_SECRET_ID)
     monkeypatch.setenv("VERTEX_VAULT_SECRET_ID_FILE", str(tmp_path / "id"))
     store = new_worker()
-    revoke(vault)
+    revoke(vault, store)
     failure(store.keys.list)
     (tmp_path / "id").write_text("")
     assert "VERTEX_VAULT_SECRET_ID" in failure(store.keys.list)
-    vault.roles["role", "new"] = "worker 2"
+    allow(vault, "new")
     (tmp_path / "id").write_text("new\r\n", encoding="utf-16")
     assert store.keys.list() == []
     assert vault.requests.count(LOGIN) == 2
 
 
 def test_new_token_in_the_file_is_used(vault, tmp_path, monkeypatch, settings):
-    settings.VERTEX_VAULT_TOKEN, settings.VERTEX_VAULT_ROLE_ID = "root", ""
+    first, renewed = (vault.real.post("auth/token/create", policies=["one"])["auth"]["client_token"] for _ in range(2))
+    settings.VERTEX_VAULT_TOKEN, settings.VERTEX_VAULT_ROLE_ID = first, ""
     store = new_worker()
-    vault.tokens = {"renewed"}
-    (tmp_path / "token").write_text("renewed\n")
+    vault.real.post("auth/token/revoke", token=first)
+    (tmp_path / "token").write_text(f"{renewed}\n")
     monkeypatch.setenv("VERTEX_VAULT_TOKEN_FILE", str(tmp_path / "token"))
     assert store.keys.list() == []
 
@@ -91,12 +100,15 @@ def test_many_wrong_secret_ids_stop_before_the_lockout(vault, settings):
         error = failure(new_worker)
     assert vault.requests.count(LOGIN) == 4
     assert "4 logins" in error
+    allow(vault)
+    login = {"role_id": settings.VERTEX_VAULT_ROLE_ID, "secret_id": settings.VERTEX_VAULT_SECRET_ID}
+    assert vault.real.post("auth/approle/login", **login)["auth"]["client_token"], "Vault has not locked the role"
 
 
 def test_command_ends_the_wait(vault):
     revoke(vault)
     failure(new_worker)
-    vault.roles["role", "secret"] = "worker"
+    allow(vault)
     failure(new_worker)
     call_command("keystore_retry")
     assert new_worker().keys.list() == []
@@ -123,10 +135,11 @@ def test_readiness_shows_a_keystore_while_it_fails(vault, monkeypatch):
     monkeypatch.setattr(health, "CHECKS", {"keystore": health.CHECKS["keystore"]})
     assert check_keystore(failed_before=False)
     assert health.Readiness().failing() == []
-    revoke(vault)
+    revoke(vault, keystore())
     assert not check_keystore(failed_before=False)
     assert health.Readiness().failing() == ["keystore"]
     assert any("keystore_retry" in fault.what for fault in doctor.CHECKS["processes"]())
-    vault.tokens.add("worker")
+    allow(vault)
+    call_command("keystore_retry")
     assert check_keystore(failed_before=True)
     assert health.Readiness().failing() == []

@@ -7,7 +7,7 @@ import pytest
 from keys.receipts import receipts
 from keystore import KeystoreUnavailable, keystore
 from tests.keystore.providers import Provider, Vault
-from tests.keystore.vault_server import Fault, VaultServer
+from tests.keystore.vault_proxy import Fault, VaultProxy
 from tests.life import Vertex
 from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public
 
@@ -35,12 +35,12 @@ def test_deletion_receipt_names_the_keystore_and_the_method(vertex: Vertex, prov
 
 @pytest.mark.parametrize("fault", [Fault.LOST, Fault.UNANSWERED])
 def test_deletion_is_not_attested_if_the_keystore_does_not_answer(
-    vertex: Vertex, vault: VaultServer, settings: Any, fault: str
+    vertex: Vertex, vault: VaultProxy, settings: Any, fault: str
 ) -> None:
     use(Vault(vault), settings)
     attempt = Attempt("abd").run_until_stored()
     attempt.confirm("ab")
-    vault.fault = lambda request: fault if request.startswith("DELETE transit") else None
+    vault.fault = lambda request: fault if request.startswith("DELETE vertex-transit") else None
     with pytest.raises(KeystoreUnavailable):
         attempt.settle()
     assert "erased" not in old_states()

@@ -6,19 +6,23 @@ The command creates a key and a journal record for the test, and deletes both. I
 from typing import Any
 
 from django.conf import settings
-from django.core.management.base import BaseCommand, CommandError
+from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from keys.models import BoxKey, KeyShare, Node, PairState, PartyIdentity, ProtocolSession
 from keys.vertex_identity import known_node
 from keystore import Keystore, KeystoreError, keystore
 
 _HOLDERS = (KeyShare, PairState, PartyIdentity, ProtocolSession, Node, BoxKey)
+_LONGEST_NAME = f"check-name/{'0' * 64}/{'0' * 64}"  # as long as a completion certificate's
 
 
 class Command(BaseCommand):
     help = (
         "Check the keystore: make, use and destroy a key, write the journal, and compare keys and id with the database."
     )
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("--quick", action="store_true", help="don't read every record to find its master key")
 
     def handle(self, *args: Any, **options: Any) -> None:
         try:
@@ -27,7 +31,8 @@ class Command(BaseCommand):
             _check_keys(store)
             _check_journal(store)
             before = _referenced_keys()
-            present, records, stale = set(store.keys.list()), len(store.journal.list("")), store.stale()
+            present, records = set(store.keys.list()), len(store.journal.list(""))
+            stale = [] if options["quick"] else store.stale()
         except KeystoreError as error:
             raise CommandError(str(error)) from error
         after = _referenced_keys()  # read twice, because sessions may create or destroy keys during the check
@@ -66,7 +71,7 @@ def _check_keys(store: Keystore) -> None:
 
 
 def _check_journal(store: Keystore) -> None:
-    name = "check/probe"
+    name = _LONGEST_NAME
     try:
         store.journal.replace(name, b"one")
         store.journal.swap(name, b"one", b"two")
