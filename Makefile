@@ -140,7 +140,8 @@ lock:
 
 # Updates the lock of PostgreSQL and Valkey for this platform.
 lock-servers: $(INSTALLED)
-	$(PY) -m cluster.conda lock
+	$(PY) -m cluster.conda lock servers
+	$(PY) -m cluster.conda lock vault
 
 clean:
 	rm -rf $(VENV) dist .cluster staticfiles .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis .coverage
