@@ -3,7 +3,7 @@
 import os
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +18,8 @@ from tests import packages
 from tests.faults.wire import Wire
 from tests.vertex.servers import database_address, database_url, read_only_database, using_database
 from vertex import postgres, queries
-from vertex.postgres import rows
+from vertex.postgres import queries as sessions
+from vertex.postgres import rows, watch
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -67,6 +68,30 @@ def test_next_client_of_a_session_inherits_no_lock_and_no_prepared_statement() -
             queries.lock(1)
             database.close()
             database.close_pool()
+
+
+def test_ending_an_abandoned_session_spares_the_next_client_of_its_process() -> None:
+    with pgbouncer(default_pool_size="1") as database:
+        queries.ping()
+        first = database.connection._watch
+        database.close()
+        database.close_pool()
+        with closing(watch.connect_briefly(first.server)) as following:
+            assert following.execute("SELECT pg_backend_pid()").fetchone() == first.session[:1]
+            sessions.end_sessions(following, [first.session])
+            assert following.execute("SELECT 1").fetchone() == (1,)
+
+
+def test_long_statement_outlasts_a_full_pool(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(watch, "EVERY", 0.1)
+    with pgbouncer(default_pool_size="1") as database:
+        queries.ping()
+        ours = database.connection._watch
+        with ours:  # as if a statement ran
+            for _ in range(watch.STRIKES + 2):
+                watch.check()
+            assert ours.strikes > watch.STRIKES
+        assert database.connection.execute("SELECT 1").fetchone() == (1,)
 
 
 def test_pgbouncer_soon_probes_an_idle_client() -> None:

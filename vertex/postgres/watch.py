@@ -24,6 +24,7 @@ log = structlog.get_logger()
 
 EVERY = 5.0  # seconds between two checks, and in which the server must answer one
 STRIKES = 3  # number of checks in a row that must find a call abandoned
+POOLED_STRIKES = 24  # the same if a pooler keeps the question waiting, as it does while all its sessions are taken
 # libpq puts this after the severity of a server's error, in every language. Errors of a login have no SQLSTATE.
 _FROM_SERVER = ":  "
 
@@ -36,7 +37,7 @@ class Watch:
         self.checked_steps = self.strikes = 0
         self.session: queries.Session | None = None
         self.server = ""
-        self._socket = self._inode = -1
+        self._socket = self._inode = self._announced_pid = -1
 
     def __enter__(self) -> None:
         self.steps += 1
@@ -49,13 +50,17 @@ class Watch:
         info = connection.info  # of several hosts, only the connected one knows the session
         place = {"host": info.host, "hostaddr": info.hostaddr or None, "port": info.port}
         self.server = make_conninfo(**{**parameters, **place, "target_session_attrs": "any"})
-        self._socket = connection.fileno()
+        self._socket, self._announced_pid = connection.fileno(), info.backend_pid
         self._inode = os.fstat(self._socket).st_ino
         _watcher.add(self)
 
     def is_waiting(self) -> bool:
         """Return whether the call that waited at the last check still waits."""
         return self.steps == self.checked_steps and self.steps % 2 == 1
+
+    def is_pooled(self) -> bool:
+        """Return whether the connection leads to a pooler, which announces another process id than the server's."""
+        return self.session is not None and self.session[0] != self._announced_pid
 
     def cut(self) -> None:
         """Shut the socket down, so that the waiting call raises OperationalError."""
@@ -117,10 +122,10 @@ def check() -> None:
     for watch in _watcher.waiting():
         by_server.setdefault(watch.server, []).append(watch)
     for server, watches in by_server.items():
-        working = _working(server, watches)
+        working, limit = _working(server, watches)
         for watch in watches:
             watch.strikes = 0 if watch in working else watch.strikes + 1
-        if abandoned := [watch for watch in watches if watch.strikes >= STRIKES and watch.is_waiting()]:
+        if abandoned := [watch for watch in watches if watch.strikes >= limit and watch.is_waiting()]:
             log.warning("database_is_silent", connections=len(abandoned))
             for watch in abandoned:
                 watch.cut()
@@ -128,16 +133,16 @@ def check() -> None:
                 queries.end_sessions(connection, [watch.session for watch in abandoned if watch.session])
 
 
-def _working(server: str, watches: list[Watch]) -> list[Watch]:
-    """Return the watches on whose calls the server works, or may work."""
+def _working(server: str, watches: list[Watch]) -> tuple[list[Watch], int]:
+    """Return the watches on whose calls the server works or may work, and the strikes that end the other calls."""
     try:
         connection = connect_briefly(server)
     except psycopg.OperationalError as error:  # a server that refuses the login, for example if it is full, still works
-        return watches if _FROM_SERVER in str(error) else []
+        return watches if _FROM_SERVER in str(error) else [], STRIKES
     with suppress(psycopg.Error), closing(connection):
         sessions = queries.working_sessions(connection)
-        return [watch for watch in watches if watch.session in sessions]
-    return []
+        return [watch for watch in watches if watch.session in sessions], STRIKES
+    return [], POOLED_STRIKES if any(watch.is_pooled() for watch in watches) else STRIKES
 
 
 class _Brief(psycopg.Connection[Any]):
