@@ -129,7 +129,10 @@ class Token:
 
         def read(session: Any) -> list[str]:
             keys = [key for _ in range(_SEARCHES) for key in self._find_keys(session, place.all_keys)]
-            found = {place.ref(self._pkcs11, key) for key in keys}
+            found = set()
+            for key in keys:
+                with suppress(self._pkcs11.ObjectHandleInvalid):  # another process has destroyed it since the search
+                    found.add(place.ref(self._pkcs11, key))
             self._check_marker(session, place)
             return [ref for ref in found if ref is not None]
 

@@ -11,6 +11,7 @@ import pytest
 from keys.keystore_watch import check_keystore
 from keystore import KeystoreUnavailable, Tampered, keystore
 from keystore.sealing import Envelope
+from keystore.token_objects import Place
 from node import doctor, health
 from tests.keystore.devices import Device, YubiHsm
 from tests.keystore.providers import MASTER, SECRET
@@ -157,3 +158,16 @@ def test_doctor_shows_a_full_token(configured, monkeypatch):
     configured.room = 0
     [(_, fault)] = doctor.faults()
     assert "it is full: delete keys" in fault.what
+
+
+def test_list_leaves_out_a_key_that_is_destroyed_after_the_search(on, monkeypatch):
+    keys = on(Device()).open().keys
+    kept, gone, read = keys.make(), keys.make(), Place.ref
+
+    def ref(place, library, key):
+        if (found := read(place, library, key)) == gone:
+            raise pkcs11.ObjectHandleInvalid
+        return found
+
+    monkeypatch.setattr(Place, "ref", ref)
+    assert keys.list() == [kept]
