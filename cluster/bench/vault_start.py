@@ -3,6 +3,7 @@
 import base64
 import json
 import secrets
+import subprocess
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -20,12 +21,11 @@ from cluster.bench.client import User
 from cluster.bench.figures import Figure, say
 from cluster.bench.growth import Side
 from cluster.bench.queries import Size, fill, journal_names
-from cluster.cluster import Cluster
+from cluster.cluster import CHECKOUT, Cluster
+from cluster.process import python
 from cluster.rundir import RunDir
 from cluster.vault import KV, TRANSIT, Vault
 from cluster.vertex import PROCESSES, Vertex
-from keystore.sealing import journal_name
-from keystore.vault_paths import path_of
 
 PARTIES = 1  # the partner; `measure` adds the vertex that uses Vault
 SIZE = Size(100_000, 1_000, 1_000)
@@ -73,13 +73,21 @@ def _fill(vault: Vault, database_url: str, key_id: str, size: Size) -> None:
     say(f"making {size.keys} keys, each with three records and three keys in Vault")
     fill(database_url, key_id, size)
     with psycopg.connect(database_url) as connection:
-        entries = journal_names(connection)
+        entries = [entry.replace(".", "/") for entry in journal_names(connection)]
+    paths = _paths_of([f"{kind}/{entry}" for entry in entries for kind in ("share", "keygen", "stored")])
     with ThreadPoolExecutor(WRITERS) as writers:
-        list(writers.map(partial(_write, vault), (entries[start::WRITERS] for start in range(WRITERS))))
+        list(writers.map(partial(_write, vault), (paths[start::WRITERS] for start in range(WRITERS))))
 
 
-def _write(vault: Vault, entries: Sequence[str]) -> None:
-    """Write the records and data keys of shares. The records are short, because a start only lists their names."""
+def _paths_of(names: Sequence[str]) -> list[str]:
+    """Ask the vertex's code for the paths of records, in a process of its own."""
+    code = "import sys; from keystore.vault_paths import path_of; print(*map(path_of, sys.stdin.read().split()))"
+    command, given = python("-c", code), " ".join(names)
+    return subprocess.run(command, input=given, cwd=CHECKOUT, check=True, capture_output=True, text=True).stdout.split()
+
+
+def _write(vault: Vault, paths: Sequence[str]) -> None:
+    """Write a record and a data key for each path. The records are short, because a start only lists their names."""
     address = httpx.URL(vault.url)
     record = {"options": {"cas": 0}, "data": {"sealed": base64.b64encode(bytes(100)).decode()}}
     with closing(HTTPConnection(address.host, address.port, timeout=PATIENCE)) as connection:  # httpx is slower
@@ -91,7 +99,6 @@ def _write(vault: Vault, entries: Sequence[str]) -> None:
             if response.status >= HTTPStatus.BAD_REQUEST and b"check-and-set" not in text:  # the real key has records
                 raise RuntimeError(f"Vault refuses {path}: {text!r}")
 
-        for entry in entries:
-            for kind in ("share", "keygen", "stored"):
-                post(f"{KV}/data/{PREFIX}/records/{path_of(journal_name(f'{kind}.{entry}'))}", record)
-                post(f"{TRANSIT}/keys/{PREFIX}-{secrets.token_hex(16)}", {})
+        for path in paths:
+            post(f"{KV}/data/{PREFIX}/records/{path}", record)
+            post(f"{TRANSIT}/keys/{PREFIX}-{secrets.token_hex(16)}", {})
