@@ -42,10 +42,11 @@ class Vault:
         self.program = VAULT.folder() / "vault"
         api, cluster = (f"127.0.0.1:{port}" for port in _free_ports(2))
         self.url = f"http://{api}"
-        (directory / "data").mkdir(parents=True)
+        self.data = directory / "data"
+        self.data.mkdir(parents=True)
         raft = {"node_id": api, "performance_multiplier": "1"} if storage == "raft" else {}
         config = {
-            "storage": {storage: {"path": str(directory / "data"), **raft}},
+            "storage": {storage: {"path": str(self.data), **raft}},
             "listener": {"tcp": {"address": api, "cluster_address": cluster, "tls_disable": True}},
             "api_addr": self.url,
             "cluster_addr": f"https://{cluster}",

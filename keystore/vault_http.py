@@ -32,6 +32,10 @@ class Forbidden(KeystoreUnavailable):
     """Vault has refused a call with status 403, although the login was renewed if that could help."""
 
 
+class HalfDeleted(KeystoreUnavailable):
+    """KV has a secret's metadata without its data. A deletion leaves this if its caller or Vault ends in the middle."""
+
+
 @dataclass(frozen=True)
 class VaultAccess:
     """Vault's address and this vertex's login: a token, or an AppRole with which the vertex gets a token.
@@ -232,4 +236,6 @@ def _parse_answer(response: httpx.Response) -> Answer:
     if status in (httpx.codes.OK, httpx.codes.BAD_REQUEST) or nothing_there:
         return answer
     error = Forbidden if status == httpx.codes.FORBIDDEN else KeystoreUnavailable
+    if status == httpx.codes.INTERNAL_SERVER_ERROR and "could not find version data" in answer.errors:
+        error = HalfDeleted
     raise error(f"Vault refuses the request: {status} {answer.errors[:_TEXT]}")

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from keystore.base import JournalChanged, JournalExists, KeystoreUnavailable
 from keystore.sealing import Sealer
-from keystore.vault_http import VaultClient
+from keystore.vault_http import HalfDeleted, VaultClient
 from keystore.vault_paths import kind_of, name_at, path_of
 
 NO_VERSION = 0  # the version number that stands for a missing secret
@@ -41,11 +41,16 @@ class Records:
         return self._place
 
     def read(self, name: str) -> Record | None:
-        """Return a secret, or None if there is none.
+        """Return a secret, or None if there is none or its destruction has begun.
 
         Raises KeystoreUnavailable if other software has deleted the secret's last version. Vault can restore it.
         """
-        answer = self._client.get(f"{self._data}/{name}")
+        try:
+            answer = self._client.get(f"{self._data}/{name}")
+        except HalfDeleted:
+            if self._half_deleted_version(name) is None:
+                raise
+            return None
         if answer.missing:
             if answer.body.get("data") is not None:
                 raise KeystoreUnavailable(f"{self}/{name} was deleted by somebody else; undelete it in Vault")
@@ -66,9 +71,26 @@ class Records:
         data = {_LOCKED_FIELD if locked else _FIELD: base64.b64encode(value).decode()}
         answer = self._client.post(f"{self._data}/{name}", {"options": {"cas": version}, "data": data})
         if answer.status == 400 and _MISMATCH in answer.errors:
-            return False
+            left = self._half_deleted_version(name) if version == NO_VERSION else None
+            return left is not None and self.write(name, left, value, locked=locked)
         answer.value("version")
         return True
+
+    def _half_deleted_version(self, name: str) -> int | None:
+        """Return the version of a secret that has lost its data to an interrupted deletion, otherwise None.
+
+        The version is read before and after the data, because a standby can also miss data that is being replaced.
+        """
+        before = self._version(name)
+        try:
+            self._client.get(f"{self._data}/{name}")
+        except HalfDeleted:
+            return before if before == self._version(name) else None
+        return None
+
+    def _version(self, name: str) -> int | None:
+        answer = self._client.get(f"{self._metadata}/{name}")
+        return None if answer.missing else int(answer.value("current_version")) or None
 
     def paths(self, folder: str = "") -> list[str]:
         """Return the paths of all secrets in a folder and below it. `folder` is empty, or ends with ``/``."""

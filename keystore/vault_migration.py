@@ -47,6 +47,8 @@ def _move(old: Records, new: Records, flat: str) -> None:
     except InvalidName:
         raise KeystoreClosed(f"Vault has the secret {old}/{flat}, which is no record; move it elsewhere") from None
     record = old.read(flat)
-    if record is not None and (record.locked or old.write(flat, record.version, record.value, locked=True)):
+    if record is None:
+        old.destroy(flat)  # its name is still listed if a deletion was interrupted
+    elif record.locked or old.write(flat, record.version, record.value, locked=True):
         new.write(path, NO_VERSION, record.value)
         old.destroy(flat)

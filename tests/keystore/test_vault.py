@@ -150,6 +150,28 @@ def test_record_deleted_by_somebody_else_is_reported_as_an_error(vault: VaultPro
         store.journal.swap(NAME, None, b"nothing was promised")
 
 
+def test_record_whose_deletion_vault_has_broken_off_counts_as_destroyed(
+    vault: VaultProxy, store: VaultKeystore
+) -> None:
+    names = ["share/01", "share/02", "share/03"]
+    with vault.half_deleted():
+        for name in names:
+            store.journal.create(name, b"old")
+    assert [store.journal.read(name) for name in names] == [None] * 3
+    store.journal.destroy(names[0])
+    store.journal.create(names[1], b"new")
+    store.journal.swap(names[2], None, b"new")
+    assert {name: store.journal.read(name) for name in store.journal.list("")} == dict.fromkeys(names[1:], b"new")
+
+
+def test_record_that_is_missed_only_once_does_not_count_as_destroyed(vault: VaultProxy, store: VaultKeystore) -> None:
+    store.journal.create(NAME, b"promised")
+    replies = iter([refusal(500, "1 error occurred:\n\t* could not find version data\n\n")])
+    vault.fault = lambda request: next(replies, None)
+    with pytest.raises(KeystoreUnavailable):
+        store.journal.read(NAME)
+
+
 MOUNTS = {
     "keys that are created when they are used": ("vertex-transit/config/keys", "disable_upsert", False, "true"),
     "writes without check-and-set": ("vertex-kv/config", "cas_required", False, "true"),

@@ -21,11 +21,11 @@ RECORDS = {ACCEPTOR: b"promised", f"share/{'1' * 64}/{'2' * 64}": bytes(40_000),
 
 
 class Layout1:
-    """A keystore with the requests of 15820cbd. It needs Raft, because the storage `file` refuses its long names."""
+    """A keystore with the requests of 15820cbd. Its long names need Raft, because the storage `file` refuses them."""
 
-    def __init__(self, place):
+    def __init__(self, place, records=RECORDS):
         self.place, self.root = place, place.server.real.root
-        self.reset()
+        self.reset(records)
 
     def reset(self, records=RECORDS):
         self.place.lose_all()
@@ -151,6 +151,13 @@ def test_record_that_other_software_deleted_stops_the_move_until_it_is_restored(
         old.place.open()
     old.place.server.real.post(f"vertex-kv/undelete/one/journal/{flat}", versions=[1])
     old.check_moved()
+
+
+def test_record_whose_deletion_vault_has_broken_off_does_not_stop_the_move(vault):
+    old = Layout1(Vault(vault), {"audit/head": b"kept"})
+    with vault.half_deleted():
+        assert old.write("session/01", 0, b"")
+    old.check_moved({"audit/head": b"kept"})
 
 
 def test_foreign_secret_is_named_and_kept(old):

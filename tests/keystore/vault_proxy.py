@@ -2,8 +2,8 @@
 
 import json
 import threading
-from collections.abc import Callable
-from contextlib import closing
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -77,6 +77,16 @@ class VaultProxy:
     def data(self, path: str) -> dict[str, Any] | None:
         """Return what Vault has at this path, or None."""
         return self.real.root.get(path).json().get("data")
+
+    @contextmanager
+    def half_deleted(self) -> Iterator[None]:
+        """Leave the secrets that the block writes as an interrupted deletion does: with metadata, and without data."""
+        before = set(self.real.data.glob("**/versions/**/_*"))
+        yield
+        for file in set(self.real.data.glob("**/versions/**/_*")) - before:
+            file.unlink()
+        self.real.post("sys/seal")  # empties Vault's cache
+        self.real.unseal()
 
     def _serve(self, handler: Any) -> None:
         raw = handler.rfile.read(int(handler.headers.get("Content-Length") or 0))
