@@ -34,7 +34,7 @@ def _fault() -> str:
         store = keystore()
         store.keys.exists(_NO_KEY)
         if isinstance(store, VaultKeystore):
-            store.check_mounts()
+            store.check()
     except Exception as error:  # no error may end the checks
         return str(error) or type(error).__name__
     return ""

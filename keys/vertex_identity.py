@@ -61,7 +61,7 @@ def _check_keystore(node: Node) -> Node:
     if node.keystore_id != keystore().id:
         raise WrongKeystore(
             f"the database belongs to keystore {node.keystore_id}, but the settings name keystore {keystore().id}: "
-            "check DATABASE_URL and the keystore's settings"
+            "check DATABASE_URL and the keystore's settings, such as VERTEX_KEYSTORE or VERTEX_VAULT_PREFIX"
         )
     return node
 

@@ -107,6 +107,8 @@ def _vault(config: Config, masters: MasterKeys) -> Keystore:
 def _vault_client(config: Config) -> VaultClient:
     if not config.vault.url.startswith("https://") and not config.insecure_http:
         raise KeystoreClosed("VERTEX_VAULT_URL must begin with https://")
+    if config.vault.url.rstrip("/").endswith("/v1"):  # Vault would refuse the login, as it does for a wrong secret
+        raise KeystoreClosed("remove /v1 from the end of VERTEX_VAULT_URL")
     return VaultClient(config.vault)
 
 

@@ -58,7 +58,7 @@ class TokenLogin:
     def _log_in(self, library: Any, token: Any) -> Any:
         pkcs11 = self._pkcs11
         if token.flags & pkcs11.TokenFlag.USER_PIN_COUNT_LOW:
-            log.warning("token_has_counted_wrong_pins", token=self._access.label)
+            log.warning("token_has_counted_wrong_pins", label=self._access.label)
         try:
             try:
                 return token.open(rw=True, user_pin=self._pin)

@@ -56,7 +56,7 @@ class VaultKeystore:
         if not _PREFIX.match(places.prefix):
             raise KeystoreClosed("the prefix in Vault must be 1 to 64 lower-case letters, digits and hyphens")
         self._client, self._places = client, places
-        self.check_mounts()
+        _check_mounts(client, places)
         self._header = Header(Records(client, places.kv, places.prefix), masters)
         self.id = self._header.read_id() or self._create(client, places, masters)
         self.keys = VaultKeys(client, places, self.id)
@@ -84,19 +84,11 @@ class VaultKeystore:
         """
         return reseal((self.journal,), self._header)
 
-    def check_mounts(self) -> None:
-        """Raise KeystoreClosed if the mounts' settings are unsafe for a keystore (docs/keystore.md)."""
-        places = self._places
-        transit = self._client.get(f"{places.transit}/config/keys")
-        if transit.missing or transit.value("disable_upsert") is not True:
-            # Without this setting, encrypting under a deleted key would create a new key of that name.
-            raise KeystoreClosed(f"Vault: set disable_upsert=true at {places.transit}/config/keys")
-        kv = self._client.get(f"{places.kv}/config")
-        if kv.missing or kv.value("cas_required") is not True or kv.value("max_versions") != 1:
-            # Without these settings, KV would keep replaced records, and a writer could overwrite a newer record.
-            raise KeystoreClosed(f"Vault: set cas_required=true and max_versions=1 at {places.kv}/config")
-        if kv.body["data"].get("delete_version_after", "0s") != "0s":
-            raise KeystoreClosed(f"Vault would let records expire: set delete_version_after=0s at {places.kv}/config")
+    def check(self) -> None:
+        """Raise KeystoreError if the mounts' settings have become unsafe, or if Vault refuses what signing needs."""
+        _check_mounts(self._client, self._places)
+        self._check_header()
+        self.keys.use_marker()
 
     def is_at_standby(self) -> bool:
         """Return whether the address leads to a standby of Vault, which may answer with old data."""
@@ -227,6 +219,11 @@ class VaultKeys:
         """Return whether this Transit mount has the marker key, which shows that it holds this keystore's keys."""
         return not self._client.get(self._key(self._marker)).missing
 
+    def use_marker(self) -> None:
+        """Encrypt and decrypt a value with the marker key. Raises KeystoreUnavailable."""
+        sealed = self._client.post(f"{self._mount}/encrypt/{self._marker}", {"plaintext": "AAAA"}).value("ciphertext")
+        self._client.post(f"{self._mount}/decrypt/{self._marker}", {"ciphertext": sealed}).raise_for_status()
+
     def _check_marker(self) -> None:
         """Raise KeystoreUnavailable if the marker key is missing.
 
@@ -264,3 +261,21 @@ class VaultKeys:
 
     def _key(self, name: str) -> str:
         return f"{self._mount}/keys/{name}"
+
+
+def _check_mounts(client: VaultClient, places: VaultPlaces) -> None:
+    """Raise KeystoreClosed if the mounts' settings are unsafe for a keystore (docs/keystore.md)."""
+    transit, kv = client.get(f"{places.transit}/config/keys"), client.get(f"{places.kv}/config")
+    if kv.missing or not isinstance(kv.value("cas_required"), bool):  # version 1 takes `config` for a secret's name
+        raise KeystoreClosed(f"Vault: {places.kv} is not a mount of KV version 2; check VERTEX_VAULT_KV")
+    lacking = []
+    if transit.missing or transit.value("disable_upsert") is not True:
+        # Without this setting, encrypting under a deleted key would create a new key of that name.
+        lacking.append(f"disable_upsert=true at {places.transit}/config/keys")
+    if not kv.value("cas_required") or kv.value("max_versions") != 1:
+        # Without these settings, KV would keep replaced records, and a writer could overwrite a newer record.
+        lacking.append(f"cas_required=true and max_versions=1 at {places.kv}/config")
+    if kv.body["data"].get("delete_version_after", "0s") != "0s":  # records would expire
+        lacking.append(f"delete_version_after=0s at {places.kv}/config")
+    if lacking:
+        raise KeystoreClosed(f"Vault: set {'; set '.join(lacking)}")

@@ -65,7 +65,7 @@ class Answer:
 
     @property
     def errors(self) -> str:
-        return "; ".join(str(error) for error in self.body.get("errors") or [])
+        return "; ".join(" ".join(str(error).split()) for error in self.body.get("errors") or [])
 
     def value(self, *path: str) -> Any:
         """Return a field of ``data``. Raises KeystoreUnavailable if the answer is an error or lacks the field."""
@@ -145,7 +145,13 @@ class VaultClient:
             response = self._call(method, path, body, query, new)
             if response.status_code == httpx.codes.FORBIDDEN:
                 self._keep_until = time.monotonic() + min(_KEEP_SECONDS, self._lifetime)
-        return _parse_answer(response)
+        try:
+            return _parse_answer(response)
+        except Forbidden as error:
+            raise Forbidden(
+                f"{error}, for {'LIST' if query else method} {path}. Check the login's policy, and "
+                "VERTEX_VAULT_TRANSIT, VERTEX_VAULT_KV and VERTEX_VAULT_PREFIX"
+            ) from None
 
     def _call(
         self, method: str, path: str, body: dict[str, Any] | None, query: dict[str, str] | None, token: str
@@ -235,7 +241,11 @@ def _parse_answer(response: httpx.Response) -> Answer:
     nothing_there = status == httpx.codes.NOT_FOUND and (body.get("errors") == [] or isinstance(body.get("data"), dict))
     if status in (httpx.codes.OK, httpx.codes.BAD_REQUEST) or nothing_there:
         return answer
-    error = Forbidden if status == httpx.codes.FORBIDDEN else KeystoreUnavailable
+    text = f"Vault refuses the request: {status} {answer.errors[:_TEXT]}"
+    if status == httpx.codes.FORBIDDEN:
+        raise Forbidden(text)
     if status == httpx.codes.INTERNAL_SERVER_ERROR and "could not find version data" in answer.errors:
-        error = HalfDeleted
-    raise error(f"Vault refuses the request: {status} {answer.errors[:_TEXT]}")
+        raise HalfDeleted(text)
+    if status == httpx.codes.SERVICE_UNAVAILABLE and "sealed" in answer.errors:
+        raise KeystoreUnavailable(f"{text}; unseal it")
+    raise KeystoreUnavailable(text)

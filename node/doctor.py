@@ -8,10 +8,12 @@ from itertools import starmap
 from uuid import uuid4
 
 import httpx
+import psycopg
+import redis
 from cryptography import x509
 from django.conf import settings
 from django.core.management import CommandError, call_command
-from django.db import connection
+from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 from django.http.request import validate_host
 
@@ -33,6 +35,10 @@ from vertex.version import VERSION
 
 EXPIRES_SOON = timedelta(days=30)
 LONG_BODY = 4 << 20  # length of the test message in bytes, as long as real messages can be
+_SERVERS = (
+    ("database", (OperationalError, psycopg.OperationalError), "DATABASE_URL"),
+    ("redis", (redis.ConnectionError, redis.TimeoutError), "REDIS_URL"),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +59,19 @@ def faults() -> Iterator[tuple[str, Fault | None]]:
         try:
             found: list[Fault | None] = list(check())
         except Exception as error:  # a server that does not answer must not stop the other checks
-            found = [Fault(f"{type(error).__name__}: {error}", f"see docs/operators.md on the {name}")]
+            found = [_failed(name, error)]
         yield from ((name, fault) for fault in found or [None])
+
+
+def _failed(check: str, error: Exception) -> Fault:
+    """Return the fault for a check that has raised an error. A server's error is shown only at its own check."""
+    what = f"{type(error).__name__}: {error}"
+    for name, errors, setting in _SERVERS:
+        if isinstance(error, errors):
+            if name == check:
+                return Fault(what, f"check that the server runs, and {setting}")
+            return Fault(f"not checked ({type(error).__name__})", f"first mend what the line `{name}` names")
+    return Fault(what, "check the settings that this needs: docs/operators.md")
 
 
 def _settings() -> Iterator[Fault]:
@@ -135,7 +152,7 @@ def _processes() -> Iterator[Fault]:
         if not liveness.alive(process):
             yield Fault(f"no {process} runs", f"start the service `{process}`, and read its log if it ends again")
     if fault := liveness.keystore_fault():
-        yield Fault(f"a worker can't use its keystore: {fault}", "see docs/keystore.md, Refused logins")
+        yield Fault(f"a worker can't use its keystore: {fault}", "do as this says, or see docs/keystore.md")
     if not liveness.reconciled():
         yield Fault(
             "this vertex signs nothing yet, because keystore and database have not been compared",
@@ -152,6 +169,8 @@ def _address() -> Iterator[Fault]:
     answer = httpx.get(url.join("/version"), verify=False, timeout=5)  # noqa: S501
     if answer.status_code != httpx.codes.OK or answer.json().get("version") != VERSION:
         yield Fault(f"{url} does not reach this vertex", "let the proxy pass calls on to `web`, with their Host header")
+    if url.scheme != "https":  # `_settings` reports this
+        return
     pem = ssl.get_server_certificate((url.host, url.port or 443), timeout=5)
     ends = x509.load_pem_x509_certificate(pem.encode()).not_valid_after_utc
     if ends - datetime.now(UTC) < EXPIRES_SOON:

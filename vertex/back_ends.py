@@ -33,6 +33,8 @@ def database(text: str) -> dict[str, Any]:
     options = entry.get("OPTIONS", {})
     if "@" in entry.get("NAME", "") or not (entry.get("NAME") or options.get("service")):
         raise InputError(_FORM)
+    if re.search(r",\s|\s,", entry["HOST"]):
+        raise InputError("must have no space between its hosts")
     known = {option.keyword.decode() for option in Conninfo.get_defaults()} | _DJANGOS_OPTIONS
     for number, name in enumerate(options, 1):
         if name not in known:

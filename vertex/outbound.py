@@ -38,7 +38,8 @@ def url_problem(url: str, *, hosts: str) -> str | None:
     for host in (parts.hostname, f"[{parts.hostname}]"):
         if f"{host}:{port}" in allowed or (port == _PORTS[parts.scheme] and host in allowed):
             return None
-    return f"this host is not on the vertex's list of hosts ({hosts})"
+    what = "host" if port == _PORTS[parts.scheme] else "host with this port"
+    return f"this {what} is not on the vertex's list of hosts ({hosts})"
 
 
 def _plain(url: str, parts: SplitResult) -> bool:

@@ -12,7 +12,7 @@ from pytest_django import Settings
 from keys import vertex_identity
 from keys.shares.identities import identity_create, identity_open
 from keystore import KeyGone, KeystoreClosed, KeystoreUnavailable, keystore
-from tests.keystore.providers import MASTER, Provider, Vault
+from tests.keystore.providers import MASTER, Pkcs11, Provider, Vault
 from tests.keystore.vault_proxy import Fault
 
 
@@ -94,6 +94,10 @@ REFUSED: dict[str, tuple[dict[str, Any], str]] = {
         {"VERTEX_KEYSTORE_KIND": "vault", "VERTEX_VAULT_URL": "http://vault", "INSECURE_HTTP": False},
         "https://",
     ),
+    "vault with the API's path": (
+        {"VERTEX_KEYSTORE_KIND": "vault", "VERTEX_VAULT_URL": "https://vault/v1/"},
+        "remove /v1",
+    ),
     "vault without a token": (
         {"VERTEX_KEYSTORE_KIND": "vault", "VERTEX_VAULT_URL": "https://vault"},
         "VERTEX_VAULT_TOKEN, or VERTEX_VAULT_ROLE_ID",
@@ -109,6 +113,14 @@ def test_invalid_settings_are_refused(
     for name, value in {**valid, **changed}.items():
         setattr(settings, name, value)
     with pytest.raises(KeystoreClosed, match=message):
+        keystore()
+
+
+@pytest.mark.parametrize("setting", ["VERTEX_PKCS11_TOKEN", "VERTEX_PKCS11_MODULE"])
+def test_mistyped_setting_of_a_token_is_named(tokens, use, settings, tmp_path, setting) -> None:
+    use(Pkcs11(tmp_path / "keystore"))
+    setattr(settings, setting, getattr(settings, setting) + "x")
+    with pytest.raises(KeystoreUnavailable, match=f"check {setting}"):
         keystore()
 
 

@@ -190,6 +190,15 @@ def test_mount_with_unsuitable_settings_is_refused(vault, place, path, setting, 
     assert place.open().keys.list() == []
 
 
+def test_mount_of_kv_version_1_is_named_even_after_its_settings_were_written(vault, place) -> None:
+    vault.real.root.delete("sys/mounts/vertex-kv")
+    vault.real.post("sys/mounts/vertex-kv", type="kv")
+    for _ in range(2):
+        with pytest.raises(KeystoreClosed, match="not a mount of KV version 2"):
+            place.open()
+        vault.real.post("vertex-kv/config", cas_required="true", max_versions="1")
+
+
 def test_only_one_of_two_first_workers_makes_the_keystore(vault, place, monkeypatch: pytest.MonkeyPatch) -> None:
     from keystore.vault import Header
 
@@ -213,7 +222,12 @@ def as_worker(settings, values) -> None:
 
 STATES = {
     "records that expire": ("vertex-kv/config", {"delete_version_after": "1h"}, "set delete_version_after=0s"),
-    "sealed": ("sys/seal", {}, "Vault is sealed"),
+    "sealed": ("sys/seal", {}, "Vault is sealed; unseal it"),
+    "decryption is forbidden": (
+        "sys/policies/acl/one",
+        {"policy": servers.POLICY.replace("vertex-1", "one").replace("/decrypt/", "/other/")},
+        "permission denied, for POST vertex-transit/decrypt/one-",
+    ),
 }
 
 
@@ -228,6 +242,7 @@ def test_readiness_and_doctor_notice_a_change_in_vault(vault, place, settings, m
     finally:
         vault.real.unseal()
         vault.real.post("vertex-kv/config", delete_version_after="0s")
+        vault.real.post("sys/policies/acl/one", policy=servers.POLICY.replace("vertex-1", "one"))
     assert health.Readiness().failing() == ["keystore"]
     assert any(advice in fault.what for fault in doctor.CHECKS["processes"]())
     assert check_keystore(failed_before=True)

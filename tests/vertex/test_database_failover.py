@@ -16,10 +16,11 @@ from keys.sessions.protocol_errors import TRANSIENT_ERRORS
 from node import doctor, health
 from tests.faults.wire import Wire
 from tests.vertex.servers import database_address, database_url, read_only_database, using_database
-from vertex import queries
+from vertex import back_ends, queries
 from vertex.errors import as_api_error
 from vertex.locks import ProcessLock
 from vertex.postgres import rows, watch
+from vertex_input.errors import InputError
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -209,3 +210,19 @@ def test_watch_never_cuts_another_socket_with_the_same_number(database: Any) -> 
         ended.cut()
         one.sendall(b"open")
         assert other.recv(4) == b"open"
+
+
+def test_space_between_two_hosts_is_refused() -> None:
+    with pytest.raises(InputError, match="no space"):
+        back_ends.database("postgresql://user@one:5432, two:5432/vertex")
+
+
+def test_doctor_shows_the_error_of_a_server_once(monkeypatch: pytest.MonkeyPatch, settings: Any) -> None:
+    def check() -> Any:
+        raise OperationalError("connection refused")
+
+    settings.VERTEX_MASTER_KEY = ""
+    monkeypatch.setattr(doctor, "CHECKS", {"database": check, "people": check})
+    [(_, own), (_, other)] = doctor.faults()
+    assert ("connection refused" in own.what, "connection refused" in other.what) == (True, False)
+    assert ("DATABASE_URL" in own.mend, "`database`" in other.mend) == (True, True)
