@@ -212,7 +212,7 @@ class Token:
             return f"the token refuses the call, because it is full: {_MAKE_ROOM}"
         if isinstance(error, self._pkcs11.NoSuchToken):
             return f"there is no token {self._access.label!r}; check VERTEX_PKCS11_TOKEN and the device's connection"
-        if not Path(self._access.module).exists() and self._access.module not in _loaded:
+        if self._access.module not in _loaded and not Path(self._access.module).exists():
             return f"the library {self._access.module} can't be loaded; check VERTEX_PKCS11_MODULE"
         cause = f"{type(error).__name__} ({error})" if str(error) else type(error).__name__
         return f"the token refuses the call: {cause}. If this lasts, check the device, its connection and its load"

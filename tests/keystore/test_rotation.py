@@ -127,7 +127,11 @@ def test_rotation_does_not_undo_what_workers_write_or_destroy(provider: Provider
         old, new = MASTER, NEW_MASTER
         try:
             while not stop.is_set():
-                list(provider.open(new, old).reseal())
+                try:
+                    list(provider.open(new, old).reseal())
+                except KeystoreUnavailable as error:  # the worker below may write during each of the passes
+                    if "workers still seal" not in str(error):
+                        raise
                 old, new = new, old
         except BaseException as error:
             failures.append(error)
