@@ -25,7 +25,7 @@ class Device:
     room, when_full = 1000, pkcs11.DeviceMemory
 
     def __init__(self):
-        self.library = pkcs11.lib(SOFTHSM)
+        self.softhsm = pkcs11.lib(SOFTHSM)
         self.fault = lambda call, data: None
         self.calls = Counter()
 
@@ -37,15 +37,15 @@ class Device:
         return fault(work()) if fault else work()
 
     def initialize(self):
-        self.passed("initialize", None, self.library.initialize)
+        self.passed("initialize", None, self.softhsm.initialize)
 
     def finalize(self):
-        self.library.finalize()
+        self.softhsm.finalize()
         self.passed("finalize", None, lambda: None)
 
     def get_token(self, token_label):
-        self.library.initialize()  # as `pkcs11.lib` does
-        token = self.library.get_token(token_label=token_label)
+        self.softhsm.initialize()  # as `pkcs11.lib` does
+        token = self.softhsm.get_token(token_label=token_label)
         slot = SimpleNamespace(get_mechanisms=lambda: self.mechanisms, get_mechanism_info=token.slot.get_mechanism_info)
 
         def open_session(**arguments):
