@@ -104,7 +104,7 @@ def test_list_may_take_longer_than_other_calls(vault: VaultProxy, place: Vault) 
     vault.fault = lambda request: time.sleep(0.7) if request.endswith(("/keys", ref)) else None
     with pytest.raises(KeystoreUnavailable, match="ReadTimeout"):
         store.keys.exists(ref)
-    assert store.keys.list() == [ref]
+    assert store.keys.refs_of_any_keystore() == {ref}  # one call, the list
 
 
 @pytest.mark.parametrize(("meanwhile", "swapped"), [(b"one", True), (b"another", False)])
