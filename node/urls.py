@@ -6,6 +6,7 @@ from django.urls import include, path
 import keys.urls
 import peers.urls
 import reshare.urls
+import wallets.urls
 from node.health import Live, Ready, Version
 from node.metrics import Metrics
 from node.openapi_views import Docs, Schema
@@ -16,6 +17,7 @@ handler500 = "vertex.errors.server_error"
 
 urlpatterns = [
     *peers.urls.urlpatterns,
+    *wallets.urls.urlpatterns,
     *keys.urls.urlpatterns,
     *reshare.urls.urlpatterns,
     path("console/", include("console.urls")),

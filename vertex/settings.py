@@ -162,6 +162,7 @@ INSTALLED_APPS = [
     "keys",
     "reshare",
     "peers",
+    "wallets",
     "node",
     "console",
 ]

@@ -1,5 +1,6 @@
 """The tables of users, key shares and protocol sessions, with the constraints that keep them consistent."""
 
+from keys.models.addresses import NamedAddress
 from keys.models.boxes import BoxKey
 from keys.models.heads import PeerHead
 from keys.models.node import Inbox, Node, PartyName, Stop
@@ -18,6 +19,7 @@ __all__ = [
     "CountedRequest",
     "Inbox",
     "KeyShare",
+    "NamedAddress",
     "Node",
     "Operation",
     "Operator",

@@ -44,6 +44,8 @@ class CountedRequest(models.Model):
     # The hash of rule and request (`keys.policies.counts.Usage.mark`). A foreign key would lock the rule's row.
     mark = models.BinaryField(primary_key=True, max_length=32)
     ends = models.BigIntegerField(db_index=True)  # in seconds since 1970; from then on the request counts again
+    # The largest amount that was counted under this mark. Transactions with the same nonce count only what exceeds it.
+    amount = models.DecimalField(max_digits=80, decimal_places=0, default=0, db_default=0)
 
     class Meta:
         default_permissions = ()

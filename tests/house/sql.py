@@ -13,7 +13,7 @@ from pathlib import PurePosixPath
 
 from tests.house.docstrings import CHECKOUT
 
-APPS = ["vertex", "audit", "keys", "reshare", "peers", "node", "console"]  # from the bottom to the top
+APPS = ["vertex", "audit", "keys", "reshare", "peers", "wallets", "node", "console"]  # from the bottom to the top
 ROWS = "vertex.postgres.rows"
 RUNS_NOTHING = frozenset({"Sql", "attach", "new", "now_plus"})  # the names in ROWS that every module may import
 TAKES_SQL = frozenset({"RawSQL", "SQL", "Sql"})

@@ -557,7 +557,7 @@ TESTED_ELSEWHERE = {
 def test_every_event_in_the_source_is_tested() -> None:
     # Skip `action=` in database queries, because they record no event.
     literal = re.compile(r'(?:(?<!Q\()(?<!unattended\()action=|(?:_record|record_change)\(\s*)"([a-z_]+\.[a-z_.]+)"')
-    apps = ("audit", "keys", "reshare", "peers", "node", "console")
+    apps = ("audit", "keys", "reshare", "peers", "wallets", "node", "console")
     sources = [path for app in apps for path in (CHECKOUT / app).rglob("*.py")]
     recorded = {
         action

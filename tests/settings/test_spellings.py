@@ -103,7 +103,7 @@ def test_provider_can_grant_all_groups_except_emergency():
 
 def test_no_setting_bypasses_the_reader():
     folders = ("audit", "deploy", "keys", "keystore", "mpc", "relay", "reshare", "server", "vertex")
-    folders += ("console", "node", "peers", "transactions")
+    folders += ("console", "node", "peers", "wallets", "transactions")
     reading = {
         f"{path.relative_to(CHECKOUT)}: {found}"
         for folder in folders

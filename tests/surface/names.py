@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tests.surface.entries import REQUIRES, Line
 
-APPS = ("vertex", "keystore", "keys", "reshare", "audit", "peers", "node", "console")
+APPS = ("vertex", "keystore", "keys", "reshare", "audit", "peers", "wallets", "node", "console")
 ACTION = re.compile(r"[a-z_]+\.[a-z_]+")
 
 

@@ -14,7 +14,7 @@ from audit.services.decisions import DECISION_KINDS
 from vertex.auth import IsAdmin, IsUser
 from vertex.authority import ROUTES, Decider, decider_of
 
-APPS = {"audit", "console", "keys", "node", "peers", "reshare", "vertex"}
+APPS = {"audit", "console", "keys", "node", "peers", "reshare", "vertex", "wallets"}
 ANY = "any"
 
 # Changes at the console that need only one operator.

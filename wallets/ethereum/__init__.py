@@ -1,0 +1,1 @@
+"""Ethereum's JSON-RPC: accounts, signatures, and payments that are made once."""
