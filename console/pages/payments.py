@@ -9,11 +9,11 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.text import capfirst
 
-from console.toolkit.chains import CHAINS, ETHEREUM, amount, chain_name
 from console.toolkit.labels import Fact, Text, whole
 from console.toolkit.summaries import Summary
 from keys.message_digest import digest_of
 from keys.policies.payments import payment_of, transaction_in
+from transactions.chains import CHAINS, ETHEREUM, amount, chain_name
 from transactions.ethereum import Transaction, checksum_address
 
 # The calls of ERC-20 that move tokens, by selector: the number of addresses before the amount, and the meaning.

@@ -8,11 +8,11 @@ from django.utils.safestring import SafeString
 from audit.models import Decision, Event
 from audit.names import uuids_in
 from console.pages.payments import address_of, heading, transaction_of
-from console.toolkit.chains import ETHEREUM, amount
 from keys.message_digest import digest_of
 from keys.models import KeyShare, ProtocolSession, Scheme
 from keys.policies.payments import payment_of
 from keys.sessions.signing_requests import items_of
+from transactions.chains import ETHEREUM, amount
 
 _DIGITS = 5
 _APPROVALS = 50  # number of a key's latest approved calls in which the page looks for a signature's transaction

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Self
 
-from console.toolkit.chains import ETHEREUM, amount, chain_name
 from keys.models import Rule
 from keys.policies.counts import ONCE_WITHIN
 from keys.policies.request import ACTIONS
 from keys.policies.windows import WEEKDAYS
+from transactions.chains import ETHEREUM, amount, chain_name
 from transactions.ethereum import checksum_address
 
 Parameters = Mapping[str, Any]

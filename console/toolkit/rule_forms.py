@@ -6,7 +6,6 @@ from typing import Any, ClassVar
 from django import forms
 from django.conf import settings
 
-from console.toolkit.chains import CHAINS, chain_name
 from console.toolkit.kind_sentences import NOUNS, UNITS
 from console.toolkit.typed_fields import (
     Amount,
@@ -28,6 +27,7 @@ from keys.policies.external import ALGORITHMS
 from keys.policies.request import ACTIONS
 from keys.policies.windows import WEEKDAYS
 from keys.serializers.policies import MAX_PEM, MAX_URL
+from transactions.chains import CHAINS, chain_name
 
 _ACTIONS = {action: NOUNS[action][1].capitalize() for action in ACTIONS}
 _LIMITS = ("max_value", "max_value_per_day", "max_fee")

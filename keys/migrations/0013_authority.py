@@ -6,9 +6,10 @@ from django.utils import timezone
 
 # Subject and facts come from the running code, because it must recognise the repeated call.
 from audit.services import statement_hash
-from keys.policies.approvals import arguments_of, statement_of, subject_of
+from keys.policies.approvals import arguments_of, subject_of
 from keys.policies.as_approval import request_digest
 from keys.policies.request import GuardedCall
+from keys.policies.statements import statement_of
 
 DECISION_STATE = {"pending": "proposed", "approved": "taken", "denied": "rejected", "used": "used", "expired": "expired"}
 APPROVAL_STATE = {new: old for old, new in DECISION_STATE.items()} | {"void": "expired"}

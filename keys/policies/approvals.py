@@ -5,7 +5,7 @@ use, requires two.
 """
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
@@ -21,9 +21,8 @@ from keys.models import ApiKey, KeyShare, Rule
 from keys.policies.approval_life import is_in_force
 from keys.policies.as_approval import approval_event
 from keys.policies.request import GuardedCall
-from keys.selectors import public_key_hex
+from keys.policies.statements import shown_arguments, statement_of
 from mpc.hashing import TH
-from transactions.ethereum import NotATransaction, describe, parse_transaction
 from vertex.errors import ApiError
 
 State = Decision.State
@@ -101,36 +100,6 @@ class DeleteActiveShare(_Call):
 CALLS: tuple[DecisionKind, ...] = (PassCall(), ExportKey(), BackUpShare(), ReshareKey(), DeleteActiveShare())
 
 
-def statement_of(key: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the facts that operators see about a call. `arguments` are those of its decision."""
-    call = GuardedCall(key, arguments["action"], arguments["request"])
-    peer, not_after = arguments.get("peer"), arguments.get("not_after")
-    return {
-        **({"peer": peer} if peer else {}),
-        "action": call.action,
-        "user": key.user.name,
-        "key_id": str(key.id),
-        "public_key": public_key_hex(key.scheme, key.public_key),
-        "rule": arguments["rule"],
-        **({} if peer else {"api_key": arguments["api_key"] or "any of this user"}),
-        **({} if not_after is None else {"open_until": f"{datetime.fromtimestamp(not_after, UTC):%F %T} UTC"}),
-        **describe_call(call),
-    }
-
-
-def describe_call(call: GuardedCall) -> dict[str, Any]:
-    """Return a description of a call for the operators who decide about it.
-
-    An Ethereum transaction is described by its fields, any other request is shown as it was sent.
-    """
-    if call.message is None or call.request.get("hash_algo") != "keccak256":
-        return {"request": call.request}
-    try:
-        return {"transaction": describe(parse_transaction(call.message)), "request": call.request}
-    except NotATransaction:
-        return {"request": call.request}
-
-
 class NotApproved(Exception):
     """The error for a call that operators have not approved.
 
@@ -197,7 +166,7 @@ def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of:
         audit.request_decision(
             kind=_kind(call, rule),
             subject=subject_of(call, rule),
-            arguments=arguments_of(call, rule, instead_of),
+            arguments=arguments_of(call, rule, instead_of) | shown_arguments(call),
             asked_by=call.actor,
         )
         # The decision's event has locked the event log, so this count includes all simultaneous calls before this one.

@@ -32,7 +32,7 @@ ADDRESS = "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf"
 # A transaction, the words for it, and other texts of its page.
 PAYMENTS = [
     (dynamic(**PAY), f"send 0.3 ETH to {SHOWN}", ["Chain Ethereum (chain 1)", "Highest fee 0.000042 ETH", "Data none"]),
-    (dynamic(to=TO, value=10**24 + 1), f"send 1000000.000000000000000001 ETH to {SHOWN}", []),
+    (dynamic(to=TO, value=10**24 + 1), f"send 1,000,000.000000000000000001 ETH to {SHOWN}", []),
     (dynamic(**PAY, chain=137), f"send 0.3 POL to {SHOWN} on Polygon (chain 137)", ["Highest fee 0.000042 POL"]),
     (dynamic(**PAY, chain=777), f"send 0.3 × 10¹⁸ wei to {SHOWN} on chain 777", ["300000000000000000 wei"]),
     (legacy(**PAY), f"send 0.3 × 10¹⁸ wei to {SHOWN} on any chain", ["names no chain"]),

@@ -3,6 +3,8 @@
 from collections.abc import Collection
 from typing import NamedTuple
 
+from transactions.amounts import amount_text
+
 
 class Chain(NamedTuple):
     """A chain whose coin is known. The coin has 10^18 wei. A `rollup` may charge for data beside the fee for gas."""
@@ -13,6 +15,7 @@ class Chain(NamedTuple):
 
 
 ETHEREUM = 1
+COIN_DECIMALS = 18
 CHAINS = {
     ETHEREUM: Chain("Ethereum", "ETH"),
     10: Chain("OP Mainnet", "ETH", rollup=True),
@@ -20,6 +23,7 @@ CHAINS = {
     100: Chain("Gnosis", "xDAI"),
     137: Chain("Polygon", "POL"),
     8453: Chain("Base", "ETH", rollup=True),
+    31337: Chain("a local test chain", "test ETH"),
     42161: Chain("Arbitrum One", "ETH"),
     43114: Chain("Avalanche C-Chain", "AVAX"),
     11155111: Chain("the test network Sepolia", "test ETH"),
@@ -30,9 +34,7 @@ _UNKNOWN_COIN = "× 10¹⁸ wei"
 def amount(wei: int, chains: Collection[int | None]) -> str:
     """Return an exact amount as text. It names a coin only if all these chains are known to have that coin."""
     coins = {CHAINS[chain].coin if chain in CHAINS else _UNKNOWN_COIN for chain in chains}
-    units, rest = divmod(wei, 10**18)
-    number = f"{units}.{rest:018d}".rstrip("0").rstrip(".")
-    return f"{number} {coins.pop() if len(coins) == 1 else _UNKNOWN_COIN}"
+    return amount_text(wei, COIN_DECIMALS, coins.pop() if len(coins) == 1 else _UNKNOWN_COIN)
 
 
 def chain_name(chain: int | None) -> str:
