@@ -15,7 +15,7 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0
 
 .PHONY: install demo test check check-long image image-test drill model cluster bench coverage mutants faults soak fuzz load \
-	upgrade-test package-test surface wheel lint schema format lock lock-servers clean
+	upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum clean
 
 install: $(INSTALLED)
 
@@ -142,6 +142,10 @@ lock:
 lock-servers: $(INSTALLED)
 	$(PY) -m cluster.conda lock servers
 	$(PY) -m cluster.conda lock vault
+
+# Updates the locks of the programs that tests/ethereum/ runs. It needs uv.
+lock-ethereum: $(INSTALLED)
+	$(PY) -m tests.ethereum.programs lock
 
 clean:
 	rm -rf $(VENV) dist .cluster staticfiles .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis .coverage

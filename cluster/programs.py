@@ -9,6 +9,7 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Callable
 from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
@@ -37,27 +38,13 @@ class Programs:
         return LOCKS / f"{self.name}-{platform()}.json"
 
     def folder(self) -> Path:
-        """Return the folder of the programs, after installing them if necessary. Raise StartError if that fails.
-
-        Several processes may call this at once. An installation that was interrupted is repeated.
-        """
+        """Return the folder of the programs, after installing them if necessary. Raise StartError if that fails."""
         if not self.lock.exists():
             raise self._missing(f"no builds are locked for {platform()}")
-        # The programs contain their own path, so they are installed in their final place, and a file marks the end.
-        prefix = cache_folder() / f"{self.name}-{hashlib.sha256(self.lock.read_bytes()).hexdigest()[:16]}"
-        complete = prefix / "complete"
         try:
-            if not complete.exists():
-                _make_folders(prefix.parent)
-                with prefix.with_suffix(".lock").open("w") as lock:
-                    fcntl.flock(lock, fcntl.LOCK_EX)
-                    if not complete.exists():
-                        self._install(prefix, lock.fileno())
-                        os.sync()
-                        complete.touch()
+            return install_once(self.name, self.lock.read_bytes(), self._install) / "bin"
         except OSError as error:
             raise self._missing(f"the cache can't be written ({error}); XDG_CACHE_HOME names another one") from error
-        return prefix / "bin"
 
     def _install(self, prefix: Path, lock: int) -> None:
         """Install in a child process, because the library starts threads, and this process forks later.
@@ -66,8 +53,6 @@ class Programs:
         """
         if find_spec("rattler") is None:
             raise self._missing("py-rattler, which downloads them, is not installed; it is part of the extra `demo`")
-        if prefix.exists():
-            shutil.rmtree(prefix)
         print(f"Installing {self.title} from {self.channel} into {prefix}, once", file=sys.stderr, flush=True)
         try:
             done = subprocess.run(
@@ -103,6 +88,28 @@ VAULT = Programs(
     instead="Only the tests and the benchmark of the keystore in Vault need them.",
 )
 LOCKED = {programs.name: programs for programs in (SERVERS, VAULT)}
+
+
+def install_once(name: str, contents: bytes, install: Callable[[Path, int], None]) -> Path:
+    """Return the folder in the cache that `contents`, such as a lock file, describe. Let `install` make it if needed.
+
+    Several processes may call this at once. An installation that was interrupted is repeated.
+    `install` gets the folder, which doesn't exist yet, and the descriptor of a lock that its children must inherit.
+    """
+    # Programs contain their own path, so they are installed in their final place, and a file marks the end.
+    prefix = cache_folder() / f"{name}-{hashlib.sha256(contents).hexdigest()[:16]}"
+    complete = prefix / "complete"
+    if not complete.exists():
+        _make_folders(prefix.parent)
+        with prefix.with_suffix(".lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not complete.exists():
+                if prefix.exists():
+                    shutil.rmtree(prefix)
+                install(prefix, lock.fileno())
+                os.sync()
+                complete.touch()
+    return prefix
 
 
 def platform() -> str:

@@ -18,6 +18,7 @@ from cluster.process import StartError
 from cluster.programs import SERVERS, VAULT
 from cluster.rundir import RunDir
 from tests import packages, vectors
+from tests.ethereum import programs as ethereum_programs
 
 CHECKOUT = Path(__file__).resolve().parent.parent
 BOTH_CORES = ("-n", "2", "--dist=worksteal")
@@ -74,6 +75,7 @@ STAGES = (
     Stage("check", "model", "reshare/model", ("-n", "2", "--timeout=600"), only_computes=True),
     Stage("check", "companies", "end_to_end/test_companies.py", ("--timeout=600",)),
     Stage("check", "cluster", "cluster", ("--timeout=600",)),
+    Stage("check", "ethereum", "ethereum", ("--timeout=600",)),
     Stage("check", "faults", "faults", ("--timeout=900",)),
     Stage("check", "image", "image", ("--timeout=900",)),
     Stage("long", "bench", "bench", ("--timeout=600",)),
@@ -99,6 +101,11 @@ def main(names: list[str]) -> int:
     if stages & {"unit", "life cycle", "cluster"}:
         try:
             VAULT.folder()
+        except StartError as error:
+            print(f"{error} These tests are skipped.", file=sys.stderr)
+    if "ethereum" in stages:
+        try:
+            ethereum_programs.install()
         except StartError as error:
             print(f"{error} These tests are skipped.", file=sys.stderr)
     front = [stage for stage in chosen if not stage.only_computes] or chosen

@@ -1,0 +1,78 @@
+"""Ethereum accounts whose keys real vertices hold, with the calls of their user and of the vertices' operators."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from coincurve import PublicKey
+
+from cluster.cluster import Cluster
+from cluster.peers import Share, allow, call, make_key, wait_for_names
+from tests.ethereum.chain import CHAIN_ID, ETHER, Rpc, keccak256
+from transactions.ethereum import checksum_address
+
+
+def ether(**limits: int) -> dict[str, Any]:
+    """Return the chain's own coin as an asset of the rule `transfers`, with limits such as `max_amount`."""
+    return {"chain": CHAIN_ID} | {name: str(wei) for name, wei in ({"max_fee": ETHER // 20} | limits).items()}
+
+
+def dollars(token: str, **limits: int) -> dict[str, Any]:
+    """Return the test token at this address as an asset of the rule `transfers`."""
+    return {"chain": CHAIN_ID, "contract": token, "decimals": 6} | {name: str(each) for name, each in limits.items()}
+
+
+@dataclass
+class Account:
+    """The account of a key. `shares` are by the names of their vertices. Programs use it through the vertex a."""
+
+    cluster: Cluster
+    shares: dict[str, Share]
+
+    @classmethod
+    def generate(cls, cluster: Cluster) -> "Account":
+        """Generate a 2-of-3 key at a, b and c, for new users. It has no policy yet, so no peer may ask."""
+        shares = make_key(cluster.vertices[:3])
+        for share in shares:
+            wait_for_names(share)
+        return cls(cluster, {share.vertex.name: share for share in shares})
+
+    @cached_property
+    def address(self) -> str:
+        point = PublicKey(bytes.fromhex(self.shares["a"].public_key)).format(compressed=False)
+        return checksum_address(keccak256(point[1:])[-20:])
+
+    @property
+    def url(self) -> str:
+        """The URL that programs get. It contains the API key."""
+        return self.url_at("a")
+
+    @cached_property
+    def rpc(self) -> Rpc:
+        return Rpc(self.url)
+
+    def url_at(self, name: str) -> str:
+        share = self.shares[name]
+        return f"http://any:{share.api_key}@127.0.0.1:{share.vertex.port}/wallets/ethereum/{CHAIN_ID}"
+
+    def set_rule(self, at: str = "", **transfers: Any) -> None:
+        """Replace the key's policy by one rule `transfers` with these parameters. All peers may ask.
+
+        `at` has a letter for each vertex. The default is all that hold a share.
+        """
+        callers = [vertex.name for vertex in self.cluster.vertices]
+        for name in at or self.shares:
+            allow(self.shares[name], callers, {"transfers": transfers})
+
+    def ask(self, route: str, body: Any = None) -> Any:
+        """Call a route at a with the user's API key. Raise Refused unless the status is 200."""
+        return call(self.shares["a"].vertex, route, body, token=self.shares["a"].api_key)
+
+    def decide(self, refusal: Mapping[str, Any], verb: str = "approve") -> str:
+        """Let operators `approve` or `reject` each decision that a refusal's `data` names. Return their vertices."""
+        asked = {"a": refusal} | {peer["name"]: peer for peer in refusal.get("peers", ())}
+        decisions = {name: each["decision_id"] for name, each in asked.items() if each.get("decision_id")}
+        for name, decision_id in decisions.items():
+            call(self.cluster.vertex(name), f"POST /decisions/{decision_id}/{verb}", {})
+        return "".join(decisions)
