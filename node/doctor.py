@@ -23,6 +23,7 @@ from keystore import keystore
 from keystore.vault import VaultKeystore
 from node import queries, server_checks
 from node.certificate_check import refused_certificates
+from node.chain_check import wrong_nodes
 from node.clock_check import read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
 from peers.alarms import UNFINISHED, alarming_peers
@@ -182,6 +183,10 @@ def _certificates() -> Iterator[Fault]:
         yield Fault(what, mend)
 
 
+def _chains() -> Iterator[Fault]:
+    yield from starmap(Fault, wrong_nodes())
+
+
 def _people() -> Iterator[Fault]:
     approvers = Operator.objects.filter(is_active=True, groups__name="approver").count()
     if settings.VERTEX_TWO_PERSON and approvers < 2:
@@ -220,6 +225,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "processes": _processes,
     "address": _address,
     "certificates": _certificates,
+    "chains": _chains,
     "people": _people,
     "peers": _peers,
 }

@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Iterator, Mapping
 
+from vertex.chain_settings import is_exposed
 from vertex.variables import SETTINGS
 from vertex_input.environment import LITERAL, Environment, one_line
 from vertex_input.kinds import Secret, path
@@ -59,6 +60,11 @@ def _contradictions(env: Environment) -> Iterator[tuple[tuple[str, ...], str]]:
         yield (client, url), f"{url} is set, but {client} is not"
     if value(passwords) is False and not value(url):
         yield (passwords, url), f"{passwords} is off, but {url} is not set, so operators could not sign in"
+
+    nodes, insecure = names = ("VERTEX_ETHEREUM_NODES", "VERTEX_INSECURE_HTTP")
+    for chain, address in value(nodes, {}).items():
+        if is_exposed(address) and not value(insecure):
+            yield names, f"{nodes} would reach the node of chain {chain} on another host without TLS: write https://"
 
     for number, name in enumerate(value(LITERAL, ()), 1):
         text = SETTINGS[name].kind if name in SETTINGS else None

@@ -77,7 +77,11 @@ VERTEX_PROXIES: int = env("VERTEX_PROXIES")
 VERTEX_WEBHOOK_HOSTS: list[str] = env("VERTEX_WEBHOOK_HOSTS")
 # Hosts (host[:port]) of servers that a policy's rule may ask for approval. Empty: none.
 VERTEX_RULE_HOSTS: list[str] = env("VERTEX_RULE_HOSTS")
-# PEM file with further certificate authorities for webhook endpoints, rule servers and the OpenID provider.
+# The URL of each chain's node, by the chain's id. The URLs are secrets.
+VERTEX_ETHEREUM_NODES: dict[int, str] = env("VERTEX_ETHEREUM_NODES")
+# The most that one transaction may cost if the node proposes its gas or its price, in wei.
+VERTEX_ETHEREUM_MAX_FEE: int = env("VERTEX_ETHEREUM_MAX_FEE")
+# PEM file with further certificate authorities for webhook endpoints, rule servers, nodes and the OpenID provider.
 VERTEX_PRIVATE_CA: str = env("VERTEX_PRIVATE_CA")
 VERTEX_SWEEP: float = env("VERTEX_SWEEP")
 VERTEX_LEASE: float = env("VERTEX_LEASE")

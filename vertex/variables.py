@@ -1,6 +1,6 @@
 """The environment variables of a vertex, each with its kind and its default. docs/operators.md describes them."""
 
-from vertex import back_ends
+from vertex import back_ends, chain_settings
 from vertex.rates import Rate, rate
 from vertex_input import addresses, values
 from vertex_input.environment import LITERAL, Setting, one_line, optional
@@ -119,6 +119,9 @@ SETTINGS = {
     "VERTEX_CLEAN_BY": Setting(Seconds(), DAY),
     "VERTEX_BACKUP": optional(_BACKUPS, "off"),
     "VERTEX_BACKUP_PUBLIC_KEY": optional(hex_key),
+    # Wallets
+    "VERTEX_ETHEREUM_NODES": optional(chain_settings.nodes_by_chain, {}, secret=True),
+    "VERTEX_ETHEREUM_MAX_FEE": optional(chain_settings.fee, chain_settings.COIN // 20),
     # Operators
     "VERTEX_PASSWORDS": Setting(switch, True),
     "VERTEX_PASSKEYS": Setting(switch, False),

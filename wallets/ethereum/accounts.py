@@ -1,0 +1,169 @@
+"""The addresses with which a user signs: those of its ECDSA keys, and those at the paths that it has registered.
+
+The table `Account` finds the public key of an address. The row of a key's own address is added when it is first needed,
+so that creating, importing and receiving a key need not know about wallets.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from django.db.models import Exists, OuterRef, QuerySet
+
+from keys.key_ids import PublicKey
+from keys.models import ApiUser, KeyShare
+from keys.selectors import key_of
+from keys.shares.addresses import ethereum_address
+from keys.shares.permissions import require
+from transactions.ethereum import address_of
+from vertex.errors import ApiError
+from wallets.models import Account
+
+State = KeyShare.State
+MAX_LISTED = 1_000  # keys in `addresses_of`, and as many registered paths; the others sign too
+MAX_ADDED = 20_000  # rows that one call adds, which takes about a second
+BATCH = 1_000
+_SIGNING = (State.ACTIVE, State.RETIRING)
+
+
+@dataclass(frozen=True, slots=True)
+class Signer:
+    """The share and the derivation path that sign for an address, which has its checksum."""
+
+    key: KeyShare
+    path: list[int]
+    address: str
+
+
+def addresses_of(user: ApiUser) -> list[str]:
+    """Return the addresses of the user's keys that can sign, then its registered ones, each oldest first.
+
+    A key is as old as its first share, so a reshare doesn't change the order.
+    """
+    same_key = _shares_of(user).filter(public_key=OuterRef("public_key"))
+    signing = same_key.filter(state__in=_SIGNING)
+    first_shares = _shares_of(user).filter(
+        Exists(signing), ~Exists(same_key.filter(created_at__lt=OuterRef("created_at")))
+    )
+    keys = first_shares.annotate(known=Exists(_own_account(user))).order_by("created_at", "id")
+    rows = [(bytes(key or b""), known) for key, known in keys.values_list("public_key", "known")[:MAX_LISTED]]
+    own = {key: address_of(key) for key, _ in rows}
+    _add(user, {own[key]: key for key, known in rows if not known})
+    registered = Account.objects.filter(user=user).exclude(path=[]).annotate(code=signing.values("chain_code")[:1])
+    derived = [
+        account.address
+        for account in registered.filter(Exists(signing)).order_by("created_at", "id")[:MAX_LISTED]
+        if derives(account, account.code)
+    ]
+    return list(dict.fromkeys([*own.values(), *derived]))
+
+
+def signer_of(user: ApiUser, address: str) -> Signer:
+    """Return what signs for a checksummed address, usually in two queries.
+
+    Raise ApiError `key_id_not_exists` if it is none of the user's accounts, and `bad_request_params` if several of the
+    user's keys have its public key. The share may be in a state in which it can't sign.
+    """
+    signer = _recorded_signer(user, address)
+    if signer is not None and signer.key.state in _SIGNING:
+        return signer
+    is_complete = _add_own_accounts(user, wanted=address)
+    if (signer := _recorded_signer(user, address)) is not None:
+        return signer
+    if not is_complete:
+        raise ApiError("key_id_not_exists", f"{address} is not among the keys that were searched yet: repeat the call")
+    raise ApiError(
+        "key_id_not_exists",
+        f"{address} is no account of this API user: use an address from eth_accounts, "
+        "or register its derivation path with POST /keys/{key_id}/accounts",
+    )
+
+
+def path_of(user: ApiUser, public_key: bytes, address: str) -> list[int] | None:
+    """Return the path of a checksummed address below a key, or None if it is not registered. [] is the key itself."""
+    if address == address_of(public_key):
+        return []
+    found = Account.objects.filter(user=user, address=address, public_key=public_key)
+    path: list[int] | None = found.values_list("path", flat=True).first()
+    return path
+
+
+def register(key: KeyShare, path: Sequence[int]) -> Account:
+    """Make the address at a path below an ECDSA key an account of the key's user. Idempotent. Raise ApiError."""
+    require(key, "derive")
+    public_key = bytes(key.public_key or b"")
+    try:
+        address = ethereum_address(public_key, bytes(key.chain_code or b""), path)
+    except ValueError as error:
+        raise ApiError("bad_request_params", f"derivation_path: {error}") from error
+    account = _claim(key.user, address, public_key, list(path))
+    if bytes(account.public_key) != public_key:
+        other = bytes(account.public_key).hex()
+        raise ApiError("bad_request_params", f"derivation_path: {address} is already an account of the key {other}")
+    return account
+
+
+def derives(account: Account, chain_code: bytes | memoryview | None) -> bool:
+    """Return whether an account's path leads to its address. A key can be imported again with another chain code."""
+    try:
+        return ethereum_address(bytes(account.public_key), bytes(chain_code or b""), account.path) == account.address
+    except ValueError:
+        return False
+
+
+def _shares_of(user: ApiUser) -> QuerySet[KeyShare]:
+    return KeyShare.objects.filter(user=user, scheme="ecdsa", public_key__isnull=False)
+
+
+def _own_account(user: ApiUser) -> QuerySet[Account]:
+    return Account.objects.filter(user=user, public_key=OuterRef("public_key"), path=[])
+
+
+def _recorded_signer(user: ApiUser, address: str) -> Signer | None:
+    try:
+        return _signer(user, Account.objects.get(user=user, address=address))
+    except Account.DoesNotExist:
+        return None
+
+
+def _signer(user: ApiUser, account: Account) -> Signer | None:
+    try:
+        key = key_of(user=user, key_id=PublicKey(bytes(account.public_key)), scheme="ecdsa")
+    except ApiError as error:
+        if error.err_type != "key_id_not_exists":
+            raise
+        return None
+    return Signer(key, account.path, account.address) if derives(account, key.chain_code) else None
+
+
+def _add_own_accounts(user: ApiUser, *, wanted: str) -> bool:
+    """Add the missing rows of keys, newest first, until one has the wanted address. Return whether none is left."""
+    missing = _shares_of(user).exclude(state__in=(State.ERASED, State.DISCARDED)).filter(~Exists(_own_account(user)))
+    keys = list(missing.order_by("-created_at").values_list("public_key", flat=True)[:MAX_ADDED])
+    for start in range(0, len(keys), BATCH):
+        batch = {address_of(key): key for key in (bytes(each or b"") for each in keys[start : start + BATCH])}
+        _add(user, batch)
+        if wanted in batch:
+            _claim(user, wanted, batch[wanted], [])
+            return False
+    return len(keys) < MAX_ADDED
+
+
+def _add(user: ApiUser, keys: Mapping[str, bytes]) -> None:
+    # Sorted, because two concurrent inserts in different orders could deadlock.
+    rows = [Account(user=user, address=address, public_key=keys[address]) for address in sorted(keys)]
+    Account.objects.bulk_create(rows, ignore_conflicts=True)
+
+
+def _claim(user: ApiUser, address: str, public_key: bytes, path: list[int]) -> Account:
+    """Return the row of an address, which this adds if there is none.
+
+    An imported key can be the child of another key. Their common address stays with the first while that can sign.
+    """
+    wanted = {"public_key": public_key, "path": path}
+    account, _ = Account.objects.get_or_create(user=user, address=address, defaults=wanted)
+    if bytes(account.public_key) != public_key:
+        holder = _signer(user, account)
+        if holder is None or holder.key.state in (State.ERASED, State.DISCARDED):
+            Account.objects.filter(id=account.id, public_key=account.public_key).update(**wanted)
+            account.refresh_from_db()
+    return account
