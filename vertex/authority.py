@@ -24,6 +24,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         (
             "GET /{scheme}/create",
             "POST /keys/{key_id}/name",
+            "POST /keys/{key_id}/accounts",
             "POST /party-list",
             "POST /{scheme}/keygen",
             "POST /{scheme}/sign",

@@ -1,20 +1,17 @@
 """Kinds of the settings for chains. No error repeats a part of a node's URL, because that can contain a key."""
 
 import re
-from fractions import Fraction
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 import httpx
 
-from vertex_input import addresses, values
+from vertex_input import addresses, amounts, values
 from vertex_input.errors import InputError
 
 COIN = 10**18  # wei
 _MOST_COINS = 1_000_000
-_WEI = {"": COIN, "eth": COIN, "ether": COIN, "gwei": 10**9, "wei": 1}
 _ENTRY = re.compile(r"([1-9][0-9]{0,18}|0[xX][0-9a-fA-F]{1,16})=(.+)")
-_FEE = re.compile(r"\+?([0-9](?:_?[0-9]){0,29}(?:\.[0-9]{1,30})?|\.[0-9]{1,30}) *([A-Za-z]*)")
 
 
 def nodes_by_chain(text: str) -> dict[int, str]:
@@ -60,14 +57,9 @@ def is_exposed(url: str) -> bool:
 
 def fee(text: str) -> int:
     """Return the wei in an amount of a chain's coin, such as `0.05`, `0.05 ETH` or `500000 gwei`."""
-    found = _FEE.fullmatch(values.unquoted(text))
-    if not found or found[2].lower() not in _WEI:
-        raise InputError("must be an amount of the chain's coin with a decimal point and no comma, such as 0.05")
-    if re.fullmatch(r"[1-9][0-9]{0,2}\.[0-9]{3}", found[1]):
-        raise InputError("has a point that could separate thousands or decimals: remove it, or add a fourth decimal")
-    wei = Fraction(found[1].replace("_", "")) * _WEI[found[2].lower()]
-    if wei.denominator != 1 or not wei:
-        raise InputError("must be a whole number of wei, and more than 0")
+    wei = amounts.amount(values.unquoted(text), 18, {"ETH": 18, "ether": 18, **amounts.WEI_UNITS})
+    if not wei:
+        raise InputError("must be more than 0")
     if wei > _MOST_COINS * COIN:
         raise InputError(f"is more than {_MOST_COINS:,} coins: write it in the chain's coin, or add the unit wei")
-    return int(wei)
+    return wei

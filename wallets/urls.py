@@ -1,5 +1,9 @@
 """The API's routes for the app `wallets`. A request's path may also end with a slash."""
 
-from django.urls import URLPattern
+from django.urls import URLPattern, path
 
-urlpatterns: list[URLPattern] = []
+from wallets.views import accounts
+
+urlpatterns: list[URLPattern] = [
+    path("keys/<str:key_id>/accounts", accounts.Accounts.as_view()),
+]

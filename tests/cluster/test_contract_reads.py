@@ -38,6 +38,16 @@ def test_every_party_derives_the_same_public_keys(key_of: Callable[[str], list[P
     assert {derived(parties[0], path) for path in ("m/44/60/0/0/7", ["44", "60", "0", "0", "7"])} == children
 
 
+def test_user_registers_and_lists_accounts(key_of: Callable[[str], list[Party]]) -> None:
+    party = key_of("ecdsa")[0]
+    route = f"/keys/{party.key_id}/accounts"
+    account = party.user.ok(f"POST {route}", {"derivation_path": "m/0/7"})
+    own, registered = party.user.ok(f"GET {route}")["results"]
+    assert (own["derivation_path"], registered["derivation_path"], registered) == ([], [0, 7], account)
+    assert party.user.refused(f"POST {route}", {"derivation_path": "m/0'"}) == "bad_request_params"
+    assert party.user.refused("GET /keys/x/accounts") == "key_id_not_exists"
+
+
 def test_user_names_and_renames_a_key(key: list[Party]) -> None:
     user = key[0].user
     made = user.ok("GET /ecdsa/create?name=Cold%20wallet")

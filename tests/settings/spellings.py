@@ -26,6 +26,7 @@ _NO_URLS = each(
     ("a.example", "ftp://a.example", "https://", "https:/a.example", "https://a.example:99999", "https://a b"), NO
 ) | each(("https://[::1", "https://a.example?x", "https://a.example#x", "https://a.example'"), NO)
 _NO_HOSTS = each(("https://a.example", "a.example/x", "*.example", "a.example;b.example", "a:0", "[a]"), NO)
+_NODES = {1: "https://a/k", 10: "https://b"}
 _DATABASE = {
     "NAME": "v",
     "USER": "u",
@@ -74,6 +75,17 @@ SPELLINGS = {
     | {"*": ["*"], "::1,[::1]:80": ["[::1]", "[::1]"]},
     "keys_by_host": each(("a:1=k==,b=l", "a:1 = k==, b=l,", "a:1=k==\nb=l"), {"a:1": "k==", "b": "l"})
     | each(("a", "a=", "=k", "https://a=k", "a=k,a=l", "a=k b=l", "a=k;b=l"), NO),
+    "nodes_by_chain": each(
+        ("1=https://a/k,10=https://b", "1 = https://a/k, 10=https://b,", "0x1=HTTPS://a/k 0xA=https://b"), _NODES
+    )
+    | each(("1=https://a/k\n10=https://b", "1='https://a/k', 10='https://b', 1=https://a/k"), _NODES)
+    | {f"1={url}": {1: url} for url in ("https://u:p%2F@a:8443/v3?key=k==&b=2", "http://[::1]:8545")}
+    | {f"1={url}": NO for url in ("", "a/s3cr3t", "wss://a/s3cr3t", "https://u:1/s3cr3t@a", "https://a/s3cr3t#b")}
+    | {f"1=https://a/{rest}": NO for rest in ("<s3cr3t>", "s3cr3t,https://b", "k;2=https://b", "k,1=https://b", "k l")}
+    | {f"{chain}https://a/s3cr3t": NO for chain in ("", "=", "0=", "0x0=", "010=", "base=", "1:", f"{2**63}=")},
+    "fee": each(("0.05", ".05", "0.050", "0.05 ETH", "0.05ether", "50000000 gwei", f"{5 * 10**16} wei"), 5 * 10**16)
+    | {"12": 12 * 10**18, "1.2340": 1234 * 10**15}
+    | each(("0", "-1", "0,05", "1.000", "1,000", "5e16", "0x10", "5%", "5 USD", "0.5 wei", "off", str(5 * 10**16)), NO),
     "group_pairs": each(("Key Team=approver,b=none", "Key Team = Approver, b=none"), ["Key Team=approver", "b=none"])
     | each(("a", "a:approver", "a=approvers", "=approver", "a=viewer,a=approver", "a=emergency"), NO),
     "items": each(("VERTEX_NAME,VERTEX_KEYSTORE", "VERTEX_NAME VERTEX_KEYSTORE"), ["VERTEX_NAME", "VERTEX_KEYSTORE"]),

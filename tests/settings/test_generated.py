@@ -1,5 +1,6 @@
 """Seeded property tests: no value of a setting crashes the reader, or is accepted with another meaning than it has."""
 
+import re
 from contextlib import suppress
 from fractions import Fraction
 from itertools import takewhile
@@ -84,6 +85,13 @@ def is_meant(name, text, value):
             return all(item.strip("[]").lower() in text.lower() for item in value)
         case "keys_by_host":
             return all(host in text and key in text for host, key in value.items())
+        case "nodes_by_chain":
+            return len(value) <= text.count("://") and all(url.partition(":")[2] in text for url in value.values())
+        case "fee":
+            number, unit = re.fullmatch(r"([0-9.]+)\s*(\w*)", text.lower()).groups()
+            return (
+                Fraction(number) * {"wei": 1, "gwei": 10**9, "": 10**18, "eth": 10**18, "ether": 10**18}[unit] == value
+            )
         case "group_pairs":
             return all(part.lower() in text.lower() for pair in value for part in pair.split("="))
         case "database":

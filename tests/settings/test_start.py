@@ -37,6 +37,17 @@ def test_files_from_windows_give_the_same_settings(tmp_path):
     assert loaded["DATABASES"]["default"]["HOST"] == "/nonexistent"
 
 
+def test_node_without_tls_is_accepted_only_on_this_machine_or_with_insecure_http():
+    local = {1: "http://127.0.0.1:8545", 2: "http://localhost", 3: "http://[::1]", 4: "https://a.example"}
+    loaded = load(VERTEX_ETHEREUM_NODES=",".join(f"{chain}={url}" for chain, url in local.items()))
+    assert (loaded["VERTEX_ETHEREUM_NODES"], loaded["VERTEX_ETHEREUM_MAX_FEE"]) == (local, 5 * 10**16)
+    remote = f"1=http://localhost.example/{SECRET}"
+    assert load(VERTEX_ETHEREUM_NODES=remote, VERTEX_INSECURE_HTTP="1")["VERTEX_ETHEREUM_NODES"] == {1: remote[2:]}
+    refused = refusal(VERTEX_ETHEREUM_NODES=remote)
+    assert "chain 1 on another host without TLS" in refused
+    assert SECRET not in refused
+
+
 REFUSED = {
     "an unknown word": ({"VERTEX_PASSKEYS": "required"}, "VERTEX_PASSKEYS must be 1"),
     "an empty guard": ({"VERTEX_TWO_PERSON": ""}, "VERTEX_TWO_PERSON is empty"),

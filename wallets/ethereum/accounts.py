@@ -19,6 +19,7 @@ from vertex.errors import ApiError
 from wallets.models import Account
 
 State = KeyShare.State
+Stored = bytes | memoryview | None
 MAX_LISTED = 1_000  # keys in `addresses_of`, and as many registered paths; the others sign too
 MAX_ADDED = 20_000  # rows that one call adds, which takes about a second
 BATCH = 1_000
@@ -40,7 +41,7 @@ def addresses_of(user: ApiUser) -> list[str]:
     A key is as old as its first share, so a reshare doesn't change the order.
     """
     same_key = _shares_of(user).filter(public_key=OuterRef("public_key"))
-    signing = same_key.filter(state__in=_SIGNING)
+    signing = same_key.filter(state__in=_SIGNING, exported_at=None)
     first_shares = _shares_of(user).filter(
         Exists(signing), ~Exists(same_key.filter(created_at__lt=OuterRef("created_at")))
     )
@@ -52,7 +53,7 @@ def addresses_of(user: ApiUser) -> list[str]:
     derived = [
         account.address
         for account in registered.filter(Exists(signing)).order_by("created_at", "id")[:MAX_LISTED]
-        if derives(account, account.code)
+        if address_at(account.public_key, account.code, account.path) == account.address
     ]
     return list(dict.fromkeys([*own.values(), *derived]))
 
@@ -95,6 +96,7 @@ def register(key: KeyShare, path: Sequence[int]) -> Account:
         address = ethereum_address(public_key, bytes(key.chain_code or b""), path)
     except ValueError as error:
         raise ApiError("bad_request_params", f"derivation_path: {error}") from error
+    _add(key.user, {address_of(public_key): public_key})
     account = _claim(key.user, address, public_key, list(path))
     if bytes(account.public_key) != public_key:
         other = bytes(account.public_key).hex()
@@ -102,12 +104,22 @@ def register(key: KeyShare, path: Sequence[int]) -> Account:
     return account
 
 
-def derives(account: Account, chain_code: bytes | memoryview | None) -> bool:
-    """Return whether an account's path leads to its address. A key can be imported again with another chain code."""
+def accounts_of(key: KeyShare) -> QuerySet[Account]:
+    """Return the accounts of an ECDSA key that has a public key. The row of its own address is the oldest."""
+    public_key = bytes(key.public_key or b"")
+    _claim(key.user, address_of(public_key), public_key, [])
+    return Account.objects.filter(user=key.user, public_key=public_key)
+
+
+def address_at(public_key: Stored, chain_code: Stored, path: Sequence[int]) -> str | None:
+    """Return the address at a path, or None if there is none.
+
+    Compare it with a stored address before use, because a key can be imported again with another chain code.
+    """
     try:
-        return ethereum_address(bytes(account.public_key), bytes(chain_code or b""), account.path) == account.address
+        return ethereum_address(bytes(public_key or b""), bytes(chain_code or b""), path)
     except ValueError:
-        return False
+        return None
 
 
 def _shares_of(user: ApiUser) -> QuerySet[KeyShare]:
@@ -132,7 +144,8 @@ def _signer(user: ApiUser, account: Account) -> Signer | None:
         if error.err_type != "key_id_not_exists":
             raise
         return None
-    return Signer(key, account.path, account.address) if derives(account, key.chain_code) else None
+    is_derived = address_at(key.public_key, key.chain_code, account.path) == account.address
+    return Signer(key, account.path, account.address) if is_derived else None
 
 
 def _add_own_accounts(user: ApiUser, *, wanted: str) -> bool:

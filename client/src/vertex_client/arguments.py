@@ -72,6 +72,13 @@ def listed(name: str, given: Iterable[T]) -> list[T]:
     return list(given)
 
 
+def steps(derivation_path: Iterable[int] | str) -> str | list[int]:
+    """Return a path for a request. Text stays text, because the vertex reads it and explains what is wrong with it."""
+    if isinstance(derivation_path, str):
+        return derivation_path.strip()
+    return listed("derivation_path", derivation_path)
+
+
 def names(given: Iterable[str], known: Collection[str]) -> list[str]:
     """Return the names of vertices in a list, or in a text such as `a,b` or `a b`.
 

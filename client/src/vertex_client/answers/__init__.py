@@ -21,6 +21,7 @@ from vertex_client.answers.admin import (
 )
 from vertex_client.answers.common import SCHEMES, Page, PeerOutcome, Problem, Scheme
 from vertex_client.answers.keys import (
+    Account,
     Agreed,
     Backup,
     Begun,
@@ -73,6 +74,7 @@ from vertex_client.answers.webhooks import Delivery, DeliveryId, NewWebhook, Web
 
 __all__ = [
     "SCHEMES",
+    "Account",
     "Agreed",
     "ApiKey",
     "Backup",

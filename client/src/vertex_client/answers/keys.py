@@ -30,6 +30,14 @@ class KeyId:
 
 
 @dataclass(frozen=True)
+class Account:
+    """An Ethereum address with its checksum, and its derivation path. The path of a key's own address is empty."""
+
+    address: str
+    derivation_path: tuple[int, ...]
+
+
+@dataclass(frozen=True)
 class GeneratedKey:
     """A key that was generated through one vertex. `key_id` is the id of its share there."""
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from vertex_client import arguments
-from vertex_client.answers import ExportId, KeyShare, NewKey, Operation, Page, Receipts, Received, Room, Scheme
+from vertex_client.answers import Account, ExportId, KeyShare, NewKey, Operation, Page, Receipts, Received, Room, Scheme
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read, read_nothing
 
@@ -67,6 +67,18 @@ class KeyRoutes:
     def key(self, key_id: str) -> Call[KeyShare]:
         """Return a share's state, public key, quorum, predecessor and successors."""
         return Call("GET", path("keys", key_id), read(KeyShare), idempotent=True)
+
+    @Route
+    def register_account(self, key_id: str, derivation_path: Sequence[int] | str) -> Call[Account]:
+        """Let wallets sign with the Ethereum address at a derivation path of an ECDSA key."""
+        body = {"derivation_path": arguments.steps(derivation_path)}
+        return Call("POST", path("keys", key_id, "accounts"), read(Account), body, idempotent=True)
+
+    @Route
+    def accounts(self, key_id: str, *, limit: int | None = None, after: str | None = None) -> Call[Page[Account]]:
+        """List the Ethereum accounts of an ECDSA key: its own address, then the registered paths."""
+        query = without_none(limit=limit, after=after)
+        return Call("GET", path("keys", key_id, "accounts"), read(Page[Account]), query=query, idempotent=True)
 
     @Route
     def lift_bans(self, key_id: str, *, reason: str | None = None, statement_hash: str | None = None) -> Call[KeyShare]:

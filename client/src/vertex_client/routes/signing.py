@@ -56,7 +56,7 @@ class ToSign:
             room_uuid=self._room(),
             room_size=self.room_size,
             hash_algo=self.hash_algo,
-            derivation_path=None if self.derivation_path is None else _steps(self.derivation_path),
+            derivation_path=None if self.derivation_path is None else arguments.steps(self.derivation_path),
             tweak=None if self.tweak is None else arguments.to_hex("tweak", self.tweak),
             extra_data=None if self.extra_data is None else arguments.to_hex("extra_data", self.extra_data),
             relay_address=self.relay_address,
@@ -81,13 +81,6 @@ def _signers(names: Sequence[str] | None) -> list[str] | None:
     if not (listed := arguments.listed("signers", names)):
         raise InputError("signers names no peer: name those that sign, or pass None for any")
     return listed
-
-
-def _steps(derivation_path: Path) -> str | list[int]:
-    """Return a path for a request. Text stays text, because the vertex reads it and explains what is wrong with it."""
-    if isinstance(derivation_path, str):
-        return derivation_path.strip()
-    return arguments.listed("derivation_path", derivation_path)
 
 
 def signature_of(scheme: Scheme) -> type[EcdsaSignature] | type[SchnorrSignature]:
@@ -168,13 +161,13 @@ class SigningRoutes:
     @Route
     def derive_ecdsa(self, key_id: str, derivation_path: Path) -> Call[EcdsaPublicKey]:
         """Derive the public key at a non-hardened BIP32 path."""
-        body = {"key_id": key_id, "derivation_path": _steps(derivation_path)}
+        body = {"key_id": key_id, "derivation_path": arguments.steps(derivation_path)}
         return Call("POST", "/ecdsa/derive-pubkey", read(EcdsaPublicKey), body, idempotent=True)
 
     @Route
     def derive_ed25519(self, key_id: str, derivation_path: Path) -> Call[SchnorrPublicKey]:
         """Derive the public key at a non-hardened path by Vertex's own method. Ed25519 has no standard one."""
-        body = {"key_id": key_id, "derivation_path": _steps(derivation_path)}
+        body = {"key_id": key_id, "derivation_path": arguments.steps(derivation_path)}
         return Call("POST", "/ed25519/derive-pubkey", read(SchnorrPublicKey), body, idempotent=True)
 
     @Route
@@ -182,7 +175,7 @@ class SigningRoutes:
         """Derive the x-only public key at a path, or its taproot output key if there is a `tweak` (b"" or 32 bytes)."""
         body = without_none(
             key_id=key_id,
-            derivation_path=_steps(derivation_path),
+            derivation_path=arguments.steps(derivation_path),
             tweak=None if tweak is None else arguments.to_hex("tweak", tweak),
         )
         return Call("POST", "/bip340/derive-tweak-pubkey", read(SchnorrPublicKey), body, idempotent=True)

@@ -1,0 +1,75 @@
+"""/keys/{key_id}/accounts: the derivation paths whose addresses wallets may use."""
+
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from keys import selectors
+from keys.models import KeyShare
+from keys.request_fields import Paged, PathField, QueryIntegerField
+from keys.request_names import RequestSerializer
+from keys.shares.permissions import possible_errors, require
+from keys.views.authentication import user_in
+from keys.views.base import UserView, paged, parse_key_id, valid
+from vertex.errors import ApiError
+from vertex.openapi import refuses
+from wallets.ethereum import accounts
+from wallets.models import Account
+
+
+class NewAccountSerializer(RequestSerializer):
+    derivation_path = PathField()
+
+
+class AccountPageSerializer(Paged):
+    after = QueryIntegerField(required=False, min_value=1, max_value=2**63 - 1)
+
+
+class AccountAnswer(serializers.Serializer[Any]):
+    address = serializers.CharField(help_text="The Ethereum address, with its checksum.")
+    derivation_path = serializers.ListField(child=serializers.IntegerField())
+
+
+class AccountListAnswer(serializers.Serializer[Any]):
+    results = AccountAnswer(many=True)
+    next = serializers.CharField(allow_null=True)
+
+
+class Accounts(UserView):
+    """GET, POST /keys/{key_id}/accounts"""
+
+    @refuses("key_id_not_exists", *possible_errors("derive"))
+    @extend_schema(parameters=[AccountPageSerializer], responses=AccountListAnswer)
+    def get(self, request: Request, key_id: str) -> Response:
+        """List the Ethereum accounts of an ECDSA key. The key's own address is first, then the registered paths."""
+        key = _ecdsa_key(request, key_id)
+        page = paged(request, accounts.accounts_of(key), _shown, serializer=AccountPageSerializer)
+        page.data["results"] = [
+            each
+            for each in page.data["results"]
+            if accounts.address_at(key.public_key, key.chain_code, each["derivation_path"]) == each["address"]
+        ]
+        return page
+
+    @refuses("key_id_not_exists", *possible_errors("derive"))
+    @extend_schema(request=NewAccountSerializer, responses={200: AccountAnswer})
+    def post(self, request: Request, key_id: str) -> Response:
+        """Register a derivation path of an ECDSA key as an Ethereum account. Wallets can then sign with its address.
+        A repeated call changes nothing."""
+        key = _ecdsa_key(request, key_id)
+        return Response(_shown(accounts.register(key, valid(NewAccountSerializer, request.data)["derivation_path"])))
+
+
+def _ecdsa_key(request: Request, key_id: str) -> KeyShare:
+    key = selectors.key_of(user=user_in(request), key_id=parse_key_id(key_id))
+    if key.scheme != "ecdsa":
+        raise ApiError("bad_request_params", f"key_id: this is a key for {key.scheme}, but Ethereum needs an ECDSA key")
+    require(key, "derive")
+    return key
+
+
+def _shown(account: Account) -> dict[str, Any]:
+    return {"address": account.address, "derivation_path": account.path}
