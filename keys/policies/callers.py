@@ -16,7 +16,7 @@ from vertex.errors import ApiError
 
 PeerFinder = Callable[[Collection[str]], Mapping[str, str]]
 _FINDERS: list[PeerFinder] = []
-_JUDGING = "ethereum, message_prefix, a rule server, or operator_approval for sign"
+_JUDGING = "transfers, ethereum, message_prefix, a rule server, or operator_approval for sign"
 
 
 def register(finder: PeerFinder) -> None:

@@ -16,7 +16,8 @@ from audit import services as audit
 from keys.models import KeyShare, Policy, Rule
 from keys.policies import approvals, callers, counts, queries
 from keys.policies.approvals import NotApproved, Rejected
-from keys.policies.builtin import KINDS, Approval
+from keys.policies.builtin import KINDS
+from keys.policies.claims import Approval
 from keys.policies.counts import LimitExceeded, Planned, Usage
 from keys.policies.external import NoServerApproval, ask_server
 from keys.policies.request import Action, GuardedCall
@@ -146,7 +147,10 @@ def policy_check(
             with _operators_deny(call, usage.rule):
                 if not _is_approved(usage):
                     approvals.request_approval(call, usage.rule)
+                if planned.has_other_nonce(usage) and not counts.is_repetition(usage):
+                    raise NotApproved("an earlier request of this batch uses the payment's approval with another nonce")
     planned.add(new)
+    planned.add_approvals(holding)
     return Permit(call, operators, decided, servers=bool(_each_rule_once(bindings, external=True)))
 
 
@@ -298,7 +302,7 @@ def _usages(call: GuardedCall, bindings: Iterable[Binding]) -> list[Usage]:
     return [
         Usage(call, rule, claim, int(now.timestamp()))
         for _, rule, now in _each_rule_once(bindings, external=False)
-        if (claim := KINDS[rule.kind].claim(call, rule.parameters)) is not None
+        for claim in KINDS[rule.kind].claims(call, rule.parameters)
     ]
 
 

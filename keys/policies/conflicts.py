@@ -12,10 +12,14 @@ from django.utils import timezone
 
 from keys.message_digest import HASH_ALGOS
 from keys.policies.request import ACTIONS
+from keys.policies.transfers.allowed import Allowed
 from keys.policies.windows import overlap
 
 Rules = Sequence[Mapping[str, Any]]  # each with its name, kind and parameters
 _NAMED = 5  # maximum number of rules that a message names
+# The beginnings of Ethereum's messages, in hex. A transaction is an RLP list, with or without a type before it.
+_LISTS, _TYPES = {f"{first:x}" for first in range(0xC0, 0x100)}, ("01", "02", "03")
+_TEXT, _TYPED_DATA = b"\x19Ethereum Signed Message:\n".hex(), "1901"
 
 
 def conflict(rules: Iterable[Mapping[str, Any]], scheme: str) -> str | None:
@@ -24,12 +28,15 @@ def conflict(rules: Iterable[Mapping[str, Any]], scheme: str) -> str | None:
     for rule in {rule["name"]: rule for rule in rules}.values():
         kinds[rule["kind"]].append(rule)
     ethereum, hashes, prefixes = kinds["ethereum"], kinds["hash_algorithms"], kinds["message_prefix"]
-    if ethereum and scheme != "ecdsa":
-        return f"only ecdsa keys sign Ethereum transactions, and {scheme} keys can't pass {_names(ethereum)}"
+    transfers = kinds["transfers"]
+    reading = [*ethereum, *transfers]
+    if reading and scheme != "ecdsa":
+        return f"only ecdsa keys sign Ethereum transactions, and {scheme} keys can't pass {_names(reading)}"
     found = (
-        *(_of_hashes(hashes, ethereum, prefixes) if scheme == "ecdsa" else ()),
+        *(_of_hashes(hashes, reading, prefixes) if scheme == "ecdsa" else ()),
         *_of_transactions(ethereum),
         *_of_prefixes(prefixes, ethereum),
+        *_of_transfers(transfers, ethereum, prefixes),
         *_of_windows(kinds["time_window"]),
     )
     return next(iter(found), None)
@@ -57,12 +64,37 @@ def _of_transactions(ethereum: Rules) -> Iterator[str]:
 def _of_prefixes(prefixes: Rules, ethereum: Rules) -> Iterator[str]:
     if not prefixes:
         return
-    common = reduce(_under_both, (set(rule["parameters"]["prefixes"]) for rule in prefixes))
+    common = _common_prefixes(prefixes)
     if not common:
         yield f"no beginning of a message passes {_names(prefixes)}"
     # A transaction is an RLP list, whose first byte is at least c0. In EIP-1559 the byte 02 comes before it.
     if ethereum and not any(prefix == "02" or prefix.removeprefix("02") >= "c0" for prefix in common):
         yield f"no Ethereum transaction has an allowed prefix, so no message passes {_names([*ethereum, *prefixes])}"
+
+
+def _of_transfers(transfers: Rules, ethereum: Rules, prefixes: Rules) -> Iterator[str]:
+    """Yield a conflict if no transaction, no text and no typed data passes all these rules."""
+    if not transfers:
+        return
+    allowed = [Allowed.of(rule["parameters"]) for rule in transfers]
+    chains = set.intersection(
+        *(each.transaction_chains for each in allowed), *(set(rule["parameters"]["chain_ids"]) for rule in ethereum)
+    )
+    beginnings = set[str]()
+    if chains:
+        beginnings |= _LISTS | {kind + first for kind in (("02",) if ethereum else _TYPES) for first in _LISTS}
+    if not ethereum and all(each.texts != "none" for each in allowed):
+        beginnings.add(_TEXT)
+    if not ethereum and set.intersection(*(each.typed_data_chains for each in allowed)):
+        beginnings.add(_TYPED_DATA)
+    if not beginnings:
+        yield f"no chain passes {_names([*ethereum, *transfers])}"
+    elif prefixes and not _under_both(beginnings, _common_prefixes(prefixes)):
+        yield f"no Ethereum message has an allowed prefix, so none passes {_names([*transfers, *prefixes])}"
+
+
+def _common_prefixes(prefixes: Rules) -> set[str]:
+    return reduce(_under_both, (set(rule["parameters"]["prefixes"]) for rule in prefixes))
 
 
 def _under_both(one: set[str], other: set[str]) -> set[str]:

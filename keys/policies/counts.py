@@ -1,10 +1,11 @@
 """The counts of limits, and the record of the signing requests that each rule has counted.
 
 Equal signing requests count once within `ONCE_WITHIN`, because the error `may_be_signed` demands their repetition.
+Claims with the same `Count.slot` count once too, by their largest amount.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cached_property
@@ -12,7 +13,7 @@ from uuid import UUID
 
 from keys.models import Rule
 from keys.policies import queries
-from keys.policies.builtin import DAY, Approval, Claim, Count
+from keys.policies.claims import DAY, Approval, Claim, Count
 from keys.policies.request import GuardedCall
 from mpc.hashing import TH
 
@@ -40,26 +41,51 @@ class Usage:
         """
         if self.call.action != "sign":
             return b""
-        caller = self.call.key.user_id.bytes + self.call.peer.encode() if isinstance(self.claim, Approval) else b""
-        return TH("counted", self.rule.id.bytes, caller, self.call.signature_id)
+        call, claim, rule = self.call, self.claim, self.rule.id.bytes
+        if isinstance(claim, Approval):
+            return TH("counted", rule, call.key.user_id.bytes + call.peer.encode(), call.approval_id)
+        if claim.subject:
+            return TH("counted part", rule, claim.subject.encode(), claim.slot or call.signature_id)
+        return TH("counted", rule, b"", call.signature_id)
+
+    @property
+    def largest(self) -> int:
+        """The amount to store with the mark. It is 0 unless calls with this mark can have different amounts."""
+        return self.claim.amount if isinstance(self.claim, Count) and self.claim.slot else 0
 
     def count_id(self, claim: Count) -> CountId:
-        return self.rule.id, self.call.subject, self.now // claim.seconds * claim.seconds
+        return self.rule.id, claim.subject or self.call.subject, self.now // claim.seconds * claim.seconds
 
 
 @dataclass
 class Planned:
-    """The parts of limits that earlier requests of one batch will use up, and the marks of these requests."""
+    """The parts of limits and the approvals that earlier requests of one batch will use up.
+
+    ``marks`` has the `Usage.largest` of each counted mark. ``payments`` has, by rule and `GuardedCall.digest`, the mark
+    of the request that will use a payment's approval.
+    """
 
     amounts: Counter[CountId] = field(default_factory=Counter)
-    marks: set[bytes] = field(default_factory=set)
+    marks: dict[bytes, int] = field(default_factory=dict)
+    payments: dict[tuple[UUID, bytes], bytes] = field(default_factory=dict)
 
-    def add(self, usages: Sequence[Usage]) -> None:
-        """Add the parts of limits that `check_limits` has returned for a call that has passed."""
-        for usage in usages:
+    def add(self, amounts: Mapping[Usage, int]) -> None:
+        """Add the amounts that `check_limits` has returned for a call that has passed."""
+        for usage, amount in amounts.items():
             if isinstance(usage.claim, Count):
-                self.amounts[usage.count_id(usage.claim)] += usage.claim.amount
-                self.marks |= {usage.mark} - {b""}
+                self.amounts[usage.count_id(usage.claim)] += amount
+                if usage.mark:
+                    self.marks[usage.mark] = usage.largest
+
+    def add_approvals(self, usages: Sequence[Usage]) -> None:
+        """Add the approvals that a call needs, after it has passed."""
+        for usage in usages:
+            if "payment" in usage.call.request and not is_repetition(usage):
+                self.payments[usage.rule.id, usage.call.digest] = usage.mark
+
+    def has_other_nonce(self, usage: Usage) -> bool:
+        """Return whether an earlier request will use the approval of this call's payment with another nonce."""
+        return self.payments.get((usage.rule.id, usage.call.digest), usage.mark) != usage.mark
 
 
 class LimitExceeded(Exception):
@@ -67,10 +93,11 @@ class LimitExceeded(Exception):
 
     def __init__(self, usage: Usage, claim: Count) -> None:
         unit = claim.unit.removesuffix("s") if claim.limit == 1 else claim.unit
+        limit = claim.limit_text or f"{claim.limit} {unit}"
         period = "a day" if claim.seconds == DAY else f"in {claim.seconds} seconds"
         ends = datetime.fromtimestamp((usage.now // claim.seconds + 1) * claim.seconds, UTC)
         again = f"the count begins again at {ends:%Y-%m-%d %H:%M:%S} UTC"
-        super().__init__(f"this call would exceed the limit of {claim.limit} {unit} {period}; {again}")
+        super().__init__(f"this call would exceed the limit of {limit} {period}; {again}")
         self.usage = usage
 
 
@@ -79,20 +106,20 @@ def is_repetition(usage: Usage) -> bool:
     return bool(usage.mark and queries.is_counted(usage.mark, usage.now))
 
 
-def check_limits(usages: Sequence[Usage], planned: Planned) -> list[Usage]:
-    """Return the parts of limits that a call would use up now. Raise LimitExceeded if one doesn't fit.
+def check_limits(usages: Sequence[Usage], planned: Planned) -> dict[Usage, int]:
+    """Return the amounts that a call would add to counts now. Raise LimitExceeded if one doesn't fit.
 
     Nothing is stored.
     """
-    new = []
+    new = {}
     for usage in usages:
-        if not isinstance(claim := usage.claim, Count) or usage.mark in planned.marks:
+        if not isinstance(claim := usage.claim, Count) or planned.marks.get(usage.mark, -1) >= usage.largest:
             continue
         count_id = usage.count_id(claim)
-        repeated, counted = queries.read_count(usage.mark, usage.now, *count_id)
-        if not repeated:
-            _check_total(usage, counted + planned.amounts[count_id] + claim.amount)
-            new.append(usage)
+        stored, counted = queries.read_count(usage.mark, usage.now, *count_id)
+        if stored is None or stored < usage.largest:
+            new[usage] = claim.amount - max(stored or 0, planned.marks.get(usage.mark, 0))
+            _check_total(usage, max(claim.amount, counted + planned.amounts[count_id] + new[usage]))
     return new
 
 
@@ -102,7 +129,8 @@ def use_up(usages: Sequence[Usage]) -> list[Usage]:
     The caller must use up the approvals among them. The rows stay locked until the commit, so that simultaneous calls
     can't exceed a limit together. If this raises LimitExceeded, roll the transaction back.
     """
-    distinct = list({usage.mark or index: usage for index, usage in enumerate(usages)}.values())
+    ascending = sorted(usages, key=lambda usage: usage.largest)
+    distinct = list({usage.mark or index: usage for index, usage in enumerate(ascending)}.values())
     rows = [_row(usage) for usage in distinct if usage.mark or isinstance(usage.claim, Count)]
     if not rows:
         return distinct
@@ -110,17 +138,19 @@ def use_up(usages: Sequence[Usage]) -> list[Usage]:
     first, totals = queries.add_to_counts(rows, now=now, marks_end=now + ONCE_WITHIN)
     new = [usage for usage in distinct if not usage.mark or usage.mark in first]
     for usage in new:
-        _check_total(usage, totals.get(usage.rule.id, 0))
+        if isinstance(usage.claim, Count):
+            _check_total(usage, totals[usage.count_id(usage.claim)[:2]])
     return new
 
 
 def _row(usage: Usage) -> dict[str, str | int]:
+    mark: dict[str, str | int] = {"hex": usage.mark.hex(), "largest": usage.largest}
     if not isinstance(claim := usage.claim, Count):
-        return {"hex": usage.mark.hex()}
+        return mark
     _check_total(usage, claim.amount)  # an amount above the limit may not fit in the column
     rule, subject, period = usage.count_id(claim)
     count: dict[str, str | int] = {"rule_id": str(rule), "subject": subject, "period": period}
-    return count | {"hex": usage.mark.hex(), "ends": period + claim.seconds, "amount": claim.amount}
+    return mark | count | {"ends": period + claim.seconds, "amount": claim.amount}
 
 
 def _check_total(usage: Usage, total: int) -> None:

@@ -43,6 +43,29 @@ class AddressField(HexField):
         return address
 
 
+class ChecksumAddressField(AddressField):
+    """An Ethereum address that is stored as wallets show it, with `0x` and its checksum."""
+
+    def to_internal_value(self, text: Any) -> str:  # type: ignore[override]
+        return checksum_address(super().to_internal_value(text))
+
+
+class FixedHexField(HexField):
+    """Exactly `length` bytes, which are stored as `0x` and hex in lower case."""
+
+    default_error_messages = {"length": "It must have {length} bytes, which are {digits} hex digits."}
+
+    def __init__(self, *, length: int, **kwargs: Any) -> None:
+        super().__init__(**kwargs)
+        self.length = length
+
+    def to_internal_value(self, text: Any) -> str:  # type: ignore[override]
+        value = super().to_internal_value(text)
+        if len(value) != self.length:
+            self.fail("length", length=self.length, digits=2 * self.length)
+        return f"0x{value.hex()}"
+
+
 class WeiField(serializers.Field[str, Any, str, Any]):
     """An amount of wei as a decimal string, because JSON numbers of that size are not exact."""
 
@@ -59,6 +82,15 @@ class WeiField(serializers.Field[str, Any, str, Any]):
 
     def to_representation(self, value: str) -> str:
         return value
+
+
+class AmountField(WeiField):
+    """An amount of any asset in its smallest unit, as a decimal string."""
+
+    default_error_messages = {
+        "invalid": "It must be a string of up to 78 digits, in the asset's smallest unit.",
+        "null": "Give an amount, or leave the parameter out.",
+    }
 
 
 class ClockField(StrictCharField):

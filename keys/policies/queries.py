@@ -11,28 +11,35 @@ from uuid import UUID
 from keys.models import Policy, Rule
 from vertex.postgres.rows import execute, execute_later, fetch
 
-_KNOWN = "SELECT FROM keys_countedrequest WHERE mark = %s AND ends > %s"
+_KNOWN = "SELECT amount FROM keys_countedrequest WHERE mark = %s AND ends > %s"
 # One snapshot must show both. Otherwise an equal request could commit in between, and count against its repetition.
 _COUNTED = f"""
-    SELECT EXISTS ({_KNOWN}), (SELECT amount FROM keys_rulecount WHERE rule_id = %s AND subject = %s AND period = %s)
+    SELECT ({_KNOWN}), (SELECT amount FROM keys_rulecount WHERE rule_id = %s AND subject = %s AND period = %s)
 """  # noqa: S608 - both parts are constants
 # All marks are locked before the first count, and both in a fixed order, so that two calls can't deadlock.
+# `first` returns the marks that add something. A live mark keeps its smaller amount, because only RETURNING sees what a
+# simultaneous call has stored. So a returned amount below `largest` was counted before, and any other is new.
 _USE_UP = """
     WITH usage AS (
         SELECT decode(hex, 'hex') AS mark, * FROM json_to_recordset(%s::json)
-            AS given (hex text, rule_id uuid, subject text, period bigint, ends bigint, amount numeric)
+            AS given (hex text, rule_id uuid, subject text, period bigint, ends bigint, amount numeric, largest numeric)
     ), first AS (
-        INSERT INTO keys_countedrequest AS known (mark, ends) SELECT mark, %s FROM usage WHERE hex <> '' ORDER BY mark
-        ON CONFLICT (mark) DO UPDATE SET ends = excluded.ends WHERE known.ends <= %s RETURNING mark
+        INSERT INTO keys_countedrequest AS known (mark, ends, amount)
+        SELECT mark, %s, largest FROM usage WHERE hex <> '' ORDER BY mark
+        ON CONFLICT (mark) DO UPDATE
+           SET ends = CASE WHEN known.ends <= %s THEN excluded.ends ELSE known.ends END,
+               amount = CASE WHEN known.ends <= %s THEN excluded.amount ELSE known.amount END
+         WHERE known.ends <= %s OR known.amount < excluded.amount
+        RETURNING mark, amount AS stored
     ), total AS (
         INSERT INTO keys_rulecount AS counted (rule_id, subject, period, ends, amount)
-        SELECT rule_id, subject, period, ends, sum(amount) FROM usage
-         WHERE amount IS NOT NULL AND (hex = '' OR mark IN (SELECT mark FROM first))
-         GROUP BY rule_id, subject, period, ends ORDER BY rule_id
+        SELECT rule_id, subject, period, ends, sum(amount - CASE WHEN stored < largest THEN stored ELSE 0 END)
+          FROM usage LEFT JOIN first USING (mark) WHERE amount IS NOT NULL AND (hex = '' OR stored IS NOT NULL)
+         GROUP BY rule_id, subject, period, ends ORDER BY rule_id, subject, period
         ON CONFLICT (rule_id, subject, period) DO UPDATE SET amount = counted.amount + excluded.amount
-        RETURNING rule_id, amount
+        RETURNING rule_id, subject, amount
     )
-    SELECT mark, NULL, NULL FROM first UNION ALL SELECT NULL, rule_id, amount FROM total
+    SELECT mark, NULL, NULL, stored FROM first UNION ALL SELECT NULL, rule_id, subject, amount FROM total
 """
 
 
@@ -76,20 +83,25 @@ def is_counted(mark: bytes, now: int) -> bool:
     return bool(execute(_KNOWN, [mark, now]))
 
 
-def read_count(mark: bytes, now: int, rule_id: UUID, subject: str, period: int) -> tuple[bool, int]:
-    """Return the result of `is_counted`, and the amount that a rule has counted for a subject in a period."""
-    [(repeated, counted)] = fetch(_COUNTED, [mark, now, rule_id, subject, period])
-    return repeated, int(counted or 0)  # an int, because a sum of Decimals would be rounded to 28 digits
+def read_count(mark: bytes, now: int, rule_id: UUID, subject: str, period: int) -> tuple[int | None, int]:
+    """Return a mark's amount, or None unless `is_counted`. Also return a rule's count for a subject in a period."""
+    [(stored, counted)] = fetch(_COUNTED, [mark, now, rule_id, subject, period])
+    # Both as int, because a sum of Decimals would be rounded to 28 digits.
+    return None if stored is None else int(stored), int(counted or 0)
 
 
 def add_to_counts(
     usages: Sequence[Mapping[str, str | int]], *, now: int, marks_end: int
-) -> tuple[set[bytes], dict[UUID, int]]:
-    """Record marks, and add the amounts of usages that are no repetitions. Return the new marks and each rule's total.
+) -> tuple[set[bytes], dict[tuple[UUID, str], int]]:
+    """Record marks, and count what is no repetition. Return the marks of that, and the totals by rule and subject.
 
-    A usage has `hex`, its mark, which may be empty. One that counts also has `rule_id`, `subject`, `period`, `ends` and
-    `amount`. The rows stay locked until the commit.
+    A usage has `hex`, its mark, which is unique or empty. One that counts also has `rule_id`, `subject`, `period`,
+    `ends` and `amount`. `largest` is that amount if only the largest one of its mark counts, and otherwise 0.
+    The rows stay locked until the commit.
     """
-    found = fetch(_USE_UP, [json.dumps(usages), marks_end, now])
-    marks = {mark for mark, _, _ in found if mark is not None}
-    return marks, {rule: int(total) for _, rule, total in found if rule is not None}
+    found = fetch(_USE_UP, [json.dumps(usages), marks_end, now, now, now])
+    stored = {mark: int(amount) for mark, _, _, amount in found if mark is not None}
+    for usage in usages:
+        if (mark := bytes.fromhex(str(usage["hex"]))) in stored and stored[mark] < int(usage["largest"]):
+            execute_later("UPDATE keys_countedrequest SET amount = %s WHERE mark = %s", [str(usage["largest"]), mark])
+    return set(stored), {(rule, subject): int(total) for _, rule, subject, total in found if rule is not None}

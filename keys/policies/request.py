@@ -1,6 +1,6 @@
 """The data of a call that the rules of policies check."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Literal, get_args
@@ -10,8 +10,11 @@ import msgspec
 
 from keys.message_digest import HASH_ALGOS, digest_of
 from keys.models import KeyShare
+from keys.shares.addresses import ethereum_address
 from mpc.hashing import TH
 from mpc.schemes import scheme_of
+from transactions.effects import Reading, Unreadable
+from transactions.ethereum import Unsigned, keccak256, read
 
 Action = Literal["sign", "reshare", "refresh", "export", "backup", "delete"]
 ACTIONS: tuple[Action, ...] = get_args(Action)
@@ -91,9 +94,12 @@ class GuardedCall:
         """The hash (32 bytes) by which a repeated call is recognised, even if it names another room.
 
         If the call asks for a signature, the hash covers only the signed data, the derivation path and the tweak.
+        If it names a payment, the hash covers that payment's terms in place of the signed data.
         """
         content = self.without_room
-        if self.message is not None:
+        if self._payment_terms is not None:
+            content = {"payment": self._payment_terms, "path": content.get("derivation_path") or []}
+        elif self.message is not None:
             algorithm = self.request.get("hash_algo")
             signed = digest_of(self.message, algorithm) if algorithm else self.message
             path, tweak = content.get("derivation_path") or [], content.get("tweak")
@@ -108,14 +114,66 @@ class GuardedCall:
         Unlike `digest`, it stays the same after a reshare. It covers the chain code if there is a path, because two
         imports of one private key can have different children.
         """
-        signed, path = self.message or b"", self.request.get("derivation_path") or []
+        signed = self.message or b""
         if scheme_of(self.key.scheme).pairwise:
             signed = HASH_ALGOS[self.request.get("hash_algo", "none")](signed)
-        chain_code = bytes(self.key.chain_code or b"") if path else b""
+        return TH("signature", *self._signer, signed)
+
+    @cached_property
+    def approval_id(self) -> bytes:
+        """The hash (32 bytes) of all that one approval passes: a signature, or a payment with one account nonce."""
+        if self._payment_terms is None or self.reading is None:
+            return self.signature_id
+        return TH("payment", *self._signer, msgspec.json.encode([self._payment_terms, str(self.reading.nonce)]))
+
+    @property
+    def _signer(self) -> tuple[bytes, bytes]:
+        path = self.request.get("derivation_path") or []
         derived = msgspec.json.encode([self.key.scheme, self.subject, path, self.request.get("tweak")])
-        return TH("signature", derived, chain_code, signed)
+        return derived, bytes(self.key.chain_code or b"") if path else b""
+
+    @cached_property
+    def _payment_terms(self) -> list[str | None] | None:
+        """The facts that a payment's approval binds. None unless the call signs a transaction within its `payment`."""
+        payment = self.request.get("payment")
+        if payment is None or self.reading is None or self.reading.form != "transaction":
+            return None
+        sent = Unsigned.decode(self.message or b"")
+        if sent.max_fee > int(payment["max_fee"]):
+            return None
+        terms = payment["id"], payment["max_fee"], str(sent.chain_id), plain(sent.to), str(sent.value)
+        return [*terms, keccak256(sent.data).hex()]
 
     @property
     def message(self) -> bytes | None:
         """The message to sign, before it is hashed. None for other actions."""
         return bytes.fromhex(self.request["msg"]) if self.action == "sign" else None
+
+    def read(self) -> Reading:
+        """Return what the call's message does on Ethereum. Raise Unreadable with the reason if that is unknown."""
+        if self.action != "sign" or self.request.get("hash_algo") != "keccak256":
+            raise Unreadable("hash_algo must be keccak256, because only Ethereum messages may be signed")
+        document = self.request.get("document")
+        return read(self.message or b"", None if document is None else document.encode())
+
+    @cached_property
+    def reading(self) -> Reading | None:
+        """The reading of the call's message, or None if it is no readable Ethereum message."""
+        try:
+            return self.read()
+        except Unreadable:
+            return None
+
+    @cached_property
+    def sender(self) -> str:
+        """The checksummed Ethereum address of the account that signs. Empty if the key has no such account."""
+        return self.address_at(self.request.get("derivation_path") or ())
+
+    def address_at(self, path: Sequence[int]) -> str:
+        """Return the checksummed Ethereum address at a derivation path below the key, or empty text if it has none."""
+        if self.key.scheme != "ecdsa":
+            return ""
+        try:
+            return ethereum_address(bytes(self.key.public_key or b""), bytes(self.key.chain_code or b""), path)
+        except ValueError:
+            return ""

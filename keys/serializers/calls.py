@@ -20,6 +20,7 @@ from keys.request_fields import (
     TweakField,
 )
 from keys.request_names import OFF, RequestSerializer, Unsupported
+from keys.serializers.ethereum import EthereumFields
 from keys.serializers.rooms import NO_POLICY, NOT_COMPARED, IdListMixin, QuorumField, RoomSerializer, RoomSizeField
 from vertex.errors import ApiError
 
@@ -85,7 +86,7 @@ class SignSerializer(RoomSerializer):
         return attrs
 
 
-class EcdsaSignSerializer(SignSerializer):
+class EcdsaSignSerializer(EthereumFields, SignSerializer):
     unsupported = {
         "prehashed": Unsupported("If `msg` is a hash already, set `hash_algo` to `none`.", OFF, ("hash_algo", "none"))
     }

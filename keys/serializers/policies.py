@@ -7,9 +7,10 @@ from rest_framework import serializers
 
 from keys.message_digest import HASH_ALGOS
 from keys.models import Policy, Rule
-from keys.policies.builtin import KINDS, KINDS_WITH, PARAMETER_SYNONYMS
+from keys.policies.builtin import KINDS, KINDS_WITH
 from keys.policies.external import ALGORITHMS
 from keys.policies.request import ACTIONS
+from keys.policies.rule_kind import PARAMETER_SYNONYMS
 from keys.request_fields import (
     MAX_NAME,
     HashAlgoField,
@@ -27,6 +28,7 @@ from keys.request_fields import (
     UrlField,
 )
 from keys.request_names import RequestSerializer, Unsupported
+from keys.serializers.ethereum import EthereumFields, check_ethereum_fields
 
 MAX_URL, MAX_PEM, MAX_RULES = 2000, 8000, 100
 _OF_RULE = Unsupported("It belongs to a rule. Make one with add-built-in-rule, and add its id to the policy.")
@@ -133,7 +135,7 @@ class PolicyOfUserSerializer(ChangeSerializer):
     callers_sign_anything = StrictBooleanField(required=False, default=False, help_text=_CONFIRMS_WAIVER)
 
 
-class EvaluatedSignSerializer(RequestSerializer):
+class EvaluatedSignSerializer(EthereumFields):
     """The fields of a call to sign that rules read."""
 
     harmless = ("dry_run",)
@@ -143,6 +145,10 @@ class EvaluatedSignSerializer(RequestSerializer):
     derivation_path = PathField(required=False, allow_null=True)
     tweak = TweakField(required=False, allow_null=True)
     extra_data = HexField(required=False, allow_null=True)
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        check_ethereum_fields(attrs)
+        return attrs
 
 
 class EvaluateSerializer(RequestSerializer):

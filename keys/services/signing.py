@@ -13,6 +13,7 @@ from keys.policies.counts import Planned
 from keys.policies.payments import payment_params
 from keys.policies.request import plain
 from keys.selectors import key_of
+from keys.serializers.ethereum import check_ethereum_fields
 from keys.services.sign_handler import RELEASED
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import session_cancel, session_open
@@ -54,9 +55,10 @@ def check_request(
 
 
 def signed_data(scheme: str, fields: dict[str, Any]) -> dict[str, Any]:
-    """Return the parameters of a session that state what a request signs. Raise ApiError if `msg` is no valid hash."""
+    """Return the parameters of a session that state what a request signs. Raise ApiError if its fields don't fit."""
     message, path = fields["msg"], list(fields.get("derivation_path") or ())
     if scheme_of(scheme).pairwise:
+        check_ethereum_fields(fields)
         digest = digest_of(message, fields["hash_algo"])
         return {"digest": digest.hex(), "path": path} | payment_params(message, fields["hash_algo"])
     asked = {"message": message.hex(), "tweak": plain(fields.get("tweak"))}

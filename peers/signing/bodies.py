@@ -9,7 +9,9 @@ from keys.serializers.calls import SIGNED
 from keys.views.base import valid
 from vertex.errors import ApiError, as_api_error
 
-FIELDS = frozenset({"msg", "hash_algo", "derivation_path", "tweak", "extra_data"})
+FIELDS = frozenset(
+    {"msg", "hash_algo", "derivation_path", "tweak", "extra_data", "document", "recipient_path", "payment"}
+)
 MAX_BODIES = 700_000  # bytes of all bodies in one letter, which its encoding makes a third longer
 _BESIDE_BODY = 100  # bytes of a request's other fields
 

@@ -15,7 +15,7 @@ from audit.models import Decision, Event
 from keys import clock, retention
 from keys.models import KeyShare, Rule, RuleCount, WebhookDelivery, WebhookEndpoint
 from keys.policies import approvals
-from keys.policies.builtin import DAY, Approval
+from keys.policies.claims import DAY, Approval
 from keys.policies.counts import Usage
 from keys.policies.request import GuardedCall
 from mpc.hashing import TH

@@ -11,8 +11,8 @@ from django.db import transaction
 from audit.models import Decision, Event
 from keys.models import KeyShare, Rule, RuleCount
 from keys.policies import approvals, attaching, counts, editing
-from keys.policies.builtin import Count
 from keys.policies.check import Denied, Permit, policy_check, use_permits
+from keys.policies.claims import Count
 from keys.policies.request import ACTIONS, GuardedCall
 from tests.api import Api, error_of
 from tests.keys.policed import SIGN, Fields, bind, decide_waiting_call, passes, policy_of, rule

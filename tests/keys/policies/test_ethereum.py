@@ -6,7 +6,8 @@ from typing import Any
 import pytest
 
 from keys.models import KeyShare
-from keys.policies.builtin import KINDS, Count
+from keys.policies.builtin import KINDS
+from keys.policies.claims import Count
 from keys.policies.request import GuardedCall
 from tests import vectors
 from tests.keys.policed import Fields, validated_parameters
@@ -189,9 +190,9 @@ def test_ethereum_rule_refuses_other_hashes_than_keccak256(hash_algo: str | None
 
 def test_value_and_highest_fee_are_counted_per_day() -> None:
     # The limit includes the fee, because a thief could also produce the block and get the fee.
-    claim = KINDS["ethereum"].claim(signing_call(dynamic()), rule_parameters(max_value_per_day=str(2 * ETHER)))
-    assert claim == Count(86_400, ETHER + FEE, 2 * ETHER, "wei")
-    assert KINDS["ethereum"].claim(signing_call(dynamic()), rule_parameters()) is None
+    claims = KINDS["ethereum"].claims(signing_call(dynamic()), rule_parameters(max_value_per_day=str(2 * ETHER)))
+    assert claims == [Count(86_400, ETHER + FEE, 2 * ETHER, "wei")]
+    assert KINDS["ethereum"].claims(signing_call(dynamic()), rule_parameters()) == []
 
 
 @pytest.mark.parametrize(

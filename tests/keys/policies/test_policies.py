@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from keys.models import KeyShare, Policy, Rule
-from keys.policies.builtin import KINDS, Approval, Count
+from keys.policies.builtin import KINDS
+from keys.policies.claims import Approval, Count
 from keys.policies.request import Action, GuardedCall
 from tests.api import Api, error_of
 from tests.keys.policed import SIGN, UUID, Fields, validated_parameters
@@ -52,10 +53,10 @@ def test_rule_without_count_allows_or_refuses_a_call(
 def test_rate_and_approval_rules_return_their_claims() -> None:
     call = GuardedCall.from_fields(KeyShare(), "sign", SIGN)
     rate, word = KINDS["rate"], KINDS["operator_approval"]
-    assert rate.claim(call, validated_parameters("rate", {"calls": 3, "seconds": 60})) == Count(60, 1, 3)
-    assert rate.claim(call, validated_parameters("rate", {"calls": 3, "seconds": 60, "actions": ["delete"]})) is None
-    assert word.claim(call, {}) == Approval()
-    assert word.claim(call, validated_parameters("operator_approval", {"actions": ["delete"]})) is None
+    assert rate.claims(call, validated_parameters("rate", {"calls": 3, "seconds": 60})) == [Count(60, 1, 3)]
+    assert rate.claims(call, validated_parameters("rate", {"calls": 3, "seconds": 60, "actions": ["delete"]})) == []
+    assert word.claims(call, {}) == [Approval()]
+    assert word.claims(call, validated_parameters("operator_approval", {"actions": ["delete"]})) == []
 
 
 @pytest.mark.parametrize(

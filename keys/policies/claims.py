@@ -1,0 +1,33 @@
+"""The claims of a call under a rule: the parts of limits and the approval that the call uses up."""
+
+from dataclasses import dataclass
+
+DAY = 86_400
+
+
+@dataclass(frozen=True)
+class Count:
+    """The part of a limit that one call uses up.
+
+    The sum of all amounts in a period must not exceed ``limit``. A period begins when the Unix time is a multiple of
+    ``seconds``. ``limit_text`` is the limit as people read it, if that is not its number and ``unit``.
+
+    A rule with several counts names each by a ``subject`` (at most 80 characters). By default the call's key is the
+    subject. Of all calls with one subject and one ``slot``, only one can take effect, so the largest amount counts.
+    """
+
+    seconds: int
+    amount: int
+    limit: int
+    unit: str = "calls"
+    limit_text: str = ""
+    subject: str = ""
+    slot: bytes = b""
+
+
+@dataclass(frozen=True)
+class Approval:
+    """The operator's approval that a call needs. Each approval is valid for one call."""
+
+
+Claim = Count | Approval

@@ -1,0 +1,72 @@
+"""The rule `ethereum`, which judges the fields of a transaction and doesn't read its data."""
+
+from datetime import datetime
+from typing import Any
+
+from keys.policies.claims import DAY, Claim, Count
+from keys.policies.fields import MAX_LIST, AddressField, WeiField
+from keys.policies.request import GuardedCall
+from keys.policies.rule_kind import BuiltIn, Parameters
+from keys.request_fields import StrictBooleanField, StrictIntegerField, StrictListField
+from transactions.ethereum import NotATransaction, Transaction, Unsupported, parse_transaction
+
+
+class Ethereum(BuiltIn):
+    """A rule that allows signatures only of Ethereum transactions (EIP-1559 or legacy) within the rule's limits."""
+
+    name = "ethereum"
+
+    class Parameters(Parameters):
+        chain_ids = StrictListField(
+            child=StrictIntegerField(min_value=1, max_value=2**63 - 1), min_length=1, max_length=MAX_LIST
+        )
+        recipients = StrictListField(child=AddressField(), max_length=MAX_LIST, required=False)
+        max_value = WeiField(required=False)
+        max_value_per_day = WeiField(required=False)
+        max_fee = WeiField(required=False)
+        contract_creation = StrictBooleanField(required=False, default=False)
+        calldata = StrictBooleanField(required=False, default=False)
+
+    def mistake(self, parameters: dict[str, Any]) -> str | None:
+        if parameters.get("recipients") == [] and not parameters["contract_creation"]:
+            return "recipients: No transaction passes an empty list. To allow all recipients, leave the parameter out."
+        return None
+
+    def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
+        if call.action != "sign":
+            return None
+        if call.request.get("hash_algo") != "keccak256":
+            return "hash_algo must be keccak256, because only Ethereum transactions may be signed"
+        try:
+            transaction = parse_transaction(call.message or b"")
+        except Unsupported as error:
+            return str(error)
+        except NotATransaction as error:
+            return f"the message is not an Ethereum transaction: {error}"
+        return next(_against(transaction, parameters), None)
+
+    def claims(self, call: GuardedCall, parameters: dict[str, Any]) -> list[Claim]:
+        limit = parameters.get("max_value_per_day")
+        if call.action != "sign" or limit is None:
+            return []
+        return [Count(DAY, parse_transaction(call.message or b"").cost, int(limit), "wei")]
+
+    def judges_content(self, parameters: dict[str, Any]) -> bool:
+        return True
+
+
+def _against(transaction: Transaction, parameters: dict[str, Any]) -> Any:
+    """Yield a description of each limit that the transaction breaks."""
+    if transaction.chain_id not in parameters["chain_ids"]:
+        yield f"chain {transaction.chain_id} is not among the allowed chains"
+    if transaction.to is None and not parameters["contract_creation"]:
+        yield "the transaction creates a contract"
+    allowed = parameters.get("recipients")
+    if allowed is not None and transaction.to is not None and transaction.to.hex() not in allowed:
+        yield f"0x{transaction.to.hex()} is not among the allowed recipients"
+    if transaction.data and transaction.to is not None and not parameters["calldata"]:
+        yield "the transaction carries data"
+    if "max_value" in parameters and transaction.cost > int(parameters["max_value"]):
+        yield f"value and highest fee together are {transaction.cost} wei, which is above the limit"
+    if "max_fee" in parameters and transaction.max_fee > int(parameters["max_fee"]):
+        yield f"the fee may be {transaction.max_fee} wei, which is above the limit"

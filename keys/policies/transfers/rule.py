@@ -1,0 +1,64 @@
+"""The rule `transfers` as a built-in kind: its refusals, and what a message uses up."""
+
+from datetime import datetime
+from typing import Any
+
+from keys.policies.claims import DAY, Approval, Claim, Count
+from keys.policies.request import GuardedCall
+from keys.policies.rule_kind import BuiltIn
+from keys.policies.transfers.allowed import Allowed, Asset
+from keys.policies.transfers.judging import Judgement
+from keys.policies.transfers.mistakes import mistakes
+from keys.policies.transfers.parameters import TransfersParameters
+from mpc.hashing import TH
+from transactions.effects import Reading, Unreadable
+
+
+class Transfers(BuiltIn):
+    """A rule that allows signatures only of Ethereum messages whose effects are within its limits, or named in it."""
+
+    name = "transfers"
+    Parameters = TransfersParameters  # type: ignore[assignment]
+
+    def mistake(self, parameters: dict[str, Any]) -> str | None:
+        return next(mistakes(Allowed.of(parameters)), None)
+
+    def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
+        if call.action != "sign":
+            return None
+        try:
+            reading = call.reading or call.read()
+        except Unreadable as error:
+            return str(error)
+        if not call.sender:
+            return "the key has no Ethereum account at this derivation path"
+        return next(Judgement(call, reading, Allowed.of(parameters)).faults(), None)
+
+    def claims(self, call: GuardedCall, parameters: dict[str, Any]) -> list[Claim]:
+        if call.action != "sign":
+            return []
+        judgement = Judgement(call, call.reading or call.read(), Allowed.of(parameters))
+        holder = call.subject if parameters["daily_limit_of"] == "key" else ""
+        slot = _slot(call, judgement.reading)
+        claims: list[Claim] = [
+            Count(DAY, amount, limit, limit_text=asset.text(limit), subject=_subject(holder, asset), slot=slot)
+            for asset, amount in judgement.amounts(fees=True).items()
+            if amount and (limit := asset.max_per_day) is not None
+        ]
+        amounts = judgement.amounts(fees=False).items()
+        if any(asset.approve_above is not None and amount > asset.approve_above for asset, amount in amounts):
+            claims.append(Approval())
+        return claims
+
+    def judges_content(self, parameters: dict[str, Any]) -> bool:
+        return True
+
+
+def _subject(holder: str, asset: Asset) -> str:
+    """Return the name of an asset's count. `holder` is a key's subject, or empty for all keys that have the rule."""
+    return TH("asset", holder.encode(), str(asset.chain).encode(), asset.contract.encode()).hex()
+
+
+def _slot(call: GuardedCall, reading: Reading) -> bytes:
+    """Return the bytes that are equal for transactions of which a chain runs only one. Other messages have none."""
+    return f"{reading.chain} {call.sender} {reading.nonce}".encode() if reading.form == "transaction" else b""

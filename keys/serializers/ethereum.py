@@ -1,0 +1,119 @@
+"""The optional fields of ECDSA sign requests that describe an Ethereum message."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+from drf_spectacular.utils import extend_schema_field
+from rest_framework import serializers
+
+from keys.policies.fields import WeiField
+from keys.request_fields import PathField, StrictUUIDField
+from keys.request_names import RequestSerializer
+from transactions.effects import Unreadable
+from transactions.ethereum import Unsigned, typed_data_message
+from vertex.errors import ApiError
+
+# Without these limits, a caller could send money to an account of the key that no search would ever find.
+MAX_RECIPIENT_STEPS, RECIPIENT_INDICES = 5, 100_000
+
+
+@extend_schema_field({"oneOf": [{"type": "object"}, {"type": "string"}]})
+class DocumentField(serializers.Field[str, Any, str, Any]):
+    """A JSON object, or a string that contains one. It is kept as text, because the database would round numbers."""
+
+    default_error_messages = {"invalid": "It must be a JSON object, or a string that contains one."}
+
+    def to_internal_value(self, data: Any) -> str:
+        if not isinstance(data, dict | str):
+            self.fail("invalid")
+        return data if isinstance(data, str) else msgspec.json.encode(data).decode()
+
+
+class RecipientPathField(PathField):
+    """The derivation path of an account that the key's owner can find again."""
+
+    default_error_messages = {
+        "far": f"It may have at most {MAX_RECIPIENT_STEPS} indices, and each must be below {RECIPIENT_INDICES:,}."
+    }
+
+    def to_internal_value(self, data: Any) -> tuple[int, ...]:
+        path = super().to_internal_value(data)
+        if len(path) > MAX_RECIPIENT_STEPS or any(index >= RECIPIENT_INDICES for index in path):
+            self.fail("far")
+        return path
+
+
+class _Payment(RequestSerializer):
+    closed = True
+
+    id = StrictUUIDField()
+    max_fee = WeiField(error_messages={"null": "Give an amount of wei."})
+
+
+@extend_schema_field(
+    {
+        "type": "object",
+        "properties": {
+            "id": {"type": "string", "format": "uuid"},
+            "max_fee": {"type": "string", "pattern": "^[0-9]{1,78}$"},
+        },
+        "required": ["id", "max_fee"],
+        "additionalProperties": False,
+    }
+)
+class PaymentField(serializers.Field[dict[str, Any], Any, dict[str, Any], Any]):
+    """A payment's id and highest fee. It is no nested serializer, which would refuse a caller's own `id` beside it."""
+
+    def to_internal_value(self, data: Any) -> dict[str, Any]:
+        return dict(_PAYMENT.run_validation(data))
+
+
+_PAYMENT = _Payment()
+
+
+# It has no docstring, because the OpenAPI document would show it for each subclass that has none.
+class EthereumFields(RequestSerializer):
+    document = DocumentField(
+        required=False, allow_null=True, help_text="With keccak256: the typed data (EIP-712) that hashes to `msg`."
+    )
+    recipient_path = RecipientPathField(
+        required=False,
+        allow_null=True,
+        help_text="With keccak256: the recipient's path below this key. At most 5 indices, each below 100,000.",
+    )
+    payment = PaymentField(
+        required=False,
+        allow_null=True,
+        help_text="With keccak256: lets an approval pass this transaction with one nonce and any fee up to `max_fee`.",
+    )
+
+
+def check_ethereum_fields(fields: Mapping[str, Any]) -> None:
+    """Raise `bad_request_params` if a request's validated `EthereumFields` don't fit its message."""
+    for name in ("document", "recipient_path", "payment"):
+        if fields.get(name) is not None and fields.get("hash_algo") != "keccak256":
+            raise ApiError("bad_request_params", f"{name}: it needs hash_algo keccak256. Set that, or leave it out")
+    if fields.get("document") is not None:
+        _check_document(fields["document"], fields["msg"])
+    if fields.get("payment") is not None:
+        _check_payment(int(fields["payment"]["max_fee"]), fields["msg"])
+
+
+def _check_document(document: str, message: bytes) -> None:
+    try:
+        expected = typed_data_message(document.encode())
+    except Unreadable as error:
+        raise ApiError("bad_request_params", f"document: {error}") from error
+    if expected != message:
+        raise ApiError("bad_request_params", f"document: it doesn't hash to msg. Its msg is {expected.hex()}")
+
+
+def _check_payment(max_fee: int, message: bytes) -> None:
+    try:
+        fee = Unsigned.decode(message).max_fee
+    except Unreadable as error:
+        raise ApiError("bad_request_params", f"payment: msg must be a transaction, but {error}") from error
+    if fee > max_fee:
+        text = f"payment: the transaction's fee may be {fee} wei, which is above max_fee. Lower its gas or its price"
+        raise ApiError("bad_request_params", text)
