@@ -29,7 +29,7 @@ from console.pages.policy_pages import (
 from console.toolkit.admins import ReadOnlyAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.policy_change import change_warnings, keys_in_open_moves
-from console.toolkit.rule_sentences import policy_html
+from console.toolkit.rule_sentences import book_for, policy_html
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.attaching import PolicyOfKey, PolicyOfUser, key_policy_set, user_policy_set
 from keys.policies.callers import waiver_sentence
@@ -105,11 +105,12 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
 def policies_of_key(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
     """Return the variables with which a key's page shows its policies, and those that its old quorum sent."""
     own, default = (linked_policy(each) if each else "" for each in (share.policy, share.user.default_policy))
+    book = book_for(share.received_policies)
     return {
         "own_policy": own,
         "default_policy": default,
         "policy_waits": waiting_url(PolicyOfKey.name, str(share.pk)),
-        "received": [(policy.get("from", ""), policy_html(policy)) for policy in share.received_policies],
+        "received": [(policy.get("from", ""), policy_html(policy, book=book)) for policy in share.received_policies],
         "may_write": may_write(request),
     }
 

@@ -14,7 +14,8 @@ from audit import services as audit
 from console.pages.policy_pages import SHOWN, change, check_may_write, may_write, page_url, render, row_or_404
 from console.toolkit.admins import ReadOnlyAdmin
 from console.toolkit.decision_form import actor_of
-from console.toolkit.rule_forms import RULE_FORMS, RuleForm, kind_title
+from console.toolkit.rule_form_base import RuleForm
+from console.toolkit.rule_forms import RULE_FORMS, kind_title
 from console.toolkit.rule_sentences import rule_sentences, sentences_html
 from keys.models import Policy, Rule
 from keys.policies import editing
@@ -47,7 +48,7 @@ class RuleAdmin(ReadOnlyAdmin):
         if request.GET["kind"] not in RULE_FORMS:
             raise Http404
         form = RULE_FORMS[request.GET["kind"]](request.POST if request.method == "POST" else None)
-        if form.is_valid():
+        if form.is_ready():
             try:
                 rule = _store(form, policy, actor_of(request))
             except ApiError as error:

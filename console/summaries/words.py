@@ -8,7 +8,7 @@ from django.utils.html import format_html, format_html_join
 
 from console.toolkit.kind_sentences import Listing
 from console.toolkit.labels import Text, quoted
-from console.toolkit.rule_sentences import policy_html, sentences_html
+from console.toolkit.rule_sentences import book_for, policy_html, sentences_html
 from console.toolkit.summaries import Case
 from vertex_input.repeated_rules import RepeatedRules
 
@@ -25,7 +25,8 @@ def policies_text(policies: Iterable[Mapping[str, Any] | None]) -> Text:
     """Return the policies of a statement as sentences."""
     given = [each for each in policies if each is not None]
     repeated = RepeatedRules(given) if len(given) <= _WRITTEN_OUT else None
-    return format_html_join("", "{}", ((policy_html(each, repeated),) for each in given)) or "none"
+    book = book_for(given)
+    return format_html_join("", "{}", ((policy_html(each, repeated, book=book),) for each in given)) or "none"
 
 
 def merged_policies_text(policies: Iterable[Mapping[str, Any]]) -> Text:
@@ -38,7 +39,8 @@ def merged_policies_text(policies: Iterable[Mapping[str, Any]]) -> Text:
         rules = sorted(json.dumps({**rule, "name": ""}, sort_keys=True) for rule in brief["rules"])
         alike.setdefault(json.dumps({**brief, "name": "", "rules": rules}, sort_keys=True), []).append(policy)
     known = repeated if len(alike) <= _WRITTEN_OUT else None
-    parts = ((policy_html(first, known), _others_text(others)) for first, *others in alike.values())
+    book = book_for(given)
+    parts = ((policy_html(first, known, book=book), _others_text(others)) for first, *others in alike.values())
     return format_html_join("", "{}{}", parts)
 
 

@@ -20,7 +20,7 @@ NOUNS = {
     "delete": ("deletion", "deletions"),
 }
 UNITS = {"day": 86_400, "hour": 3_600, "minute": 60, "second": 1}
-_ONCE = f"A signature that is repeated within {ONCE_WITHIN // UNITS['day']} days"
+ONCE = f"A signature that is repeated within {ONCE_WITHIN // UNITS['day']} days"
 _NAMED_CHAINS = 4  # more chains than these become a list
 
 
@@ -38,6 +38,19 @@ class Listing(str):
         return sentence
 
 
+class Labelled(str):
+    """A value of a `Listing` with words before it, such as an address with its name. `value` may be empty."""
+
+    __slots__ = ("label", "value")
+    label: str
+    value: str
+
+    def __new__(cls, label: str, value: str) -> Self:
+        text = super().__new__(cls, f"{label} ({value})" if value else label)
+        text.label, text.value = label, value
+        return text
+
+
 def joined(words: Sequence[str], last: str = "and") -> str:
     """Return words as in "a, b and c"."""
     return f"{', '.join(words[:-1])} {last} {words[-1]}" if len(words) > 1 else "".join(words)
@@ -48,7 +61,8 @@ def actions_text(actions: Collection[str], last: str = "and", *, plural: bool = 
     return joined([NOUNS[action][plural] for action in ACTIONS if action in actions], last)
 
 
-def _listing(lead: str, one: str, many: str, values: Iterable[str]) -> Listing:
+def counted_listing(lead: str, one: str, many: str, values: Iterable[str]) -> Listing:
+    """Return a sentence that ends with `one` or `many`, and then with the values. `many` has `{}` for their number."""
     listed = list(dict.fromkeys(values))
     return Listing(f"{lead} {one if len(listed) == 1 else many.format(f'{len(listed):,}')}:", listed)
 
@@ -69,7 +83,9 @@ def _hash_algorithms(parameters: Parameters) -> Iterator[str]:
 
 def _message_prefix(parameters: Parameters) -> Iterator[str]:
     prefixes = (f"0x{prefix}" for prefix in parameters["prefixes"])
-    yield _listing("A message is signed only if it begins with", "these bytes", "one of these {} prefixes", prefixes)
+    yield counted_listing(
+        "A message is signed only if it begins with", "these bytes", "one of these {} prefixes", prefixes
+    )
     yield "A request that has only the message's hash is refused."
 
 
@@ -84,7 +100,7 @@ def _ethereum(parameters: Parameters) -> Iterator[str]:
         yield "They may go to any address."
     elif parameters["recipients"]:
         addresses = (checksum_address(bytes.fromhex(each)) for each in parameters["recipients"])
-        yield _listing("They may go only to", "this address", "these {} addresses", addresses)
+        yield counted_listing("They may go only to", "this address", "these {} addresses", addresses)
     else:
         yield "They may go to no address."
     yield from _limits(parameters, chains)
@@ -108,7 +124,7 @@ def _limits(parameters: Parameters, chains: Sequence[int]) -> Iterator[str]:
     if daily is not None:
         together = ", on these chains together" if len(chains) > 1 else ""
         limit = f"Each key may send at most {daily} a day (UTC){together}, including the highest fees."
-        yield f"{limit} A vertex counts only what it signs. {_ONCE} counts once."
+        yield f"{limit} A vertex counts only what it signs. {ONCE} counts once."
     if once is None and daily is None:
         yield "This rule doesn't limit the amount."
     if fee is not None:
@@ -135,14 +151,14 @@ def _rate(parameters: Parameters) -> Iterator[str]:
     yield f"Each key may have at most {calls:,} {what} in each {period}{', counted together' * (len(actions) > 1)}."
     yield "Periods are fixed by the clock (UTC), so twice as many can pass around the end of one."
     if "sign" in actions:
-        yield f"{_ONCE} counts once."
+        yield f"{ONCE} counts once."
 
 
 def _operator_approval(parameters: Parameters) -> Iterator[str]:
     actions = parameters.get("actions", ACTIONS)
     yield f"An operator must approve each {actions_text(actions, plural=False)}."
     if "sign" in actions:
-        yield f"{_ONCE} needs no new approval."
+        yield f"{ONCE} needs no new approval."
     if "above" in parameters:
         limit = amount(int(parameters["above"]), [ETHEREUM])
         if "sign" in actions:

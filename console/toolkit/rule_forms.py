@@ -1,18 +1,17 @@
 """A form for each kind of rule. An empty field never turns a guard off: the operator must choose "No limit"."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any, ClassVar
+from typing import Any
 
 from django import forms
 from django.conf import settings
 
 from console.toolkit.kind_sentences import NOUNS, UNITS
+from console.toolkit.rule_form_base import RuleForm
+from console.toolkit.transfers_form import TransfersForm
 from console.toolkit.typed_fields import (
     Amount,
     Lines,
-    Name,
     Number,
-    ServiceForm,
     Several,
     Text,
     Tick,
@@ -33,44 +32,6 @@ _ACTIONS = {action: NOUNS[action][1].capitalize() for action in ACTIONS}
 _LIMITS = ("max_value", "max_value_per_day", "max_fee")
 _WITH_FEES = {"max_value": "one transaction", "max_value_per_day": "a day"}
 _ONE_ETH = 10**18
-
-
-class RuleForm(ServiceForm):
-    """The name and the parameters of a new rule. A field with the name of a parameter has that parameter's value."""
-
-    kind: ClassVar[str]
-    title: ClassVar[str]
-    purpose: ClassVar[str]
-
-    name = Name()
-
-    def parameters(self) -> dict[str, Any]:
-        """Return the parameters of the fields that are valid, and add errors for fields that don't fit each other."""
-        names = KINDS[self.kind].Parameters().fields
-        return {name: value for name, value in self.cleaned_data.items() if name in names and value is not None}
-
-    def clean(self) -> None:
-        """Check the parameters as the API does, and show each error beside its field."""
-        self._parameters = self.parameters()
-        checked, refused = KINDS[self.kind].Parameters(data=self._parameters), set(self.errors)
-        checked.is_valid()
-        for name, errors in checked.errors.items():
-            # A parameter is missing only if one of its fields has an error already.
-            if name in self._parameters and name not in refused:
-                self.add_error(name, forms.ValidationError(list(_texts(errors, self._parameters[name]))))
-
-    def save(self, actor: str) -> Rule:
-        """Store the rule of a valid form. Raise ApiError if the service refuses it."""
-        name = self.cleaned_data["name"]
-        return editing.built_in_rule_add(name=name, kind=self.kind, parameters=self._parameters, actor=actor)
-
-
-def _texts(errors: Any, given: Any) -> Iterator[str]:
-    """Yield the errors of one parameter. An error about an item of a list quotes the item."""
-    if isinstance(errors, Mapping):
-        yield from (f"“{str(given[index])[:100]}”: {text}" for index, texts in errors.items() for text in texts)
-    else:
-        yield from map(str, errors)
 
 
 def _concerned() -> Several:
@@ -117,10 +78,7 @@ class EthereumForm(RuleForm):
     def parameters(self) -> dict[str, Any]:
         given = self.cleaned_data
         for name in _LIMITS:
-            if name in given and (given[name] is None) != given[f"no_{name}"]:
-                tick = f"“{self.fields[f'no_{name}'].label}”"
-                both = f"You wrote an amount and ticked {tick}. Choose one."
-                self.add_error(name, both if given[f"no_{name}"] else f"Write an amount, or tick {tick}.")
+            self.check_limit(name)
         if given.get("max_fee") is not None:
             self._check_fee(int(given["max_fee"]))
         if "to" in given and "recipients" in given:
@@ -271,7 +229,8 @@ class RuleServerForm(RuleForm):
         return editing.external_rule_add(**fields, actor=actor)
 
 
-RULE_FORMS: dict[str, type[RuleForm]] = {form.kind: form for form in RuleForm.__subclasses__()}
+_FORMS = (TransfersForm, *(form for form in RuleForm.__subclasses__() if form.__module__ == __name__))
+RULE_FORMS: dict[str, type[RuleForm]] = {form.kind: form for form in _FORMS}
 
 
 def kind_title(kind: str) -> str:

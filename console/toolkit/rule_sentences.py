@@ -1,14 +1,17 @@
 """Rules and policies as sentences. They may come from other companies, so no function here raises an error for them."""
 
 import json
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from console.toolkit.kind_sentences import SENTENCES, Listing, actions_text, joined
+from console.toolkit.kind_sentences import SENTENCES, Labelled, Listing, actions_text, joined
 from console.toolkit.labels import whole
+from console.toolkit.transfer_sentences import TRANSFERS, transfer_sentences
+from keys.address_book.book import Book
 from keys.models import KeyShare, Policy, Rule
 from keys.policies.builtin import KINDS
 from keys.policies.external import ALGORITHMS, check_key
@@ -16,8 +19,15 @@ from keys.policies.request import ACTIONS, GuardedCall
 from vertex.errors import ApiError
 from vertex_input.repeated_rules import RepeatedRules
 
+KNOWN_KINDS = {*SENTENCES, TRANSFERS}
+_ADDRESS = re.compile(r'"(0x[0-9a-fA-F]{40})"')
 _OPEN_VALUES, _OPEN_CHARACTERS = 5, 240  # a longer list is folded
 _MALFORMED = (ApiError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
+
+
+def book_for(content: Any) -> Book:
+    """Return the names of the addresses in rules or policies, even malformed ones. Make at most one query."""
+    return Book.of(_ADDRESS.findall(_raw(content)))
 
 
 def rule_sentences(kind: str, parameters: Mapping[str, Any]) -> list[str]:
@@ -27,7 +37,7 @@ def rule_sentences(kind: str, parameters: Mapping[str, Any]) -> list[str]:
     """
     checked = _checked(kind, parameters)
     bypasses = _bypass_sentences(_bypasses(kind, checked), "this rule", grants_known=False)
-    return [*_own_sentences(kind, parameters, checked), *bypasses]
+    return [*_own_sentences(kind, parameters, checked, book_for(checked)), *bypasses]
 
 
 def policy_html(
@@ -36,14 +46,16 @@ def policy_html(
     *,
     url: str = "",
     links: Mapping[str, str] | None = None,
+    book: Book | None = None,
 ) -> SafeString:
     """Return a policy's name, rules and grants as HTML. `content` is a result of `content_of`, or a received policy.
 
     `repeated` has the parameters of rules with `same_as`, if another policy writes them out. `url` is the address of
-    the policy's page, and `links` has those of the rules' pages, by the rules' names.
+    the policy's page, and `links` has those of the rules' pages, by the rules' names. For several
+    policies, pass one `book` from `book_for`.
     """
     try:
-        rules, overall = policy_sentences(content, repeated)
+        rules, overall = policy_sentences(content, repeated, book)
         name = _name_html(content["name"], url)
     except _MALFORMED:
         return sentences_html([Listing("This vertex can't read this policy:", [_raw(content)])])
@@ -56,16 +68,17 @@ def policy_html(
 
 
 def policy_sentences(
-    content: Mapping[str, Any], repeated: RepeatedRules | None = None
+    content: Mapping[str, Any], repeated: RepeatedRules | None = None, book: Book | None = None
 ) -> tuple[list[tuple[str, list[str]]], list[str]]:
     """Return the name and the sentences of each rule of a well-formed policy, and the sentences about the whole."""
     rules, bypasses, judged = [], set[str](), False
-    for given in content["rules"]:
-        rule = _written_out(given, content, repeated)
+    written = [_written_out(given, content, repeated) for given in content["rules"]]
+    book = book_for(written) if book is None else book
+    for rule in written:
         kind = rule["kind"]
         if "parameters" in rule:
             checked = _checked(kind, rule["parameters"])
-            sentences = _own_sentences(kind, rule["parameters"], checked)
+            sentences = _own_sentences(kind, rule["parameters"], checked, book)
             bypasses |= _bypasses(kind, checked)
             judged |= checked is not None and (kind == Rule.EXTERNAL or KINDS[kind].judges_content(checked))
         else:
@@ -95,10 +108,10 @@ def _checked(kind: str, parameters: Any) -> dict[str, Any] | None:
         return None
 
 
-def _own_sentences(kind: str, parameters: Any, checked: Mapping[str, Any] | None) -> list[str]:
+def _own_sentences(kind: str, parameters: Any, checked: Mapping[str, Any] | None, book: Book) -> list[str]:
     if checked is not None:
-        return list(SENTENCES[kind](checked))
-    if isinstance(kind, str) and kind in SENTENCES:
+        return list(transfer_sentences(checked, book) if kind == TRANSFERS else SENTENCES[kind](checked))
+    if isinstance(kind, str) and kind in KNOWN_KINDS:
         return [Listing(f"This rule of kind {_raw(kind)} has invalid parameters:", [_raw(parameters)])]
     return [Listing(f"This vertex doesn't know rules of kind {_raw(kind)}. The parameters are:", [_raw(parameters)])]
 
@@ -163,10 +176,16 @@ def _name_html(name: str, url: str) -> SafeString:
 def _sentence_html(sentence: str) -> SafeString | str:
     if not isinstance(sentence, Listing):
         return printable(sentence)
-    values = format_html_join("", "<li>{}</li>", ((whole(printable(each)),) for each in sentence.values))
+    values = format_html_join("", "<li>{}</li>", ((_value_html(each),) for each in sentence.values))
     if len(sentence.values) <= _OPEN_VALUES and sum(map(len, sentence.values)) <= _OPEN_CHARACTERS:
-        return format_html("{} <ul>{}</ul>", sentence.lead, values)
-    return format_html("<details><summary>{}</summary> <ul>{}</ul></details>", sentence.lead, values)
+        return format_html("{} <ul>{}</ul>", printable(sentence.lead), values)
+    return format_html("<details><summary>{}</summary> <ul>{}</ul></details>", printable(sentence.lead), values)
+
+
+def _value_html(value: str) -> SafeString:
+    if not isinstance(value, Labelled):
+        return whole(printable(value))
+    return format_html("<bdi>{}</bdi> {}", printable(value.label), whole(value.value) if value.value else "")
 
 
 def printable(text: Any) -> str:

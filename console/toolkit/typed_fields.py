@@ -7,11 +7,15 @@ from typing import Any
 from django import forms
 from django.core.exceptions import ValidationError
 
+from console.toolkit.assets import Asset
+from console.toolkit.number_words import in_words
 from keys.request_fields import MAX_NAME
+from transactions.chains import ETHEREUM
 from vertex.errors import ApiError
+from vertex_input import amounts
+from vertex_input.errors import InputError
 
-_AMOUNT = re.compile(r"(?P<units>0|[1-9][0-9]*|(?=\.))(?:\.(?P<fraction>[0-9]+))?(?:\s*ETH)?", re.IGNORECASE | re.ASCII)
-_DECIMALS, _MOST_DIGITS = 18, 9
+_MOST_COINS = 10**9
 
 
 class ServiceForm(forms.Form):
@@ -73,22 +77,30 @@ class Time(Text):
 
 
 class Amount(Text):
-    """An amount in ETH. Its value is the exact number of wei as text, or None if the field is empty."""
+    """An amount. Its value is the exact number of smallest units as text, or None if the field is empty.
 
-    def __init__(self, label: str, help_text: str = "") -> None:
+    Without an `asset` it is in ETH. With one it may also be `12,500` or `30 gwei`, so its form must show a preview.
+    """
+
+    def __init__(self, label: str, help_text: str = "", *, asset: Asset | None = None) -> None:
         super().__init__(label=label, help_text=help_text, required=False)
+        self.asset, self._previewed = asset or Asset.coin(ETHEREUM), asset is not None
 
     def clean(self, value: Any) -> str | None:
         if not (text := super().clean(value)):
             return None
-        if (found := _AMOUNT.fullmatch(text)) is None:
-            raise ValidationError("Write an amount in ETH with digits and at most one point, such as 0.66 or 1500.")
-        units, fraction = found["units"] or "0", found["fraction"] or ""
-        if len(units) > _MOST_DIGITS:
-            raise ValidationError("This looks like wei, and would limit nothing. Write the amount in ETH.")
-        if len(fraction) > _DECIMALS:
-            raise ValidationError(f"An amount in ETH has at most {_DECIMALS} digits after the point.")
-        return str(int(units + fraction.ljust(_DECIMALS, "0")))
+        asset = self.asset
+        units = asset.units if self._previewed else {asset.unit: asset.decimals}
+        try:
+            found = amounts.amount(text, asset.decimals, units, grouped=self._previewed)
+        except amounts.Ambiguous as error:
+            ways = ", or ".join(f"{each} for {in_words(each)}" for each in error.readings)
+            raise ValidationError(f"“{text}” can be read in two ways. Write {ways}.") from error
+        except InputError as error:
+            raise ValidationError(f"The amount {error}.") from error
+        if not asset.contract and found >= _MOST_COINS * 10**asset.decimals:
+            raise ValidationError(f"This looks like wei, and would limit nothing. Write the amount in {asset.unit}.")
+        return str(found)
 
 
 class Lines(forms.CharField):

@@ -15,11 +15,7 @@ class PolicyWalk(Walk):
 
     def attach_limit(self, key_id: str) -> None:
         with self.browser.new_context() as context:
-            page = context.new_page()
-            page.goto(f"{self.vertex.url}/console/keys/rule/add/")
-            page.fill("input[name=username]", self.vertex.admin_user)
-            page.fill("input[name=password]", self.vertex.admin_password)
-            page.click("button[type=submit]")
+            page = self._new_rule(context.new_page())
             self._write_rule(page)
             page.click("text=New policy with this rule")
             page.get_by_label("Name", exact=True).fill("Payouts")
@@ -37,6 +33,40 @@ class PolicyWalk(Walk):
             expect(page.locator("main")).to_contain_text("Payout wallet")
             page.click("text=Remove this rule")
             self._look(page, "policy")
+
+    def write_payments(self) -> None:
+        """Write a rule `transfers` with an ambiguous amount, correct it, read the preview, and store the rule."""
+        with self.browser.new_context() as context:
+            page = self._new_rule(context.new_page())
+            page.click("main b:text-is('Payments')")
+            self._look(page, "transfers-empty")
+            page.get_by_label("Name", exact=True).fill("Salaries")
+            page.get_by_label("Add an asset").select_option(label="USDC on Ethereum (chain 1)")
+            page.click("text=Add the asset")
+            page.get_by_label("Most for one payment").fill("12.500")
+            page.get_by_label("Most in a day").fill("50,000 USDC")
+            page.get_by_label("An operator approves above").fill("5,000 USDC")
+            page.get_by_label("Highest fee").fill("0.002 ETH")
+            page.get_by_label("Payroll").check()
+            page.click("text=Preview the rule")
+            expect(page.locator(".vx-error")).to_have_count(2)
+            self._look(page, "transfers-errors")
+            page.get_by_label("No limit for a day's fees").check()
+            page.get_by_label("Most for one payment").fill("12,500 USDC")
+            page.keyboard.press("Enter")
+            expect(page.locator(".vx-preview")).to_contain_text("twelve thousand five hundred")
+            self._look(page, "transfers-preview")
+            page.click("text=Store the rule")
+            expect(page.locator("main h1")).to_have_text("Salaries")
+            expect(page.locator("main")).to_contain_text(f"Payroll {ADDRESS}")
+            self._look(page, "transfers-rule")
+
+    def _new_rule(self, page: Page) -> Page:
+        page.goto(f"{self.vertex.url}/console/keys/rule/add/")
+        page.fill("input[name=username]", self.vertex.admin_user)
+        page.fill("input[name=password]", self.vertex.admin_password)
+        page.click("button[type=submit]")
+        return page
 
     def _write_rule(self, page: Page) -> None:
         """Write a rule with two mistakes, then correct only these."""

@@ -61,8 +61,10 @@ WRONG_ADDRESS = ADDRESS[:-1] + "e"
 MISTAKES: list[tuple[str, Fields, str, str]] = [
     *(
         ("ethereum", {"max_value": text}, "max_value", "at most one point")
-        for text in ("1,000", "0,5", "1e3", "-1", "05", "1 000", "1.2.3", ".", "NaN", "١", "5 gwei")
+        for text in ("1e3", "-1", "05", "1 000", ".", "NaN", "١")
     ),
+    *(("ethereum", {"max_value": text}, "max_value", "in two ways") for text in ("1,000", "0,5", "1.2.3", "1.500")),
+    ("ethereum", {"max_value": "5 gwei"}, "max_value", "no other unit than ETH"),
     ("ethereum", {"max_value": str(10**18)}, "max_value", "looks like wei"),
     ("ethereum", {"max_value": f"0.{'1' * 19}"}, "max_value", "at most 18 digits"),
     ("ethereum", {"max_value_per_day": " "}, "max_value_per_day", "or tick “No limit for a day”"),
@@ -126,7 +128,7 @@ def errors_of(answer: Any) -> dict[str, str]:
 def test_operator_writes_a_rule_of_each_kind(client: Client) -> None:
     offered = re.findall(r'href="\?kind=(\w+)"', client.get(url(Rule, "add")).content.decode())
     assert offered == list(RULE_FORMS)
-    for kind in offered:
+    for kind in set(offered) - {"transfers"}:  # that form has several steps, and its own tests
         assert client.get(url(Rule, "add"), {"kind": kind}).status_code == 200
         answer = write(client, kind, name=kind)
         stored = Rule.objects.get(name=kind)

@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
-from console.toolkit.kind_sentences import SENTENCES
 from console.toolkit.rule_forms import RULE_FORMS
-from console.toolkit.rule_sentences import policy_html, rule_sentences
+from console.toolkit.rule_sentences import KNOWN_KINDS, policy_html, rule_sentences
 from keys.models import Rule
 from keys.policies.builtin import KINDS
 from tests.keys.console.test_payments import ADDRESS
@@ -31,6 +30,19 @@ VARIED: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
     "time_window": ({}, {"weekdays": ["sunday"], "begin": "00:01", "end": "23:59", "timezone": "Asia/Tokyo", **SIGN}),
     "rate": ({"calls": 5, "seconds": 60}, {"calls": 6, "seconds": 61, **SIGN}),
     "operator_approval": ({}, {"above": "0", **SIGN}),
+    "transfers": (
+        {"assets": [{"chain": 1, "max_fee": "1", "max_per_day": "1"}]},
+        {
+            "assets": [{"chain": 10, "max_fee": "1"}],
+            "recipients": [ADDRESS],
+            "own_accounts": True,
+            "daily_limit_of": "policy",
+            "calls": [{"chain": 1, "contract": ADDRESS, "selector": "0x12345678"}],
+            "typed_data": [{"chain": 1, "type": "Mail"}],
+            "deploys": [f"0x{'ab' * 32}"],
+            "texts": "none",
+        },
+    ),
 }
 MANY = [f"{number + 0xABCDEF:040x}" for number in range(1000)]
 LONG = {"name": "long", "kind": "ethereum", "parameters": {"chain_ids": [1], "recipients": MANY}}
@@ -95,9 +107,10 @@ def text_of(html: str) -> str:
 
 
 def test_every_kind_has_sentences_and_a_form() -> None:
-    assert set(SENTENCES) == set(RULE_FORMS) == {*KINDS, Rule.EXTERNAL}
+    assert set(RULE_FORMS) == KNOWN_KINDS == {*KINDS, Rule.EXTERNAL}
 
 
+@pytest.mark.django_db
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_parameter_changes_the_sentences_and_has_a_field(kind: str) -> None:
     least, others = VARIED[kind]

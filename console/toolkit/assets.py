@@ -1,0 +1,64 @@
+"""An asset of the rule `transfers`, with the words for it and for its amounts."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Self
+
+from keys.address_book.book import Book
+from transactions.amounts import amount_text, number, smallest_units
+from transactions.chains import CHAINS, COIN_DECIMALS, chain_name
+from vertex_input.amounts import WEI_UNITS
+
+
+@dataclass(frozen=True)
+class Asset:
+    """A token, or a chain's coin if `contract` is empty. `symbol` is empty if this vertex has no name for it."""
+
+    chain: int
+    contract: str
+    decimals: int
+    symbol: str
+
+    @classmethod
+    def coin(cls, chain: int) -> Self:
+        """Return the coin of a chain."""
+        return cls(chain, "", COIN_DECIMALS, CHAINS[chain].coin if chain in CHAINS else "")
+
+    @classmethod
+    def of(cls, stored: Mapping[str, Any], book: Book) -> Self:
+        """Return the asset of an item of `assets`.
+
+        The address book's decimals take precedence, because other decimals in a received rule could make a limit of
+        millions look like one token.
+        """
+        chain, contract = stored["chain"], stored.get("contract")
+        if not contract:
+            return cls.coin(chain)
+        if (entry := book.token(contract, chain)) is not None and entry.decimals is not None:
+            return cls(chain, contract, entry.decimals, entry.name)
+        return cls(chain, contract, stored["decimals"], "")
+
+    @property
+    def title(self) -> str:
+        """The asset and its chain, for the beginning of a line."""
+        unnamed = "A token without a name" if self.contract else "The coin"
+        return f"{self.symbol or unnamed} on {chain_name(self.chain)}"
+
+    @property
+    def unit(self) -> str:
+        """The word after an amount."""
+        return self.symbol or ("tokens" if self.contract else "coins")
+
+    @property
+    def units(self) -> dict[str, int]:
+        """The decimals of each unit that a person may type after an amount."""
+        return {self.unit: self.decimals} | ({} if self.contract else WEI_UNITS)
+
+    def amount(self, units: int) -> str:
+        """Return an amount as text. Without a symbol the decimals are unchecked, so add the smallest units."""
+        text = amount_text(units, self.decimals, self.unit)
+        return text if self.symbol else f"{text} ({self.exact(units)})"
+
+    def exact(self, units: int) -> str:
+        """Return an amount in the smallest unit as text."""
+        return smallest_units(units) if self.contract else f"{number(units)} wei"
