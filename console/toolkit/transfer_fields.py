@@ -6,13 +6,13 @@ from typing import Any
 
 from django import forms
 from django.core.exceptions import ValidationError
-from keys.policies.transfers.parameters import MAX_DECIMALS
 from rest_framework import serializers
 
 from console.toolkit.assets import Asset
 from console.toolkit.typed_fields import Lines, whole_number
 from keys.models import NamedAddress
 from keys.policies.fields import AddressField
+from keys.policies.transfers.parameters import MAX_DECIMALS
 from transactions.chains import CHAINS, chain_name
 from transactions.ethereum import checksum_address
 

@@ -42,7 +42,7 @@ class Meaning(NamedTuple):
 
 
 class Preview(NamedTuple):
-    """What a valid form would store. The button that stores it sends `digest` back."""
+    """The rule that a valid form would store, in words. The button that stores it sends `digest` back."""
 
     sentences: SafeString
     amounts: list[tuple[str, list[Meaning]]]
@@ -167,7 +167,7 @@ class TransfersForm(AssetsForm):
 
     @property
     def has_rare(self) -> bool:
-        """Whether a field that is folded away has an error, or differs from a new form."""
+        """True if a field that is folded away has an error, or differs from a new form."""
         return self.is_bound and any(name in self.errors or name in self.changed_data for name in _RARE)
 
     def _meanings(self) -> Iterator[tuple[str, list[Meaning]]]:
