@@ -15,6 +15,8 @@ from reshare.orders import wake
 from reshare.services import clean_up, restore_backup
 from vertex.celery import app
 from vertex.liveness import partly_reconciled, reconciled
+from wallets.ethereum.payments.retention import delete_old_payments
+from wallets.ethereum.payments.watching import sweep as sweep_payments
 
 
 def sweep_once() -> None:
@@ -37,6 +39,7 @@ def sweep_once() -> None:
     if complete:
         wake.sweep()
     sweep_peers()
+    sweep_payments()
 
 
 def clean_once() -> bool:
@@ -49,4 +52,5 @@ def clean_once() -> bool:
     decisions_expire()
     delete_old_plans()
     audit.record_counted_refusals()
-    return clean_up.request_clean_up() | (max(retention.delete_expired().values()) >= retention.BATCH)
+    has_more = delete_old_payments() | (max(retention.delete_expired().values()) >= retention.BATCH)
+    return clean_up.request_clean_up() | has_more

@@ -10,7 +10,9 @@ from urllib.parse import unquote_to_bytes
 from wsgiref.util import FileWrapper
 
 from django.conf import settings
+from django.db import connection
 
+from vertex.link import LINK, WatchedLink
 from vertex.requests import DROPPED_HEADERS
 from vertex.wsgi import application as django
 
@@ -36,9 +38,12 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
             return
         body += event["body"]
         more = event["more_body"]
-    environ |= {"wsgi.input": BytesIO(body), "CONTENT_LENGTH": str(max(length, len(body)))}
-    status, headers, pieces = await asyncio.get_running_loop().run_in_executor(_threads, _answer, environ)
+    loop, link = asyncio.get_running_loop(), WatchedLink(receive)
+    environ |= {"wsgi.input": BytesIO(body), "CONTENT_LENGTH": str(max(length, len(body))), LINK: link}
+    status, headers, pieces = await loop.run_in_executor(_threads, _answer, environ)
     try:
+        if link.work is not None:
+            await link.begin_answer()
         await send({"type": "http.response.start", "status": status, "headers": headers})
         if isinstance(pieces, bytes):
             await send({"type": "http.response.body", "body": pieces})
@@ -51,6 +56,15 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
         # it in another thread. Django would then also close that thread's database connection, even in a transaction.
         if isinstance(pieces, _File):
             pieces.close()
+        if link.work is not None:
+            await loop.run_in_executor(_threads, _after_answer, link.work)
+
+
+def _after_answer(work: Callable[[], None]) -> None:
+    try:
+        work()
+    finally:
+        connection.close()  # Django does that only at the end of a request
 
 
 def _environ(scope: Scope) -> dict[str, Any]:

@@ -111,6 +111,13 @@ class ApiError(Exception):
         busy = ERROR_STATUS[err_type] in (status.HTTP_429_TOO_MANY_REQUESTS, status.HTTP_503_SERVICE_UNAVAILABLE)
         self.retry_after = retry_after if retry_after is not None else RETRY_AFTER if busy else None
 
+    @staticmethod
+    def from_body(body: Mapping[str, Any]) -> "ApiError":
+        """Return the error that has this `body`."""
+        decision = UUID(body["decision_id"]) if "decision_id" in body else None
+        listed = {name: body[name] for name in ("digests", "peers") if name in body}
+        return ApiError(body["err_type"], body["err_msg"], decision_id=decision, **listed)
+
     @property
     def body(self) -> dict[str, Any]:
         """JSON object that the client receives."""

@@ -41,21 +41,27 @@ class StrictJSONParser(BaseParser):
     def parse(
         self, stream: Any, media_type: str | None = None, parser_context: Mapping[str, Any] | None = None
     ) -> dict[str, Any]:
-        raw = stream.read()
-        try:
-            data = msgspec.json.decode(raw)
-        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-            raw, data = _parse_saved(raw)
-        # PostgreSQL can't store NUL characters in text.
-        if b"\\u0000" in raw and _NUL.search(raw):
-            raise ParseError("the body must not contain NUL characters")
+        data = parse_strictly(stream.read())
         if isinstance(data, str):
             raise ParseError("the body must be a JSON object, but is a string: perhaps it was encoded twice")
         if not isinstance(data, dict):
             raise ParseError("the body must be a JSON object")
+        return data
+
+
+def parse_strictly(raw: bytes) -> Any:
+    """Return any JSON value by the rules of `StrictJSONParser`. Raise ParseError."""
+    try:
+        data = msgspec.json.decode(raw)
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+        raw, data = _parse_saved(raw)
+    # PostgreSQL can't store NUL characters in text.
+    if b"\\u0000" in raw and _NUL.search(raw):
+        raise ParseError("the body must not contain NUL characters")
+    if isinstance(data, dict | list):
         _check_depth(data, MAX_DEPTH)
         json.loads(raw, object_pairs_hook=_refuse_duplicate_names)
-        return data
+    return data
 
 
 def _parse_saved(raw: bytes) -> tuple[bytes, Any]:

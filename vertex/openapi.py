@@ -217,6 +217,8 @@ class ContractSchema(AutoSchema):
             statuses.add("415")
         shared = {status: {"$ref": f"#/components/responses/{name}"} for status, (name, *_) in _SHARED.items()}
         answers |= {status: shared[status] for status in sorted(statuses & shared.keys())}
+        if not getattr(self.view, "challenges", True):
+            answers["401"] = _refused(error, ["access_denied"]) | {"description": _SHARED["401"][2]}
         return answers
 
     def _get_response_headers_for_code(self, status_code: str, direction: Any = "response") -> dict[str, Any]:
@@ -260,7 +262,7 @@ def complete(result: dict[str, Any], **_: Any) -> dict[str, Any]:
     for methods in result["paths"].values():
         for operation in methods.values():
             remembered = any(each.get("name") == "Idempotency-Key" for each in operation.get("parameters", ()))
-            if remembered or "202" in operation["responses"]:
+            if (remembered and operation["tags"] != ["wallets"]) or "202" in operation["responses"]:
                 schema = operation["responses"]["200"]["content"]["application/json"]["schema"]
                 results[str(sorted(schema.items()))] = schema
     properties = components["schemas"].get("OperationAnswer", {"properties": {}})["properties"]
@@ -284,6 +286,17 @@ class TokenScheme(OpenApiAuthenticationExtension):
             "name": "Authorization",
             "description": "API key of a user. `/admin` and decisions need the admin token or an operator's.",
         }
+
+
+class WalletTokenScheme(TokenScheme):
+    """The description of the API key in a wallet's URL."""
+
+    target_class = "wallets.views.authentication.WalletAuthentication"
+    name = "wallet"
+
+    def get_security_definition(self, auto_schema: Any) -> dict[str, str]:
+        text = "API key of a user: raw, as `Bearer`, or as the password of `Basic` with any user name."
+        return super().get_security_definition(auto_schema) | {"description": text}
 
 
 class MetricsTokenScheme(TokenScheme):

@@ -277,6 +277,7 @@ SPECTACULAR_SETTINGS = {
         {"name": "bip340", "description": "Threshold Schnorr signatures of Bitcoin, taproot tweaks included (FROST)."},
         {"name": "keys", "description": "States and public keys, and receipts of key generation."},
         {"name": "reshares", "description": "Changes of a quorum: progress, votes, decisions and receipts."},
+        {"name": "wallets", "description": "The languages of wallets and their libraries."},
         {"name": "peers", "description": "This vertex's card, and the vertices whose cards it has accepted."},
         {"name": "rooms", "description": "Rooms, in which the parties of a protocol exchange messages."},
         {"name": "operations", "description": "Asynchronous calls."},

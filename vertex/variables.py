@@ -97,7 +97,7 @@ SETTINGS = {
     "VERTEX_MAX_BODY": Setting(Size(1_024), 2 << 20),
     "VERTEX_SYNC_TIMEOUT": Setting(Duration(), 60.0),
     "VERTEX_ASYNC_TIMEOUT": Setting(Duration(), float(DAY)),
-    "VERTEX_MAX_WAITERS": Setting(Whole(), 144),
+    "VERTEX_MAX_WAITERS": Setting(Whole(), 192),
     "VERTEX_RATE": Setting(rate, Rate(6_000, 60), empty=None),
     "VERTEX_GUESS_RATE": Setting(rate, Rate(30, 60)),
     "VERTEX_PASSWORD_RATE": Setting(rate, Rate(20, 3_600)),

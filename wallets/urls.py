@@ -2,8 +2,10 @@
 
 from django.urls import URLPattern, path
 
-from wallets.views import accounts
+from wallets.views import accounts, ethereum
 
 urlpatterns: list[URLPattern] = [
+    path("wallets/ethereum/<str:chain_id>", ethereum.Ethereum.as_view()),
+    path("wallets/ethereum/<str:chain_id>/geth", ethereum.EthereumAsGeth.as_view()),
     path("keys/<str:key_id>/accounts", accounts.Accounts.as_view()),
 ]

@@ -103,7 +103,7 @@ def respond(
         return Pending(operation.id)
     if operation.state == State.PENDING:
         try:
-            operation = _wait_for_end(operation, wanted.seconds)
+            operation = wait_for_end(operation, wanted.seconds)
         except redis.RedisError:  # the client gets an error, so the work must not begin later
             cancel(operation.id)
             if operations.read_again(operation).state != State.DONE:
@@ -116,7 +116,7 @@ def respond(
     return answers.answer_of(operation, answer_key)
 
 
-def _wait_for_end(operation: Operation, seconds: float) -> Operation:
+def wait_for_end(operation: Operation, seconds: float) -> Operation:
     """Wait until an operation has ended, or until `seconds` are over. Return its present row.
 
     Read the row every few seconds, because a worker can die after it has stored the result and before it calls `wake`.

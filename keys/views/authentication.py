@@ -33,9 +33,13 @@ class TokenAuthentication(BaseAuthentication):
     proxy.
     """
 
+    def token_in(self, request: Request) -> str:
+        """Return the token that a request has, or empty text."""
+        given: str = request.META.get("HTTP_AUTHORIZATION", "")
+        return (given[7:] if given[:7].lower() == "bearer " else given).strip()
+
     def authenticate(self, request: Request) -> tuple[TokenPrincipal, None]:
-        given = request.META.get("HTTP_AUTHORIZATION", "")
-        token = (given[7:] if given[:7].lower() == "bearer " else given).strip()
+        token = self.token_in(request)
         if token and (principal := principal_of(token)) is not None:
             return principal, None
         if is_admin_token(token):

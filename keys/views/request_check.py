@@ -50,7 +50,7 @@ def declared(view: type[APIView], method: str) -> Declared:
     # A DELETE that has fields takes them from its body or its query.
     body = schema.get_request_serializer() if method == "POST" or (method == "DELETE" and query) else None
     headers = frozenset(each.name for each in (IDEMPOTENCY_KEY, PREFER) if each in parameters)
-    return Declared(body() if body else None, query() if query else None, headers)
+    return Declared(body() if isinstance(body, type) else None, query() if query else None, headers)
 
 
 def check_request(view: APIView, request: Request) -> None:

@@ -45,8 +45,24 @@ class _Key:
 
 
 @dataclass(frozen=True)
+class CheckedCall:
+    """The requests of a call that this vertex's policies have passed or hold, and the errors of the others."""
+
+    keys: list[_Key]
+    refused: dict[int, ApiError]
+
+    @property
+    def waits(self) -> bool:
+        """True if this vertex's operators must still approve a request."""
+        return any(row.decision is not None for about in self.keys for row in about.rows.values())
+
+
+@dataclass(frozen=True)
 class SigningCall:
-    """A call without a room. `asked` has the validated fields of its request, or of each request of a `batch`."""
+    """A call without a room. `asked` has the validated fields of its request, or of each request of a `batch`.
+
+    A call that `only_asks` signs nothing. Its result is empty if a quorum would sign, and operators are asked as usual.
+    """
 
     user: ApiUser
     scheme: str
@@ -54,9 +70,14 @@ class SigningCall:
     batch: bool
     may_wait: bool
     time: datetime
+    only_asks: bool = False
 
     def start(self, operation: Operation, deadline: datetime) -> None:
         """Check the requests, and begin to get them signed. Raise ApiError if a single request is refused."""
+        self.store(operation, self.check(deadline))
+
+    def check(self, deadline: datetime) -> CheckedCall:
+        """Check the requests against this vertex's policies. Raise ApiError if a single request is refused."""
         check_running()
         keys: dict[Any, _Key] = {}
         refused: dict[int, ApiError] = {}
@@ -68,7 +89,7 @@ class SigningCall:
                 if not self.batch:
                     raise
                 refused[index] = error
-        self._store(operation, list({each.key.id: each for each in keys.values()}.values()), refused)
+        return CheckedCall(list({each.key.id: each for each in keys.values()}.values()), refused)
 
     def _key(self, named: Any, keys: dict[Any, _Key]) -> _Key:
         if named not in keys:
@@ -96,10 +117,13 @@ class SigningCall:
             unchecked = Permit(GuardedCall.from_fields(key, "sign", fields), servers=True)
             item, decision = signed_data(key.scheme, fields) | {"permit": unchecked.to_data()}, denied.decision_id
         item |= {"not_after": int(deadline.timestamp()), "may_wait": self.may_wait}
+        item |= {"only_asks": True} if self.only_asks else {}
         row = {"item": item, "signers": signers, "may_wait": self.may_wait, "deadline": deadline, "decision": decision}
         return new(SigningRequest, share_id=key.id, **row)
 
-    def _store(self, operation: Operation, keys: list[_Key], refused: dict[int, ApiError]) -> None:
+    def store(self, operation: Operation, checked: CheckedCall) -> None:
+        """Store the call with its checked requests, and begin their first attempts."""
+        keys, refused = checked.keys, checked.refused
         with transaction.atomic(), audit.recorded_last():
             was_stored, operation.with_peers = not operation._state.adding, True
             abandoned.require_pending(operation)

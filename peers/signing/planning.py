@@ -101,9 +101,13 @@ class _Plan:
         if history.step == Step.WAIT:
             history.begin_again()
             self._changes.keep(request)
-        step, peers = history.next_step(roster, waits_here=row.decision is not None)
+        only_asks = "only_asks" in row.item
+        step, peers = history.next_step(roster, waits_here=row.decision is not None or only_asks)
         if peers:
             return step, peers
+        if only_asks and row.decision is None and history.signers(roster) is not None:
+            self._changes.end(request, {})
+            return Step.NONE, []
         is_patient = (history.waited or row.decision is not None) and history.may_recover(roster)
         if row.may_wait and (step == Step.WAIT or is_patient):
             self._wait(request)

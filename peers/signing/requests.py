@@ -4,7 +4,7 @@ Locks are taken in this order: session, the shares' requests, operations, the pe
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -100,12 +100,18 @@ class Changes:
                     if decision is not None:
                         needless[peer].add(decision)
         for peer, decisions in needless.items():
-            ended = sorted(decisions - queries.still_awaited(peer, decisions))
-            if ended and peer is None:
-                [(request, _), *_] = self._ended.values()
-                audit.withdraw(ended, asked_by=request.row.item["caller"])
-            elif ended:
-                after_commit(partial(app.send_task, SETTLE_TASK, args=[peer, list(map(str, ended))], queue="life"))
+            [(request, _), *_] = self._ended.values()
+            ended = sorted(map(str, decisions - queries.still_awaited(peer, decisions)))
+            withdraw_decisions({peer or "": ended}, asked_by=request.row.item["caller"])
+
+
+def withdraw_decisions(decisions: Mapping[str, list[str]], *, asked_by: str) -> None:
+    """End decisions that a user's requests no longer need. They are listed by peer, and under "" for this vertex."""
+    for peer, ids in decisions.items():
+        if ids and peer:
+            after_commit(partial(app.send_task, SETTLE_TASK, args=[peer, ids], queue="life"))
+        elif ids:
+            audit.withdraw(list(map(UUID, ids)), asked_by=asked_by)
 
 
 def after_commit(work: Callable[[], object]) -> None:

@@ -1,0 +1,184 @@
+"""The parameters of Ethereum's methods, read strictly. A field that is null counts as absent."""
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from mpc.hashing import TH
+from transactions.effects import Unreadable
+from transactions.ethereum import checksum_address, parse_address
+from vertex.errors import ApiError
+from vertex_input.names import near_miss
+
+AccessList = tuple[tuple[bytes, tuple[bytes, ...]], ...]
+MAX_NONCE = 2**63 - 1  # what the database's column holds
+_QUANTITY, _DATA = re.compile("0[xX][0-9a-fA-F]{1,64}"), re.compile("0[xX][0-9a-fA-F]*")
+_ALIASES = {"input": "data", "blobFeeCap": "maxFeePerBlobGas"}
+_UNSUPPORTED = {
+    "authorizationList": "EIP-7702 hands over the account, so a vertex never signs it",
+    **dict.fromkeys(("blobs", "commitments", "proofs"), "send only `blobVersionedHashes`, and add the blobs yourself"),
+}
+# The fields beside the common ones that each type of transaction has.
+_OF_TYPE = {
+    0: {"gasPrice"},
+    1: {"gasPrice", "accessList"},
+    2: {"maxFeePerGas", "maxPriorityFeePerGas", "accessList"},
+    3: {"maxFeePerGas", "maxPriorityFeePerGas", "accessList", "maxFeePerBlobGas", "blobVersionedHashes"},
+}
+
+
+class BadParams(ApiError):
+    """The error for a malformed parameter."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("bad_request_params", message)
+
+
+@dataclass(frozen=True, kw_only=True)
+class TransactionRequest:
+    """A transaction as a wallet asks for it. The vertex chooses what is None, except `to`. Prices are wei for a gas."""
+
+    chain: int
+    sender: str
+    to: bytes | None
+    value: int = 0
+    data: bytes = b""
+    type: int | None = None
+    nonce: int | None = None
+    gas: int | None = None
+    price: int | None = None  # the highest price, which types 0 and 1 always pay
+    tip: int | None = None
+    access_list: AccessList = ()
+    blob_price: int = 0
+    blob_hashes: tuple[bytes, ...] = ()
+
+    @property
+    def fingerprint(self) -> bytes:
+        """The hash (32 bytes) that is equal for the same requests. Gas and fees may differ between them."""
+        numbers = (str(each).encode() for each in (self.chain, self.sender, self.value, self.nonce))
+        return TH("payment", *numbers, self.to or b"", self.data)
+
+
+def expect(params: list[Any], *names: str, spare: int = 0) -> list[Any]:
+    """Return one parameter for each name. Raise BadParams if there are fewer, or more than `spare` further ones."""
+    if not len(names) <= len(params) <= len(names) + spare:
+        raise BadParams(f"params must be [{', '.join(names)}]")
+    return params[: len(names)]
+
+
+def quantity(name: str, given: Any) -> int:
+    """Return a number below 2^256. A decimal string is refused, because some programs read it as hex."""
+    if type(given) is int and 0 <= given < 2**256:
+        return given
+    if not (isinstance(given, str) and _QUANTITY.fullmatch(given)):
+        raise BadParams(f'{name} must be a whole number in hex that begins with 0x, such as "0x5208"')
+    return int(given, 16)
+
+
+def data(name: str, given: Any) -> bytes:
+    """Return the bytes that are given in hex."""
+    if not (isinstance(given, str) and len(given) % 2 == 0 and _DATA.fullmatch(given)):
+        raise BadParams(f"{name} must be 0x and an even number of hex digits")
+    return bytes.fromhex(given[2:])
+
+
+def address(name: str, given: Any) -> bytes:
+    """Return an address (20 bytes). If it has both small and capital letters, they must be its checksum."""
+    if not isinstance(given, str):
+        raise BadParams(f"{name} must be an address: 0x and 40 hex digits")
+    try:
+        return parse_address(given)
+    except Unreadable as error:
+        raise BadParams(f"{name}: {error}") from error
+
+
+def _hashes(name: str, given: Any) -> tuple[bytes, ...]:
+    found = tuple(data(name, each) for each in given) if isinstance(given, list) else None
+    if found is None or any(len(each) != 32 for each in found):
+        raise BadParams(f"{name} must be an array of values of 32 bytes")
+    return found
+
+
+def _access_list(name: str, given: Any) -> AccessList:
+    if not isinstance(given, list) or not all(
+        isinstance(each, dict) and each.keys() == {"address", "storageKeys"} for each in given
+    ):
+        raise BadParams(f"{name} must be an array of objects with `address` and `storageKeys`")
+    return tuple((address(name, each["address"]), _hashes("storageKeys", each["storageKeys"])) for each in given)
+
+
+_READERS: dict[str, Callable[[str, Any], Any]] = {
+    **dict.fromkeys(("from", "to"), address),
+    **dict.fromkeys(("chainId", "type", "nonce", "value", "gas", "gasPrice"), quantity),
+    **dict.fromkeys(("maxFeePerGas", "maxPriorityFeePerGas", "maxFeePerBlobGas"), quantity),
+    "data": data,
+    "accessList": _access_list,
+    "blobVersionedHashes": _hashes,
+}
+
+
+def transaction_request(given: Any, chain: int) -> TransactionRequest:
+    """Return the transaction that a wallet asks for at this chain's route. Raise BadParams."""
+    fields = _fields(given)
+    if "from" not in fields:
+        raise BadParams("from is required: eth_accounts lists the addresses")
+    if "to" not in fields and not fields.get("data"):
+        raise BadParams("to is required, unless data has the code of a new contract")
+    if fields.get("chainId", chain) != chain:
+        raise BadParams(f"chainId is {fields['chainId']}, but this URL is for chain {chain}")
+    for name in ("nonce", "gas"):
+        if fields.get(name, 0) > MAX_NONCE:
+            raise BadParams(f"{name} must be below 2^63")
+    if fields.get("maxPriorityFeePerGas", 0) > fields.get("maxFeePerGas", 2**256):
+        raise BadParams("maxPriorityFeePerGas is higher than maxFeePerGas")
+    return TransactionRequest(
+        chain=chain,
+        sender=checksum_address(fields["from"]),
+        to=fields.get("to"),
+        value=fields.get("value", 0),
+        data=fields.get("data", b""),
+        type=_type_of(fields),
+        nonce=fields.get("nonce"),
+        gas=fields.get("gas"),
+        price=fields.get("gasPrice", fields.get("maxFeePerGas")),
+        tip=fields.get("maxPriorityFeePerGas"),
+        access_list=fields.get("accessList", ()),
+        blob_price=fields.get("maxFeePerBlobGas", 0),
+        blob_hashes=fields.get("blobVersionedHashes", ()),
+    )
+
+
+def _fields(given: Any) -> dict[str, Any]:
+    """Return a transaction's fields. Refuse unknown ones, because a misspelt `to` would create a contract."""
+    if not isinstance(given, dict):
+        raise BadParams("the transaction must be an object")
+    fields: dict[str, Any] = {}
+    for spelt, value in given.items():
+        name = _ALIASES.get(spelt, spelt)
+        if value is None or (value == [] and name in (*_UNSUPPORTED, "accessList", "blobVersionedHashes")):
+            continue
+        if name in _UNSUPPORTED:
+            raise BadParams(f"{name}: {_UNSUPPORTED[name]}")
+        if name not in _READERS:
+            meant = "gas" if name == "gasLimit" else near_miss(name[:60], _READERS)
+            raise BadParams(f"the transaction has the unknown field {name[:60]!r}" + f": write {meant}" * bool(meant))
+        read = _READERS[name](spelt, value)
+        if fields.setdefault(name, read) != read:
+            alias = next(alias for alias, meant in _ALIASES.items() if meant == name)
+            raise BadParams(f"{name} and {alias} differ: send only one of them")
+    return fields
+
+
+def _type_of(fields: dict[str, Any]) -> int | None:
+    """Return the type that a transaction names or that its fields need, or None if it is the vertex's choice."""
+    special, named = fields.keys() & set().union(*_OF_TYPE.values()), fields.get("type")
+    if named is not None and named not in _OF_TYPE:
+        raise BadParams(f"type {named} is not supported: use 0, 1, 2 or 3")
+    fitting = [each for each in _OF_TYPE if special <= _OF_TYPE[each] and named in (None, each)]
+    if not fitting:
+        which = "no type of transaction has" if named is None else f"type {named} doesn't have"
+        raise BadParams(f"{which} all of the fields {', '.join(sorted(special))}")
+    if fitting[0] == 3 and not {"to", "maxFeePerBlobGas", "blobVersionedHashes"} <= fields.keys():
+        raise BadParams("a transaction of type 3 needs to, maxFeePerBlobGas and blobVersionedHashes")
+    return None if named is None and special <= {"accessList"} else fitting[0]

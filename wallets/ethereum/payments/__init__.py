@@ -1,0 +1,1 @@
+"""Payments: transactions that this vertex signs and sends once, however often a wallet asks (docs/wallets.md)."""

@@ -1,0 +1,46 @@
+"""The approvals of a payment. They bind its id and its highest fee, and no nonce."""
+
+from django.db import transaction
+
+from peers.signing.requests import withdraw_decisions
+from vertex.errors import ApiError
+from wallets.ethereum.requests import round_fee
+from wallets.models import Payment
+
+
+def with_decisions(known: dict[str, list[str]], error: ApiError) -> dict[str, list[str]]:
+    """Return a payment's decisions together with those that an error names."""
+    named = {peer["name"]: peer.get("decision_id") for peer in error.peers} | {"": error.decision_id}
+    added = {at: sorted({*known.get(at, ()), str(decision)}) for at, decision in named.items() if decision}
+    return known | added
+
+
+@transaction.atomic
+def record_decisions(payment: Payment, error: ApiError) -> None:
+    """Store the decisions that an error names, so that they can be withdrawn later."""
+    if with_decisions({}, error):
+        rows = Payment.objects.filter(id=payment.id)
+        for known in rows.select_for_update().values_list("decisions", flat=True):
+            rows.update(decisions=with_decisions(known, error))
+
+
+def withdraw(payment: Payment) -> None:
+    """End the payment's open decisions and unused approvals, at all vertices. The caller stores or deletes the row."""
+    withdraw_decisions(payment.decisions, asked_by=f"user:{payment.user_id}")
+    payment.decisions = {}
+
+
+def cover_fee(payment: Payment, fee: int) -> None:
+    """Raise the highest fee of the payment's approvals if it is below `fee` (wei). Operators must then approve anew.
+
+    The new bound leaves room, because fees change while people decide.
+    """
+    if fee <= payment.approval_fee and payment.approval_fee:
+        return
+    with transaction.atomic():
+        for stored in Payment.objects.select_for_update().filter(id=payment.id):
+            if stored.message is None and (fee > stored.approval_fee or not stored.approval_fee):
+                withdraw(stored)
+                stored.approval_fee = round_fee(fee * 3 // 2)
+                stored.save(update_fields=["decisions", "approval_fee"])
+            payment.approval_fee = stored.approval_fee

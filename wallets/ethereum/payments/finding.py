@@ -1,0 +1,147 @@
+"""The payment that a request means: an earlier one that it repeats, or a new one."""
+
+import time
+from typing import Any
+from uuid import UUID
+
+import structlog
+from django.db import IntegrityError, connection, transaction
+from django.db.models import QuerySet
+from django.db.models.functions import Now
+
+from keys.calls.operations import check_idempotency_key
+from vertex.errors import ApiError
+from vertex.link import LinkState
+from wallets.ethereum.params import TransactionRequest
+from wallets.ethereum.payments import queries
+from wallets.models import Payment
+from wallets.signing import Asker
+from wallets.visits import BEAT, Visit
+
+log = structlog.get_logger(__name__)
+
+
+class Payer:
+    """The payments of one HTTP request. No other request continues them until `leave`, unless the client has gone."""
+
+    def __init__(self, asker: Asker, visit: Visit, idempotency_key: str | None) -> None:
+        self._asker, self._visit, self._key = asker, visit, idempotency_key
+        self._positions = 0
+        self._attended: list[UUID] = []
+        self._answered: list[UUID] = []
+
+    def next_position(self) -> int:
+        """Return the position of a further payment in the request's array."""
+        self._positions += 1
+        return self._positions - 1
+
+    def find(self, request: TransactionRequest, position: int) -> Payment:
+        """Return the payment that a request continues, or a new one. Raise ApiError if that can't be decided."""
+        check_idempotency_key(self._key)
+        if self._key is None and request.nonce is None:
+            return self._attend(request)
+        with transaction.atomic():
+            queries.lock_account(request.chain, request.sender)
+            found = self._with_key(request, position) or self._with_nonce(request)
+            if found is None:
+                return self._create(request, position)
+            self._continue(Payment.objects.filter(id=found.id))
+            return found
+
+    def replace(self, original: Payment, request: TransactionRequest, position: int) -> Payment:
+        """Return the payment that repeats one with a named nonce at higher fees. The same approvals cover both."""
+        with transaction.atomic():
+            queries.lock_account(request.chain, request.sender)
+            found = self._with_key(request, position)
+            newer = self._equal(request).filter(created_at__gt=original.created_at)
+            found = found or newer.order_by("created_at").last()
+            if found is None:
+                approval = {"approval_id": original.approval_id, "approval_fee": original.approval_fee}
+                return self._create(request, position, **approval)
+            self._continue(Payment.objects.filter(id=found.id))
+            return found
+
+    def record_answer(self, payment: Payment) -> None:
+        """Note that the client gets this payment's hash. Raise ApiError if another request has continued it."""
+        if payment.id in self._attended:
+            if not Payment.objects.filter(id=payment.id, visit=self._visit.id).exists():
+                text = "an equal request has taken this payment for its own, because this one seemed to have ended"
+                raise ApiError("not_ready", f"{text}. If you meant two payments, repeat this one")
+            self._answered.append(payment.id)
+
+    def leave(self) -> None:
+        """Have the payments closed whose hashes reach the client, and the others opened. The view calls this last."""
+        if self._visit.has_begun:
+            self._visit.link.after_answer(self._end_visit)
+
+    def _end_visit(self) -> None:
+        """Close payments only after the answer was sent, so that a death in between leaves them open."""
+        own = Payment.objects.filter(visit=self._visit.id)
+        closed = self._answered if self._visit.link.state is LinkState.ANSWERED else []
+        try:
+            own.filter(id__in=closed).update(visit=None, is_closed=True)
+            own.filter(id__in=set(self._attended) - set(closed)).update(visit=None)
+        except Exception as error:
+            log.exception("payments_left_open", payments=list(map(str, closed)), error=type(error).__name__)
+        finally:
+            self._visit.end()
+
+    def _equal(self, request: TransactionRequest) -> QuerySet[Payment]:
+        return Payment.objects.filter(user=self._asker.user, fingerprint=request.fingerprint)
+
+    def _with_key(self, request: TransactionRequest, position: int) -> Payment | None:
+        if self._key is None:
+            return None
+        found = Payment.objects.filter(user=self._asker.user, idempotency_key=self._key, position=position).first()
+        if found is not None and bytes(found.fingerprint) != request.fingerprint:
+            raise _key_is_taken()
+        return found
+
+    def _with_nonce(self, request: TransactionRequest) -> Payment | None:
+        """Return the newest equal payment that has a message, or else one that has none."""
+        equal = list(self._equal(request).order_by("-created_at")) if request.nonce is not None else []
+        return next((each for each in equal if each.message is not None), next(iter(equal), None))
+
+    def _attend(self, request: TransactionRequest) -> Payment:
+        self._visit.begin()
+        payment = self._oldest_open(request) or self._create(request, 0, visit=self._visit.id)
+        self._attended.append(payment.id)
+        # From now on a repetition finds the row. One that came earlier has made a payment of its own.
+        self._visit.link.catch_up()
+        if self._visit.link.state is LinkState.GONE:
+            raise ApiError("not_ready", "the client has gone")
+        return payment
+
+    def _oldest_open(self, request: TransactionRequest) -> Payment | None:
+        """Continue the oldest open payment. Return None once it is proven that all equal ones have waiting clients."""
+        unclosed = self._equal(request).filter(is_closed=False, idempotency_key=None).exclude(id__in=self._attended)
+        while True:
+            visits = dict(unclosed.order_by("created_at").values_list("id", "visit"))
+            unclosed = unclosed.filter(id__in=visits)  # this request can't be the repetition of a later one
+            presence = self._visit.presence_of(list({visit for visit in visits.values() if visit is not None}))
+            opened = [each for each, visit in visits.items() if visit is None or presence[visit] == "gone"]
+            for each in opened:
+                if self._continue(unclosed.filter(id=each, visit=visits[each]), visit=self._visit.id):
+                    return Payment.objects.get(id=each)
+            if not opened and "unknown" not in presence.values():
+                return None
+            if self._asker.left < 2 * BEAT:
+                raise ApiError("not_ready", "nothing was signed, because an equal request goes on: repeat this one")
+            connection.close()
+            time.sleep(BEAT)
+
+    def _continue(self, rows: QuerySet[Payment], **fields: Any) -> bool:
+        return bool(rows.update(token=self._asker.token, asked_at=Now(), **fields))
+
+    def _create(self, request: TransactionRequest, position: int, **fields: Any) -> Payment:
+        account = {"user": self._asker.user, "token": self._asker.token, "chain": request.chain}
+        marks = {"fingerprint": request.fingerprint, "idempotency_key": self._key, "position": position}
+        named = request.nonce is not None
+        try:
+            return Payment.objects.create(**account, **marks, **fields, sender=request.sender, names_nonce=named)
+        except IntegrityError as error:  # a request of another account has the same key
+            raise _key_is_taken() from error
+
+
+def _key_is_taken() -> ApiError:
+    return ApiError("bad_request_params", "this Idempotency-Key was used for another payment; choose a new one")

@@ -1,0 +1,158 @@
+"""The nonces of an account's payments, and the outcomes of the calls that sign them. Both change under its lock.
+
+A payment gives its nonce back only if its call has ended before this vertex released its signature share. Nothing that
+a node reports can cause that.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import timedelta
+from itertools import count
+
+from django.db import transaction
+from django.db.models import QuerySet
+from django.db.models.functions import Now
+
+from keys.calls import queries as calls
+from keys.models import Operation
+from transactions.ethereum import Unsigned
+from vertex.errors import ApiError
+from wallets.ethereum.payments import approvals, queries
+from wallets.ethereum.proposals import Proposal
+from wallets.ethereum.requests import signed_bytes
+from wallets.models import Payment
+
+SOON = timedelta(seconds=2)  # also the time in which the next payment can take the nonce of a gap
+_WHILE_SIGNING = timedelta(seconds=8)  # after this time a worker continues a payment whose process has died
+_LOST = ApiError("may_be_signed", "the record of the call that was signing it is lost")
+
+
+def watched(chain: int, sender: str) -> QuerySet[Payment]:
+    """Return an account's payments that hold a nonce, and its gaps."""
+    return Payment.objects.filter(chain=chain, sender=sender, due_at__isnull=False)
+
+
+def holders(chain: int, sender: str) -> QuerySet[Payment]:
+    """Return an account's payments that hold a nonce. Mined ones do for a while, because a node may lag behind."""
+    return watched(chain, sender).filter(message__isnull=False)
+
+
+def next_nonce(chain: int, sender: str, *, at_least: int) -> int:
+    """Return the lowest nonce from the node's next one on that no payment holds."""
+    held = set(holders(chain, sender).filter(nonce__gte=at_least).values_list("nonce", flat=True))
+    return next(nonce for nonce in count(at_least) if nonce not in held)
+
+
+@contextmanager
+def locked(payment: Payment) -> Iterator[Payment]:
+    """Lock the payment's account, and yield its present row. Raise ApiError `not_ready` if the row was deleted."""
+    with transaction.atomic():
+        queries.lock_account(payment.chain, payment.sender)
+        stored = Payment.objects.select_for_update().filter(id=payment.id).first()
+        if stored is None:
+            raise ApiError("not_ready", "nothing was signed, and the request has expired: repeat it")
+        yield stored
+
+
+def take_nonce(payment: Payment, proposal: Proposal, operation: Operation) -> Payment:
+    """Give a payment its nonce and its message, and store the call that is to sign it. Return the present row.
+
+    Nothing changes if another request has given it a message meanwhile. Raise ApiError if a named nonce is taken.
+    """
+    with locked(payment) as stored:
+        if stored.message is not None:
+            return stored
+        given = proposal.transaction
+        if stored.names_nonce:
+            _check_replaces(stored, given)
+        elif not stored.fills_gap:
+            given = replace(given, nonce=next_nonce(stored.chain, stored.sender, at_least=given.nonce))
+        for gap in watched(stored.chain, stored.sender).filter(nonce=given.nonce, message=None).exclude(id=stored.id):
+            delete_gap(gap)
+        stored.nonce, stored.message, stored.block = given.nonce, given.encode(), proposal.block.number
+        stored.began_at = Now()
+        _begin_call(stored, operation, "nonce", "message", "block", "began_at")
+        return stored
+
+
+def sign_again(payment: Payment, operation: Operation) -> Payment:
+    """Store a further call for a payment whose signature is missing, unless one runs. Return the present row."""
+    with locked(payment) as stored:
+        if stored.is_released and stored.signed is None and stored.operation is None:
+            _begin_call(stored, operation)
+        return stored
+
+
+def _begin_call(stored: Payment, operation: Operation, *changed: str) -> None:
+    """Store the call with the payment, so that the call's row shows whether its work has ever begun."""
+    calls.insert_operation_later(operation)
+    stored.operation, stored.error, stored.due_at = operation.id, None, Now() + _WHILE_SIGNING
+    stored.save(update_fields=["operation", "error", "due_at", *changed])
+
+
+def _check_replaces(stored: Payment, given: Unsigned) -> None:
+    """Raise ApiError if another payment holds a named nonce, unless this transaction can replace it."""
+    for other in holders(stored.chain, stored.sender).filter(nonce=given.nonce, used_at=None):
+        if not other.is_fixed:
+            text = f"another payment is being signed with nonce {given.nonce}: ask for the next nonce, or name none"
+            raise ApiError("executor_result", f"nothing was signed: {text}")
+        if given.max_fee_per_gas <= (price := unsigned_of(other).max_fee_per_gas):
+            text = f"another payment has nonce {given.nonce} and offers {price:,} wei for a gas. Offer a tenth more"
+            raise ApiError("executor_result", f"replacement transaction underpriced: {text}, or name another nonce")
+
+
+def collect(payment: Payment) -> Payment:
+    """Store the outcome of the payment's call, if that has ended. Return the present row."""
+    with locked(payment) as stored:
+        if stored.operation is None:
+            return stored
+        state, _, result = calls.read_outcome(stored.operation) or (Operation.State.FAILED, 0, _LOST.body)
+        if state == Operation.State.PENDING:
+            return stored
+        stored.operation, stored.due_at = None, Now() + SOON
+        if state == Operation.State.DONE:
+            stored.signed = stored.signed or signed_bytes(unsigned_of(stored), result)
+            approvals.withdraw(stored)
+        else:
+            _record_failure(stored, ApiError.from_body(result))
+        outcome = ("operation", "signed", "error", "decisions", "is_released")
+        stored.save(update_fields=[*outcome, "nonce", "message", "due_at"])
+        return stored
+
+
+def _record_failure(stored: Payment, error: ApiError) -> None:
+    stored.error, stored.decisions = error.body, approvals.with_decisions(stored.decisions, error)
+    stored.is_released |= error.err_type == "may_be_signed"
+    if stored.is_fixed:
+        return
+    if not stored.fills_gap:
+        if _leaves_gap(stored):
+            add_gap(stored)
+        stored.nonce = stored.due_at = None
+    stored.message = None
+
+
+def _leaves_gap(stored: Payment) -> bool:
+    """Return whether later payments depend on the nonce. A caller that names all its nonces fills its own gaps."""
+    others = holders(stored.chain, stored.sender).exclude(id=stored.id)
+    later = others.filter(nonce__gt=stored.nonce or 0, **({"names_nonce": False} if stored.names_nonce else {}))
+    return later.exists() and not others.filter(nonce=stored.nonce).exists()
+
+
+def add_gap(stored: Payment) -> None:
+    """Record that a worker must fill this payment's nonce, unless that is recorded. The account must be locked."""
+    if not watched(stored.chain, stored.sender).filter(nonce=stored.nonce, fills_gap=True).exists():
+        account = {"user_id": stored.user_id, "chain": stored.chain, "sender": stored.sender, "nonce": stored.nonce}
+        Payment.objects.create(**account, fingerprint=b"", fills_gap=True, is_closed=True, due_at=Now() + SOON)
+
+
+def delete_gap(gap: Payment) -> None:
+    """Delete a gap that nothing is being signed for. The account must be locked."""
+    approvals.withdraw(gap)
+    gap.delete()
+
+
+def unsigned_of(payment: Payment) -> Unsigned:
+    """Return the transaction of a payment that has a message."""
+    return Unsigned.decode(bytes(payment.message or b""))

@@ -1,0 +1,25 @@
+"""The SQL of payments."""
+
+from uuid import UUID
+from zlib import crc32
+
+from vertex.postgres.rows import execute, fetch
+
+_ACCOUNT_LOCK = 0x7061_7973  # the first half of the number of an account's lock
+
+
+def lock_account(chain: int, sender: str) -> None:
+    """Wait until no other transaction changes this account's payments, and keep others out until the commit."""
+    number = crc32(f"{chain} {sender}".encode()) >> 1
+    execute("SELECT pg_advisory_xact_lock(%s::int, %s::int)", [_ACCOUNT_LOCK, number])
+
+
+def take_due(*, lease: float, limit: int) -> list[tuple[int, str, UUID]]:
+    """Return chain, sender and id of some payments that are due. They are due again after `lease` seconds."""
+    query = """
+        UPDATE wallets_payment SET due_at = statement_timestamp() + %s * interval '1 second' WHERE id IN (
+            SELECT id FROM wallets_payment WHERE due_at <= statement_timestamp()
+             ORDER BY due_at LIMIT %s FOR UPDATE SKIP LOCKED
+        ) RETURNING chain, sender, id
+    """
+    return fetch(query, [lease, limit])

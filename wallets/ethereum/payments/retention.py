@@ -1,0 +1,28 @@
+"""The deletion of payments that no request can continue any more."""
+
+from datetime import timedelta
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Q
+from django.db.models.functions import Now
+
+from keys.retention import BATCH
+from wallets.ethereum.payments import approvals
+from wallets.models import Payment
+
+REFUSED_LIFE, WAITING_LIFE = timedelta(hours=1), timedelta(days=8)  # operators have 7 days to decide
+
+
+@transaction.atomic
+def delete_old_payments() -> bool:
+    """Delete one batch of payments that were never signed, and one of mined ones. Return whether more may be left."""
+    idle = Q(asked_at__lt=Now() - WAITING_LIFE) | Q(decisions={})
+    unsigned = Payment.objects.filter(idle, message=None, due_at=None, asked_at__lt=Now() - REFUSED_LIFE)
+    never_signed = list(unsigned.select_for_update(skip_locked=True)[:BATCH])
+    for payment in never_signed:
+        approvals.withdraw(payment)
+    mined = Payment.objects.filter(due_at=None, used_at__lt=Now() - timedelta(seconds=settings.VERTEX_OPERATION_LIFE))
+    old = list(mined.select_for_update(skip_locked=True).values_list("id", flat=True)[:BATCH])
+    Payment.objects.filter(id__in=[*old, *(payment.id for payment in never_signed)]).delete()
+    return BATCH in (len(old), len(never_signed))

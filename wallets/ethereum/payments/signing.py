@@ -1,0 +1,93 @@
+"""The signing of a payment, in `web` or in a worker: the checks before it takes a nonce, and the calls that sign it."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from django.db.models.functions import Now
+
+from keys.calls import abandoned, operations, performing
+from keys.models import Operation
+from vertex.errors import ApiError
+from wallets.ethereum import proposals
+from wallets.ethereum.accounts import Signer, signer_of
+from wallets.ethereum.chain import Chain
+from wallets.ethereum.params import TransactionRequest
+from wallets.ethereum.payments import approvals, nonces
+from wallets.ethereum.proposals import Proposal
+from wallets.ethereum.requests import body_of
+from wallets.models import Payment
+from wallets.signing import Asker
+from wallets.steps import Steps
+
+NO_NONCE = 2**64 - 1  # in a transaction that is only asked about. No chain executes it (EIP-2681)
+_BEGINS_WITHIN = timedelta(seconds=3)  # the time after which a stored call that has not begun counts as abandoned
+
+
+def sign_new(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps[Payment]:
+    """Sign a payment that has no message. Return its row when the call has ended, or the time is over.
+
+    Raise ApiError if the payment is refused, or waits for operators, before it takes a nonce.
+    """
+    asker, signer = chain.asker, signer_of(chain.asker.user, payment.sender)
+    proposal = yield from proposals.to_send(chain, request)
+    if request.price is None:
+        proposal = proposal.within(int(payment.approval_fee))
+    approvals.cover_fee(payment, proposal.transaction.max_fee)
+    try:
+        yield from _check(asker, signer, payment, proposal)
+    except ApiError as error:
+        approvals.record_decisions(payment, error)
+        raise
+    operation = asker.new_operation("ecdsa.sign")
+    return (yield from _sign(asker, signer, nonces.take_nonce(payment, proposal, operation), operation))
+
+
+def sign_again(asker: Asker, payment: Payment) -> Steps[Payment]:
+    """Sign the message of a payment again, after this vertex has released its share and got no signature."""
+    signer, operation = signer_of(asker.user, payment.sender), asker.new_operation("ecdsa.sign")
+    return (yield from _sign(asker, signer, nonces.sign_again(payment, operation), operation))
+
+
+def continue_earlier(asker: Asker, payment: Payment) -> Steps[Payment]:
+    """Return a payment's row after the call of an earlier request has ended, or the time is over."""
+    if payment.operation is None:
+        return payment
+    if Operation.objects.filter(id=payment.operation, created_at__lt=Now() - _BEGINS_WITHIN).exists():
+        abandoned.fail_if_not_begun(payment.operation)
+    return (yield from _wait(asker, nonces.collect(payment)))
+
+
+def _check(asker: Asker, signer: Signer, payment: Payment, proposal: Proposal) -> Steps[None]:
+    """Raise ApiError if this vertex's rules refuse the payment. Once operators are involved, ask the peers too."""
+    asked = proposal.transaction
+    if not (payment.names_nonce or payment.fills_gap):
+        asked = replace(asked, nonce=NO_NONCE)
+    call = asker.call(signer.key, _body(signer, payment, asked.encode()), only_asks=True)
+    checked = call.check(asker.deadline)
+    if checked.waits or payment.decisions:
+        operation = asker.new_operation("ecdsa.ask")
+        call.store(operation, checked)
+        yield
+        asker.result_of(call, operation)
+
+
+def _sign(asker: Asker, signer: Signer, payment: Payment, operation: Operation) -> Steps[Payment]:
+    if payment.operation == operation.id:  # otherwise another request was faster
+        try:
+            body = _body(signer, payment, bytes(payment.message or b""))
+            asker.call(signer.key, body).start(operation, asker.deadline)
+        except ApiError as error:
+            operations.finish(operation_id=operation.id, error=error)
+    return (yield from _wait(asker, payment))
+
+
+def _wait(asker: Asker, payment: Payment) -> Steps[Payment]:
+    if payment.operation is None:
+        return payment
+    yield
+    performing.wait_for_end(Operation(id=payment.operation), asker.left_to_sign)
+    return nonces.collect(payment)
+
+
+def _body(signer: Signer, payment: Payment, message: bytes) -> dict[str, object]:
+    return body_of(signer, message, payment=(payment.approval_id, int(payment.approval_fee)))

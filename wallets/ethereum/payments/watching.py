@@ -1,0 +1,137 @@
+"""The workers' part of payments: they finish signatures, send transactions until they are mined, and fill gaps."""
+
+from collections import defaultdict
+from datetime import datetime, timedelta
+
+import structlog
+from celery import shared_task
+from django.conf import settings
+from django.db.models.functions import Now
+
+from keys import clock
+from transactions.ethereum import parse_address
+from vertex.celery import app
+from vertex.errors import ApiError
+from wallets.ethereum.chain import Chain
+from wallets.ethereum.node import NodeError
+from wallets.ethereum.params import TransactionRequest
+from wallets.ethereum.payments import approvals, nonces, queries, sending, signing
+from wallets.models import Payment
+from wallets.signing import Asker
+from wallets.steps import Steps, run_together
+
+log = structlog.get_logger(__name__)
+CLOSES_AFTER = timedelta(hours=1)  # after its nonce was used
+LONGEST_PAUSE = timedelta(minutes=5)
+APPROVAL_PATIENCE = timedelta(minutes=10)  # for which a released payment that waits for operators holds up later ones
+_TASK, _LEASE, _AT_ONCE = "wallets.watch", 15.0, 200
+_PASSING = ("executor_result", "may_be_signed", "not_ready", "internal_problem", "vertex_stopped", "too_many_requests")
+
+
+def sweep() -> None:
+    """Have workers check the payments that are due."""
+    if not settings.VERTEX_ETHEREUM_NODES:
+        return
+    due = defaultdict(list)
+    for chain, sender, payment_id in queries.take_due(lease=_LEASE, limit=_AT_ONCE):
+        due[chain, sender].append(str(payment_id))
+    for (chain, sender), ids in due.items():
+        app.send_task(_TASK, args=[chain, sender, ids], queue="life")
+
+
+@shared_task(name=_TASK)
+def watch_task(chain: int, sender: str, ids: list[str]) -> None:
+    """Take the next step of these payments of one account. It may run twice, or be lost."""
+    payments = list(nonces.watched(chain, sender).filter(id__in=ids).select_related("user").order_by("nonce"))
+    if not payments:
+        return
+    now = clock.now()
+    [count] = run_together([_chain_for(payments[0], now).count(sender)])
+    steps = [_advance(payment, None if isinstance(count, Exception) else count, now) for payment in payments]
+    for payment, outcome in zip(payments, run_together(steps), strict=True):
+        if isinstance(outcome, ApiError | NodeError):
+            log.warning("payment_waits", chain=chain, sender=sender, nonce=payment.nonce, why=str(outcome))
+        elif isinstance(outcome, Exception):
+            log.error("payment_check_failed", exc_info=outcome)
+        since = payment.used_at or payment.began_at or payment.created_at
+        pause = min(LONGEST_PAUSE, max(nonces.SOON, (now - since) * (4 if payment.used_at else 0.25)))
+        nonces.watched(chain, sender).filter(id=payment.id).update(due_at=Now() + pause)
+
+
+def _chain_for(payment: Payment, now: datetime) -> Chain:
+    return Chain(payment.chain, Asker(payment.user, payment.token, now))
+
+
+def _advance(payment: Payment, count: int | None, now: datetime) -> Steps[None]:
+    """Take a payment one step further. `count` is the number of its account's mined transactions, if that is known."""
+    chain = _chain_for(payment, clock.now() if payment.signed is None else now)
+    payment = yield from signing.continue_earlier(chain.asker, payment)
+    if payment.operation is not None or payment.nonce is None or count is None:
+        return
+    if payment.message is None:
+        payment = yield from _fill(chain, payment, is_used=count > payment.nonce)
+    elif count > payment.nonce:
+        yield from _record_use(chain, payment, now)
+        return
+    elif payment.used_at is not None:  # a block was undone, or the node has lied
+        Payment.objects.filter(id=payment.id).update(used_at=None)
+    if payment.message is None or _is_replaced(payment):
+        return
+    if payment.signed is None and payment.is_released:
+        payment = yield from _sign_again(chain, payment, now)
+    if payment.signed is not None:
+        yield from sending.send(chain, payment)
+
+
+def _record_use(chain: Chain, payment: Payment, now: datetime) -> Steps[None]:
+    rows = Payment.objects.filter(id=payment.id, operation=None)
+    if payment.used_at is None:
+        rows.update(used_at=now)
+        yield from sending.adopt_signature(chain, [payment])  # now, while the node has the state of that block
+    elif now - payment.used_at >= CLOSES_AFTER:
+        with nonces.locked(payment) as stored:
+            approvals.withdraw(stored)
+            rows.update(is_closed=True, due_at=None, decisions={})
+
+
+def _is_replaced(payment: Payment) -> bool:
+    same_nonce = nonces.holders(payment.chain, payment.sender).filter(nonce=payment.nonce, is_accepted=True)
+    return same_nonce.filter(created_at__gt=payment.created_at).exists()
+
+
+def _holds_up_others(payment: Payment) -> bool:
+    return nonces.holders(payment.chain, payment.sender).filter(nonce__gt=payment.nonce or 0).exists()
+
+
+def _sign_again(chain: Chain, payment: Payment, now: datetime) -> Steps[Payment]:
+    """Sign a released payment again. If it can never be signed, and later payments wait, have its nonce filled."""
+    payment = yield from signing.sign_again(chain.asker, payment)
+    if payment.signed is None and _is_hopeless(payment, now) and _holds_up_others(payment):
+        with nonces.locked(payment) as stored:
+            if stored.signed is None:
+                nonces.add_gap(stored)
+    return payment
+
+
+def _is_hopeless(payment: Payment, now: datetime) -> bool:
+    """Return whether the last call has failed because of a refusal, or of operators who don't decide."""
+    if payment.error is None:
+        return False
+    error = ApiError.from_body(payment.error)
+    if error.decision_id or any(peer["outcome"] == "approval" for peer in error.peers):
+        return now - (payment.began_at or now) > APPROVAL_PATIENCE
+    refusals = (peer.get("err_type") for peer in error.peers if peer["outcome"] == "refused")
+    return error.err_type not in _PASSING or "policy_validation_failed" in refusals
+
+
+def _fill(chain: Chain, gap: Payment, *, is_used: bool) -> Steps[Payment]:
+    """Sign a transfer of nothing to the account itself with a gap's nonce. Delete a gap that needs none."""
+    with nonces.locked(gap) as stored:
+        signed = nonces.holders(gap.chain, gap.sender).filter(signed__isnull=False)
+        is_needless = is_used or not _holds_up_others(gap) or signed.filter(nonce=gap.nonce).exists()
+        if stored.message is None and is_needless:
+            nonces.delete_gap(stored)
+        if stored.message is not None or is_needless or not signed.filter(nonce__gt=gap.nonce or 0).exists():
+            return gap
+    request = TransactionRequest(chain=gap.chain, sender=gap.sender, to=parse_address(gap.sender), nonce=gap.nonce)
+    return (yield from signing.sign_new(chain, gap, request))

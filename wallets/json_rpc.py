@@ -1,0 +1,82 @@
+"""The envelope of JSON-RPC 2.0: calls, arrays of calls, and errors in words that make no client repeat a call."""
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+from django.conf import settings
+
+from audit.peer_names import name_peers_in
+from vertex.errors import ApiError, as_api_error
+from wallets.steps import Steps, run_together
+
+PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32003
+# Foundry repeats a call whose error has one of these phrases, whatever its code is.
+_REPEATED_AFTER = re.compile("rate limit|rate exceeded|too many requests|request limit|header not found", re.IGNORECASE)
+_ASYNC = ", or use Prefer: respond-async"  # advice that wallets can't follow
+Json = dict[str, Any]
+Handler = Callable[[str, list[Any]], Steps[Any]]
+
+
+class RpcError(Exception):
+    """The error of one call. `fields` is the member `error` of its answer."""
+
+    def __init__(self, fields: Json) -> None:
+        super().__init__(fields["message"])
+        self.fields = fields
+
+    @classmethod
+    def of(cls, error: ApiError, code: int = REFUSED, **more: Any) -> "RpcError":
+        """Return an error of the API as that of a call. Its body, and `more`, are the member `data`."""
+        body = name_peers_in(error).body
+        text = _REPEATED_AFTER.sub(lambda found: found[0].replace(" ", "-"), body["err_msg"].replace(_ASYNC, ""))
+        return cls({"code": code, "message": f"{error.err_type}: {text}", "data": body | {"err_msg": text} | more})
+
+
+def invalid(text: str, code: int = INVALID_REQUEST) -> RpcError:
+    """Return the error for a request that is no valid call."""
+    return RpcError.of(ApiError("bad_request_params", text), code)
+
+
+def answer(body: Any, handler: Handler) -> Json | list[Json]:
+    """Return the answer to a call, or to an array of calls. `handler` gets each call's method and parameters."""
+    if not isinstance(body, list):
+        return _answer(body, run_together([_call(body, handler)])[0])
+    if not body:
+        return _answer(None, invalid("the array has no call"))
+    if len(body) > settings.VERTEX_MAX_BATCH:
+        return refuse(body, ApiError("batch_too_large", f"send at most {settings.VERTEX_MAX_BATCH} calls in one array"))
+    return list(map(_answer, body, run_together([_call(call, handler) for call in body])))
+
+
+def refuse(body: Any, error: Exception) -> Json | list[Json]:
+    """Return the answer in which each call of a request has this error, so that clients find it under their ids."""
+    refusal = _as_rpc_error(error)
+    if isinstance(body, list) and 0 < len(body) <= 10 * settings.VERTEX_MAX_BATCH:
+        return [_answer(call, refusal) for call in body]
+    return _answer(body, refusal)
+
+
+def _call(call: Any, handler: Handler) -> Steps[Any]:
+    if not isinstance(call, dict) or not isinstance(call.get("method"), str) or call.get("jsonrpc", "2.0") != "2.0":
+        raise invalid('a call must be an object such as {"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}')
+    if _id_of(call) is None:
+        raise invalid("the call has no id, so it could get no answer: give it a number or a string as `id`")
+    params = call.get("params")
+    if not isinstance(params, list | None):
+        raise invalid("params must be an array", INVALID_PARAMS)
+    return (yield from handler(call["method"], params or []))
+
+
+def _id_of(call: Any) -> int | float | str | None:
+    given = call.get("id") if isinstance(call, dict) else None
+    return given if type(given) in (int, float, str) else None
+
+
+def _answer(call: Any, outcome: Any) -> Json:
+    ended = {"error": _as_rpc_error(outcome).fields} if isinstance(outcome, Exception) else {"result": outcome}
+    return {"jsonrpc": "2.0", "id": _id_of(call), **ended}
+
+
+def _as_rpc_error(error: Exception) -> RpcError:
+    return error if isinstance(error, RpcError) else RpcError.of(as_api_error(error))

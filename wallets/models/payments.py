@@ -1,0 +1,81 @@
+"""The payments that wallets have asked this vertex to send."""
+
+import uuid
+
+from django.db import models
+from django.db.models import Q
+from django.db.models.functions import Now
+
+from keys.models import ApiUser
+
+
+class Payment(models.Model):
+    """One request of `eth_sendTransaction` with all its repetitions, or the transaction that fills a gap.
+
+    ::
+
+        no nonce <-> signing -> released -> signed -> accepted by the node -> its nonce is used
+                        |______________________^
+
+    It has a `message` from `signing` on, and holds its nonce as long as it also has `due_at`. From `released` on its
+    message never changes. docs/wallets.md has the rules.
+    """
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    user = models.ForeignKey(ApiUser, on_delete=models.CASCADE, related_name="+", db_index=False)
+    token = models.CharField(max_length=16, blank=True)  # public part of the API key of the latest request
+    chain = models.BigIntegerField()
+    sender = models.CharField(max_length=42)
+    fingerprint = models.BinaryField(max_length=32)  # equal for the same requests
+    idempotency_key = models.CharField(max_length=200, null=True)
+    position = models.SmallIntegerField(default=0)  # among the payments of the array that had this key
+    names_nonce = models.BooleanField(default=False)  # whether the caller has chosen the nonce
+    fills_gap = models.BooleanField(default=False)
+
+    visit = models.UUIDField(null=True)  # the HTTP request that waits for it, if it has neither key nor named nonce
+    asked_at = models.DateTimeField(db_default=Now())  # the time of the latest request
+    is_closed = models.BooleanField(default=False)  # whether an equal request is a new payment
+
+    approval_id = models.UUIDField(default=uuid.uuid4)  # a replacement with higher fees has that of its original
+    approval_fee = models.DecimalField(max_digits=160, decimal_places=0, default=0)  # the highest fee, in wei
+    decisions = models.JSONField(default=dict)  # the ids of decisions about it, by peer, and "" for this vertex
+
+    nonce = models.BigIntegerField(null=True)
+    message = models.BinaryField(null=True)  # the unsigned transaction
+    block = models.BigIntegerField(default=0)  # the latest block before it was signed
+    operation = models.UUIDField(null=True)  # the call that is signing it
+    error = models.JSONField(null=True)  # that of the last such call
+    is_released = models.BooleanField(default=False)  # whether a failed call may have given a peer a signature
+    signed = models.BinaryField(null=True)
+    is_accepted = models.BooleanField(default=False)  # whether the node has ever had it
+    began_at = models.DateTimeField(null=True)  # when it got its nonce
+    used_at = models.DateTimeField(null=True)  # since when the node reports that its nonce is used
+    due_at = models.DateTimeField(null=True)  # when a worker checks it next
+    created_at = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(
+                fields=["user", "idempotency_key", "position"],
+                condition=Q(idempotency_key__isnull=False),
+                name="one_payment_per_idempotency_key",
+            ),
+            models.CheckConstraint(
+                name="fixed_payment_keeps_its_message",
+                condition=Q(message__isnull=False, nonce__isnull=False)
+                | Q(message__isnull=True, signed__isnull=True, operation__isnull=True, is_released=False),
+            ),
+        ]
+        indexes = [
+            models.Index(fields=["user", "fingerprint", "is_closed"], name="payment_of_request"),
+            models.Index(fields=["chain", "sender", "nonce"], name="payment_nonce", condition=Q(due_at__isnull=False)),
+            models.Index(fields=["due_at"], name="payment_due", condition=Q(due_at__isnull=False)),
+            models.Index(fields=["asked_at"], name="payment_unsigned", condition=Q(message=None, due_at=None)),
+            models.Index(fields=["used_at"], name="payment_ended", condition=Q(used_at__isnull=False, due_at=None)),
+        ]
+
+    @property
+    def is_fixed(self) -> bool:
+        """True if a signature of its message may exist."""
+        return self.is_released or self.signed is not None

@@ -1,0 +1,87 @@
+"""The signatures that wallets ask for. Each is a synchronous call through this vertex, with the wallet's deadline."""
+
+import time
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any
+
+from keys.calls import operations, performing
+from keys.calls.call import Call, Preference
+from keys.models import ApiUser, KeyShare, Operation
+from peers.signing.bodies import fields_of
+from peers.signing.calls import SigningCall
+from vertex import redis_commands
+from vertex.errors import ApiError
+from vertex.requests import request_id
+from wallets.steps import Steps
+
+PATIENCE = 7.5  # seconds in which a wallet gets its answer, because viem gives up after 10
+_AFTER_SIGNING = 1.0  # seconds of these that are kept for the rest, such as sending a transaction
+
+
+@dataclass(frozen=True)
+class Asker:
+    """The user for whom this vertex signs. `token` is the public part of its API key, or empty for the vertex itself.
+
+    `time` is the database's time at which the work has begun.
+    """
+
+    user: ApiUser
+    token: str
+    time: datetime
+    ends: float = field(default_factory=lambda: time.monotonic() + PATIENCE)
+
+    @property
+    def actor(self) -> str:
+        return f"user:{self.user.id}"
+
+    @property
+    def left(self) -> float:
+        """The seconds until the answer is due."""
+        return max(0.0, self.ends - time.monotonic())
+
+    @property
+    def left_to_sign(self) -> float:
+        """The seconds for which a signature is still waited for."""
+        return max(0.0, self.left - _AFTER_SIGNING / 2)
+
+    @property
+    def deadline(self) -> datetime:
+        """The database's time from which no further attempt to sign begins."""
+        return self.time + timedelta(seconds=PATIENCE - _AFTER_SIGNING)
+
+    def new_operation(self, action: str) -> Operation:
+        """Return the row for a call, without storing it. Raise ApiError `not_ready` if it is too late for one."""
+        if self.left <= _AFTER_SIGNING:
+            raise ApiError("not_ready", "the time for this call was over before signing began: repeat the call")
+        redis_commands.check_running()
+        preference = Preference(respond_async=False, seconds=PATIENCE - _AFTER_SIGNING)
+        caller: dict[str, Any] = {"caller": self.actor, "user": self.user, "token": self.token}
+        call = Call(action=action, time=self.time, preference=preference, request_id=request_id(), **caller)
+        return operations.new_operation(call)
+
+    def call(self, key: KeyShare, body: dict[str, Any], *, only_asks: bool = False) -> SigningCall:
+        """Return the call for a body of the route `sign`. Raise ApiError if the body is invalid."""
+        fields = fields_of(key, body)
+        return SigningCall(self.user, key.scheme, [fields], False, False, self.time, only_asks)
+
+    def result_of(self, call: SigningCall, operation: Operation) -> dict[str, Any]:
+        """Wait for the result of a call that has begun. Raise ApiError if it fails, or doesn't end in time."""
+        performing.wait_for_end(operation, self.left_to_sign)
+        if operation.state == Operation.State.PENDING:
+            call.cancel(operation.id)
+            operations.read_again(operation)
+        if operation.state == Operation.State.PENDING:
+            raise call.unfinished(operation.id)
+        result = dict(operation.result or {})
+        if operation.state == Operation.State.FAILED:
+            raise ApiError.from_body(result)
+        return result
+
+
+def sign(asker: Asker, key: KeyShare, body: dict[str, Any]) -> Steps[dict[str, Any]]:
+    """Return the signature for a body of the route `sign`, as that route does. Raise ApiError."""
+    call, operation = asker.call(key, body), asker.new_operation(f"{key.scheme}.sign")
+    call.start(operation, asker.deadline)
+    yield
+    return asker.result_of(call, operation)

@@ -1,0 +1,95 @@
+"""/wallets/ethereum: JSON-RPC for Ethereum's wallets and libraries."""
+
+import re
+from functools import cached_property
+from typing import Any
+
+from drf_spectacular.utils import OpenApiResponse, extend_schema
+from rest_framework.exceptions import AuthenticationFailed, NotAuthenticated, ParseError
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from keys.calls.performing import waiting_places
+from keys.views.authentication import principal_in, user_in
+from keys.views.base import UserView
+from vertex.errors import ApiError
+from vertex.http import parse_strictly
+from vertex.link import LINK, Link
+from vertex.openapi import IDEMPOTENCY_KEY
+from wallets import json_rpc
+from wallets.ethereum.chain import Chain
+from wallets.ethereum.methods import Methods
+from wallets.ethereum.payments.finding import Payer
+from wallets.signing import Asker
+from wallets.views.authentication import WalletAuthentication
+from wallets.visits import Visit
+
+_CHAIN_ID = "[1-9][0-9]{0,17}"
+_MESSAGES = {"type": ["object", "array"], "description": "A message of JSON-RPC 2.0, or an array of them."}
+_described = extend_schema(
+    request={"application/json": _MESSAGES},
+    parameters=[IDEMPOTENCY_KEY],
+    responses={200: OpenApiResponse(_MESSAGES, description="The answers, also those with errors")},
+)
+
+
+class Ethereum(UserView):
+    """POST /wallets/ethereum/{chain_id}"""
+
+    authentication_classes = (WalletAuthentication,)
+    path_schemas = {"chain_id": {"type": "string", "pattern": f"^{_CHAIN_ID}$"}}
+    challenges = False  # whether a 401 has WWW-Authenticate
+    geth = False
+    _is_authenticated = False
+
+    @_described
+    def post(self, request: Request, chain_id: str) -> Response:
+        """Answer Ethereum's JSON-RPC. The API key may also be the password of Basic authentication."""
+        if not re.fullmatch(_CHAIN_ID, chain_id):
+            raise ApiError("bad_request_params", "the URL must end with the chain's id in decimal, such as 1 or 8453")
+        if isinstance(self._body, Exception):
+            raise self._body
+        principal = principal_in(request)
+        asker = Asker(user_in(request), principal.token_id or "", principal.time)
+        payer = Payer(asker, Visit(request.META.get(LINK) or Link()), request.META.get("HTTP_IDEMPOTENCY_KEY"))
+        methods = Methods(Chain(int(chain_id), asker), payer, geth=self.geth)
+        with waiting_places.take(principal.actor):
+            try:
+                return Response(json_rpc.answer(self._body, methods.call))
+            finally:
+                payer.leave()
+
+    @cached_property
+    def _body(self) -> Any:
+        """The request's JSON, or the error for a body that is none."""
+        if self.request.content_type.partition(";")[0].strip().lower() not in ("", "application/json"):
+            return json_rpc.invalid("send the header Content-Type: application/json")
+        try:
+            return parse_strictly(self.request.body)
+        except ParseError as error:
+            return json_rpc.invalid(str(error.detail), json_rpc.PARSE_ERROR)
+
+    def perform_authentication(self, request: Request) -> None:
+        super().perform_authentication(request)
+        self._is_authenticated = True
+
+    def handle_exception(self, exc: Exception) -> Response:
+        """Answer with HTTP 200 after authentication, because some libraries would show only the status."""
+        if self._is_authenticated and self.request.method == "POST":
+            return Response(json_rpc.refuse(self._body, exc))
+        if isinstance(exc, AuthenticationFailed | NotAuthenticated):
+            exc = ApiError("access_denied", "no valid API key was given: write the URL as https://any:<API key>@host/…")
+        response = super().handle_exception(exc)
+        del response["WWW-Authenticate"]  # a browser would ask for a password, and then send it for any page
+        return response
+
+
+class EthereumAsGeth(Ethereum):
+    """POST /wallets/ethereum/{chain_id}/geth"""
+
+    geth = True
+
+    @_described
+    def post(self, request: Request, chain_id: str) -> Response:
+        """Answer Ethereum's JSON-RPC as Geth does. `eth_signTransaction` returns `{raw, tx}`, which web3.py needs."""
+        return super().post(request, chain_id)
