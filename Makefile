@@ -15,7 +15,7 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0
 
 .PHONY: install demo test check check-long image image-test drill model cluster bench coverage mutants faults soak fuzz load \
-	upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum clean
+	fuzz-readers upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum clean
 
 install: $(INSTALLED)
 
@@ -91,6 +91,11 @@ soak: $(INSTALLED)
 # Random API requests (schemathesis). SEED=n generates other ones.
 fuzz: $(INSTALLED)
 	VERTEX_FUZZ_EXAMPLES=$(EXAMPLES) VERTEX_FUZZ_SEED=$(SEED) $(PY) -m pytest -q --timeout=3600 tests/fuzz
+
+# Fuzzes transactions/ for MINUTES, guided by coverage. Atheris is not in the lock, because few platforms have its wheels.
+fuzz-readers: $(INSTALLED)
+	test -d $(VENV)/atheris || $(PY) -m pip install --quiet --only-binary :all: --target $(VENV)/atheris atheris==3.0.0
+	PYTHONPATH=$(VENV)/atheris $(PY) -m tests.transactions.fuzz $(VENV)/corpus --minutes $(MINUTES) --seed $(SEED)
 
 # Measures progress while a thousand calls wait.
 load: $(INSTALLED)
