@@ -8,6 +8,7 @@ import argparse
 import json
 import random
 import sys
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -19,7 +20,8 @@ with atheris.instrument_imports(include=["transactions"]):
     from transactions import ethereum
     from transactions.effects import Effect, Unreadable
 
-SECONDS_FOR_AN_INPUT = 5  # instrumented code is slow, and the machine may be busy
+CPU_SECONDS_FOR_AN_INPUT = 2  # instrumented code is several times slower
+SECONDS_FOR_A_HANG = 300  # by the clock, which also runs while other processes have the CPU
 WORDS = [
     *("uint8", "uint256", "int8", "uint", "bytes", "bytes32", "bool", "string", "address", "[]", "[2]", "uint8[][1]"),
     *("EIP712Domain", "SafeTx", "Permit", "TokenPermissions", "Note", "Note[]", "operation", "chainId", "salt", "name"),
@@ -51,6 +53,7 @@ def seeds() -> list[bytes]:
 
 def check(data: bytes) -> None:
     """Read one input, and assert what must hold for every reading."""
+    begun = time.process_time()
     with suppress(ethereum.NotATransaction):
         ethereum.parse_transaction(data)
     try:
@@ -67,6 +70,7 @@ def check(data: bytes) -> None:
         assert reading.form != "transaction" or ethereum.Unsigned.decode(data).encode() == data
     assert message.isprintable()
     assert len(message) < 1000
+    assert time.process_time() - begun < CPU_SECONDS_FOR_AN_INPUT
 
 
 def mutate(data: bytes, max_size: int, seed: int) -> bytes:
@@ -118,7 +122,7 @@ def main() -> None:
         "artifact_prefix": f"{options.folder}/",
         "max_total_time": round(options.minutes * 60),
         "max_len": ethereum.MAX_SIZE + 100,
-        "timeout": SECONDS_FOR_AN_INPUT,
+        "timeout": SECONDS_FOR_A_HANG,
         "seed": options.seed,
         "entropic_scale_per_exec_time": 1,
         "print_final_stats": 1,

@@ -14,7 +14,7 @@ MAX_DEPTH = 32  # levels of nested objects and lists
 MAX_VALUES = 4096  # limits the time to hash, because each value can cost one Keccak-256
 MAX_DIGITS = 78  # those of 2**256
 _ESCAPE = re.compile(rb"\\.", re.DOTALL)
-_BRACKET = re.compile(rb"[][{}]")
+_STEPS = [(byte in b"[{") - (byte in b"]}") for byte in range(256)]  # how each byte changes the depth
 
 
 def parse_document(document: bytes) -> Any:
@@ -39,8 +39,7 @@ def _check_limits(document: bytes) -> None:
     if len(document) > MAX_DOCUMENT:
         raise Unreadable(f"the document has {len(document):,} bytes, and the limit is {MAX_DOCUMENT:,}")
     outside_strings = b"".join(_ESCAPE.sub(b"", document).split(b'"')[::2])
-    steps = (1 if bracket[0] in b"[{" else -1 for bracket in _BRACKET.finditer(outside_strings))
-    if any(depth > MAX_DEPTH for depth in accumulate(steps)):
+    if max(accumulate(map(_STEPS.__getitem__, outside_strings)), default=0) > MAX_DEPTH:
         raise Unreadable(f"the document has more than {MAX_DEPTH} nested levels")
     if sum(map(outside_strings.count, (b",", b"[", b"{"))) > MAX_VALUES:
         raise Unreadable(f"the document has more than {MAX_VALUES:,} values")
