@@ -3,6 +3,7 @@
 from django.contrib import admin
 from django.contrib.auth.models import Group
 
+from console.pages.addresses import NamedAddressAdmin
 from console.pages.decisions import DecisionAdmin
 from console.pages.deletions import DeletionAdmin
 from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
@@ -29,6 +30,7 @@ __all__ = [
     "EventAdmin",
     "KeyShareAdmin",
     "MoveAdmin",
+    "NamedAddressAdmin",
     "OperatorAdmin",
     "PeerAdmin",
     "PlanAdmin",

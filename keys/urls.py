@@ -4,6 +4,7 @@ from django.urls import path
 
 from keys.models import Scheme
 from keys.views import (
+    addresses,
     admin,
     api_keys,
     approvals,
@@ -69,6 +70,8 @@ urlpatterns = [
     path("admin/policies/detach-policy-from-key", policies.DetachPolicy.as_view()),
     path("admin/policies/set-default-user-policy", policies.DefaultPolicy.as_view()),
     path("policies/evaluate", policies.Evaluate.as_view()),
+    path("address-book", addresses.AddressBook.as_view()),
+    path("address-book/<str:address_id>", addresses.AddressBookEntry.as_view()),
     path("decisions", decisions.Decisions.as_view()),
     path("decisions/<str:decision_id>", decisions.DecisionView.as_view()),
     path("decisions/<str:decision_id>/reject", decisions.Reject.as_view()),

@@ -73,6 +73,8 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "DELETE /admin/policies/delete-policy",
             "DELETE /admin/policies/delete-rule",
             "POST /admin/policies/remove-grants-from-policy",
+            "POST /address-book",
+            "DELETE /address-book/{address_id}",
             "POST /peers/{name}/suspend",
             "DELETE /peers/{name}",
             "DELETE /standing-approvals/{standing_approval_id}",

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from django.contrib import admin
+from django.contrib.admin.views.main import ChangeList
 from django.contrib.auth import get_user_model
 from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
@@ -21,7 +22,7 @@ from audit.services.people import OPERATOR
 from console.toolkit.admins import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmin, names_on
 from console.toolkit.labels import short
 from console.toolkit.period import PeriodFilter
-from console.toolkit.sentences import SENTENCES, ids_of, names_for, sentence
+from console.toolkit.sentences import SENTENCES, ids_of, names_for, sentence, vocabularies_for
 from peers.names import events_of
 
 
@@ -46,6 +47,13 @@ class EventAdmin(GrowingAdmin):
             "segment": selectors.last_segment(),
         }
         return super().changelist_view(request, {**(extra_context or {}), "chain": chain})
+
+    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
+        found = super().get_changelist_instance(request)
+        known = vocabularies_for(found.result_list)
+        for event in found.result_list:
+            event.vocabularies = known
+        return found
 
     def ids_in(self, event: Event) -> Iterable[str]:
         return ids_of(event)
@@ -79,7 +87,8 @@ class EventAdmin(GrowingAdmin):
     @display(description="what happened")
     def what(self, event: Event) -> SafeString:
         names = names_on(event) or names_for([event])
-        return format_html('{} <small class="vx-soft">{}</small>', sentence(event, names), event.action)
+        text = sentence(event, names, getattr(event, "vocabularies", None))
+        return format_html('{} <small class="vx-soft">{}</small>', text, event.action)
 
     @display(description="hash")
     def hash_short(self, event: Event) -> SafeString:

@@ -1,112 +1,107 @@
-"""Ethereum transactions in words, for the approver of a payment and for a key's page. No address is shortened."""
+"""The summary of a decision about an Ethereum signature: a transaction, a text or typed data."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
-from coincurve import PublicKey
-from django.template.defaultfilters import pluralize
+import msgspec
 from django.utils.html import format_html
-from django.utils.safestring import SafeString
-from django.utils.text import capfirst
 
-from console.toolkit.labels import Fact, Text, whole
-from console.toolkit.summaries import Summary
-from keys.message_digest import digest_of
-from keys.policies.payments import payment_of, transaction_in
-from transactions.chains import CHAINS, ETHEREUM, amount, chain_name
-from transactions.ethereum import Transaction, checksum_address
+from console.toolkit.labels import Fact, Text, bold, whole
+from console.toolkit.phrases import callers_box, html
+from console.toolkit.sentences import actor_name
+from console.toolkit.summaries import Case, Summary
+from keys.address_book.vocabulary import Vocabulary, vocabularies
+from keys.address_book.wording import Wording
+from keys.policies.payments import effects_in, reading_of
+from transactions.amounts import smallest_units
+from transactions.chains import chain_name
+from transactions.effects import Effect, Unreadable
+from transactions.ethereum import Unsigned
 
-# The calls of ERC-20 that move tokens, by selector: the number of addresses before the amount, and the meaning.
-_TOKEN_CALLS = {
-    "a9059cbb": (1, "sends {amount} of its smallest units to {0}"),
-    "095ea7b3": (1, "lets {0} take {amount} of its smallest units"),
-    "23b872dd": (2, "sends {amount} of its smallest units from {0} to {1}"),
-}
-_WORD, _ADDRESS = 32, 20
+_LABELS = {"transfer": ("recipient", "amount"), "approval": ("spender", "allowance"), "fee": ("", "highest fee")}
+_REPLACED = ("transaction", "effects", "text_of_the_caller", "data", "approval_covers", "document", "payment")
 
 
-def address_of(public_key: bytes) -> str:
-    """Return the checksummed Ethereum address of a public key on secp256k1. Raise ValueError for other bytes."""
-    return checksum_address(digest_of(PublicKey(public_key).format(compressed=False)[1:], "keccak256")[-_ADDRESS:])
+def effects_of(statement: Mapping[str, Any]) -> Sequence[Effect]:
+    """Return the effects that a decision is about. A statement without `effects` is read from its message."""
+    if "effects" in statement or statement.get("action") != "sign":
+        return effects_in(statement)
+    with suppress(ValueError):
+        if (reading := reading_of(statement.get("request", {}))) is not None:
+            return reading.effects
+    return ()
 
 
-def heading(payment: Mapping[str, Any]) -> SafeString:
-    """Return the sentence for a result of `payment_of`. It names each chain except Ethereum."""
-    return SafeString(capfirst(_payment_text(payment)))  # the first letter is not part of any HTML
+def load_vocabularies(cases: Sequence[Case]) -> dict[str, Vocabulary]:
+    """Return the vocabulary of each decision about a signature, by subject."""
+    signing = [case for case in cases if case.statement.get("action") == "sign" and "key_id" in case.statement]
+    found = vocabularies((case.statement["key_id"], effects_of(case.statement)) for case in signing)
+    return {case.subject: found[case.statement["key_id"]] for case in signing}
 
 
-def _payment_text(payment: Mapping[str, Any]) -> SafeString:
-    chain = int(payment["chain"]) if payment["chain"] is not None else None
-    value, size = amount(int(payment["value"]), [chain]), payment["bytes_of_data"]
-    data, where = f"{size} byte{pluralize(size)}", "" if chain == ETHEREUM else f" on {chain_name(chain)}"
-    if payment["to"] is None:
-        return format_html("create a contract with {} and {} of code{}", value, data, where)
-    to = _address(bytes.fromhex(payment["to"]))
-    if size:
-        return format_html("call {} with {} and {} of data{}", to, value, data, where)
-    return format_html("send {} to {}{}", value, to, where)
+def signature_summary(case: Case, key: Text) -> Summary:
+    """Return the summary of a decision about a signature. `key` are the words for the key that would sign."""
+    statement, final = case.statement, "A signature can't be taken back."
+    if not (effects := effects_of(statement)):
+        return Summary(format_html("sign a message with {}", key), final, list(_why_unreadable(statement["request"])))
+    wording = Wording(effects, case.loaded, _text(statement))
+    if "payment" in statement["request"] and "open_until" not in statement:
+        final += " Nothing is signed or sent until the program repeats its call."
+    wish = format_html("{}, with {}", html(wording.phrase()), key)
+    facts = [*_effect_facts(wording), *_message_facts(statement, wording)]
+    return Summary(wish, final, list(map(html, wording.warnings())), facts, replaces=_REPLACED)
 
 
-def transaction_of(statement: Mapping[str, Any]) -> tuple[Transaction, bytes] | None:
-    """Return the transaction that a decision is about, and its message. Return None for any other decision."""
-    request = statement.get("request", {})
-    if statement.get("action") != "sign" or "msg" not in request:
-        return None
-    message = bytes.fromhex(request["msg"])
-    transaction = transaction_in(message, request.get("hash_algo"))
-    return (transaction, message) if transaction is not None else None
+def _why_unreadable(request: Mapping[str, Any]) -> Iterator[Text]:
+    try:
+        reading_of(request)
+    except Unreadable as error:
+        yield f"This vertex can't read what the message does: {error}."
 
 
-def payment_summary(statement: Mapping[str, Any], key: Text) -> Summary | None:
-    """Return the summary of a decision about a transaction. It is read from the message that would be signed.
-
-    `key` are the words for the key that would sign. Return None if the decision is about anything else.
-    """
-    found = transaction_of(statement)
-    if found is None:
-        return None
-    transaction, _ = found
-    chain = transaction.chain_id
-    extra = ", and the chain's fee for data" if chain in CHAINS and CHAINS[chain].rollup else ""
-    facts: list[Fact] = [
-        ("recipient", _address(transaction.to) if transaction.to is not None else "none: this creates a contract"),
-        ("amount", _with_wei(transaction.value, chain)),
-        ("chain", chain_name(chain)),
-        ("highest fee", _with_wei(transaction.max_fee, chain) + extra),
-        ("data", whole(f"0x{transaction.data.hex()}") if transaction.data else "none"),
-    ]
-    wish = format_html("{}, from {}", _payment_text(payment_of(transaction)), key)
-    final = "A signed transaction can't be taken back."
-    return Summary(wish, final, list(_warnings(transaction)), facts, replaces=["transaction"])
+def _text(statement: Mapping[str, Any]) -> str | None:
+    if "effects" in statement:
+        return statement.get("text_of_the_caller")
+    reading = reading_of(statement["request"])
+    return reading.text if reading is not None else None
 
 
-def _warnings(transaction: Transaction) -> Iterator[SafeString | str]:
-    """Yield what the heading's amount and recipient don't show."""
-    chain = transaction.chain_id
-    if chain is None:
-        yield "This transaction names no chain, so it is valid on every chain that accepts such transactions."
-    if transaction.to is not None and transaction.data:
-        yield _token_call(transaction.data) or "The data can move tokens or grant rights, whatever the amount is."
-    if 0 < transaction.value < transaction.max_fee or (transaction.max_fee and not transaction.value):
-        yield f"The fee can be {amount(transaction.max_fee, [chain])}, which is more than the amount."
+def _effect_facts(wording: Wording) -> Iterator[Fact]:
+    """Yield the parties and exact amounts of the effects, their chain, and the origin of each name."""
+    for effect in wording.effects:
+        party, amount = _LABELS.get(effect.kind, ("", ""))
+        if party and effect.to:
+            yield party, html(wording.party(effect.to, effect.chain))
+        if amount:
+            exact = smallest_units(effect.amount) if effect.asset else f"{effect.amount:,} wei"
+            yield amount, html((*wording.amount(effect), f" ({exact})"))
+        if effect.asset:
+            yield "token", html(wording.party(effect.asset, effect.chain))
+    for chain in {effect.chain for effect in wording.effects} - {None}:
+        yield "chain", chain_name(chain)
+    for entry in wording.entries():
+        given = f"{entry.created_at:%Y-%m-%d %H:%M} UTC"
+        operator, name = actor_name(entry.named_by, {}), bold(entry.name)
+        yield "named by", format_html("{} gave {} the name {} on {}", operator, whole(entry.address), name, given)
 
 
-def _token_call(data: bytes) -> SafeString | None:
-    """Return the meaning of data that is exactly one of the `_TOKEN_CALLS`, else None."""
-    addresses, meaning = _TOKEN_CALLS.get(data[:4].hex(), (0, ""))
-    if not meaning or len(data) != 4 + (addresses + 1) * _WORD:
-        return None
-    *words, number = (data[start : start + _WORD] for start in range(4, len(data), _WORD))
-    if any(any(word[:-_ADDRESS]) for word in words):
-        return None
-    shown = (_address(word[-_ADDRESS:]) for word in words)
-    text = f"If the contract is an ERC-20 token, this call {meaning}."
-    return format_html(text, *shown, amount=str(int.from_bytes(number, "big")))
+def _message_facts(statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
+    """Yield all that the signature covers besides its effects."""
+    request = statement["request"]
+    if wording.text is not None:
+        yield "the caller's text", callers_box(wording.text)
+    elif "document" in request:
+        yield "the caller's document", callers_box(msgspec.json.format(request["document"], indent=2))
+    elif "payment" in request:
+        yield "data", _data(statement["data"])
+        yield "the approval covers", "one transaction with these effects, at any price up to the highest fee"
+        yield "payment id", whole(request["payment"]["id"])
+    elif wording.effects[-1].kind == "fee":
+        transaction = Unsigned.decode(bytes.fromhex(request["msg"]))
+        yield "data", _data(f"0x{transaction.data.hex()}")
+        yield "nonce", str(transaction.nonce)
 
 
-def _address(address: bytes) -> SafeString:
-    return whole(checksum_address(address))
-
-
-def _with_wei(wei: int, chain: int | None) -> str:
-    return f"{amount(wei, [chain])} ({wei} wei)"
+def _data(data: str) -> Text:
+    return whole(data) if data != "0x" else "none"

@@ -33,7 +33,7 @@ from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import ring
 from console.toolkit.labels import badge, plain_name, short
-from console.toolkit.sentences import names_for, sentence
+from console.toolkit.sentences import names_for, sentence, vocabularies_for
 from keys import selectors
 from keys.models import ApiUser, KeyShare, PartyName
 from keys.models.shares import NAME_WORDS
@@ -150,6 +150,7 @@ class KeyShareAdmin(GrowingAdmin):
         parties = _parties(share, {each["keygen_id"] for each in banned["parties"] if each["lifted_by"] is None})
         names = names_for(history) | {str(share.user_id): share.user.name}
         names |= {party.keygen_id: party.name for party in parties if party.name}
+        known = vocabularies_for(history)
         names |= names_of(keygen_ids_in([banned, share.received_policies]))
         return {
             **self.admin_site.each_context(request),
@@ -173,7 +174,7 @@ class KeyShareAdmin(GrowingAdmin):
             "daily_limits": spending.daily_limits(share),
             "address": spending.ethereum_address(share),
             "signed": spending.with_payments(signed),
-            "history": [(event.time, sentence(event, names)) for event in history],
+            "history": [(event.time, sentence(event, names, known)) for event in history],
             "may_propose": request.user.has_perm(PROPOSE),
             "requests": lines_of(Plan.objects.filter(keys__share=share, ended_at=None).order_by("created_at")),
             "outdated": skipped.warnings_of(share=share),

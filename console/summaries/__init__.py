@@ -9,7 +9,7 @@ from keys.policies.approvals import CALLS
 def register_summarisers() -> None:
     """Register the summariser of each kind of decision."""
     for kind in CALLS:
-        register(kind.name, calls.call_summary, load=calls.load_quorums)
+        register(kind.name, calls.call_summary, load=calls.load_calls)
     register("deletion", reshares.deletion_summary, load=reshares.load_deletions)
     for name in reshares.ORDERS:
         register(name, reshares.order_summary, load=reshares.load_reshares)

@@ -9,7 +9,7 @@ from django.utils import timezone
 from django.utils.html import format_html
 
 from audit.names import uuids_in
-from console.pages.payments import payment_summary
+from console.pages.payments import load_vocabularies, signature_summary
 from console.summaries.words import key_text
 from console.toolkit.labels import Fact, facts
 from console.toolkit.parties import (
@@ -27,7 +27,12 @@ from keys.models import KeyShare
 _ABOUT_THE_QUORUM = ("reshare", "delete")
 
 
-def load_quorums(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
+def load_calls(cases: Sequence[Case]) -> dict[str, Any]:
+    """Return the vocabulary for each signature, and the key's quorum for other calls."""
+    return {**load_vocabularies(cases), **_load_quorums(cases)}
+
+
+def _load_quorums(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     """Return the quorum of the key of each call whose summary needs it."""
     wanted = [case for case in cases if case.statement.get("action") in _ABOUT_THE_QUORUM]
     keys = {case.subject: case.statement.get("key_id", "") for case in wanted}
@@ -70,9 +75,7 @@ def _open_until(statement: Mapping[str, Any]) -> datetime | None:
 
 
 def _sign(case: Case) -> Summary:
-    key = key_text(case)
-    other = Summary(format_html("sign a message with {}", key), "A signature can't be taken back.")
-    return payment_summary(case.statement, key) or other
+    return signature_summary(case, key_text(case))
 
 
 def _refresh(case: Case) -> Summary:

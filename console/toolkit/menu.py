@@ -16,7 +16,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "audit.Deletion": "Old shares",
         "keys.ProtocolSession": "Protocol runs",
     },
-    "Rules": {"keys.Policy": "Policies", "keys.Rule": "Rules"},
+    "Rules": {"keys.Policy": "Policies", "keys.Rule": "Rules", "keys.NamedAddress": "Address book"},
     "Access": {
         "keys.ApiUser": "API users",
         "keys.ApiKey": "API keys",

@@ -1,7 +1,7 @@
 """Sentences that describe events to people. `SENTENCES` has one for each action.
 
-In a sentence, `{actor}` and `{subject}` stand for the event's actor and subject. All other names in braces stand for
-values in the event's `data`.
+In a sentence, `{actor}` and `{subject}` stand for the event's actor and subject. `{whole_subject}` is never shortened.
+All other names in braces stand for values in the event's `data`.
 """
 
 from collections.abc import Iterable, Mapping
@@ -16,7 +16,11 @@ from audit.models import Event
 from audit.names import TypedName, names_of
 from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
 from audit.services.decisions import DECISION_KINDS
-from console.toolkit.labels import named, short
+from console.toolkit.labels import named, short, whole
+from console.toolkit.phrases import html
+from keys.address_book.vocabulary import Vocabulary, vocabularies
+from keys.address_book.wording import Wording
+from keys.policies.payments import effects_in
 
 _RESHARE = {
     # Changes of the attempt's state
@@ -92,6 +96,8 @@ SENTENCES: dict[str, str] = {
     **{f"{kind}.requested": text for kind, text in _REQUESTED.items()},
     **{f"{kind}.failed": text for kind, text in _FAILED.items()},
     "reshare.failed": "A reshare failed: {subject}",
+    "address.named": "{actor} gave the name “{name}” to the address {whole_subject}",
+    "address.removed": "{actor} removed the name “{name}” of the address {whole_subject}",
     "api_key.created": "{actor} made an API key for {subject}",
     "api_key.revoked": "{actor} revoked the API key {subject}",
     "approval.approved": "{actor} approved a call ({action}) with {subject}",
@@ -202,8 +208,13 @@ def names_for(events: Iterable[Event]) -> dict[str, str]:
     return names_of(each for event in events for each in ids_of(event))
 
 
-def sentence(event: Event, names: Mapping[str, str]) -> SafeString:
-    """Return an event as a sentence in HTML. `names` is the result of `names_for`, which maps ids to names."""
+def vocabularies_for(events: Iterable[Event]) -> Mapping[str, Vocabulary]:
+    """Return the vocabulary for the effects in these events, by the events' subjects."""
+    return vocabularies((event.subject, effects_in(event.data)) for event in events)
+
+
+def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabulary] | None = None) -> SafeString:
+    """Return an event as a sentence in HTML. `names` is the result of `names_for`, `known` of `vocabularies_for`."""
     text = SENTENCES.get(event.action, f"{{actor}}: {event.action.replace('_', ' ')}, {{subject}}")
     if event.action == "policy.denied" and event.data.get("rule") is None:
         text = _DENIED_BY_NO_RULE
@@ -217,6 +228,10 @@ def sentence(event: Event, names: Mapping[str, str]) -> SafeString:
         values["message"] = with_peers(texts["message"], peers)
     shown = {field: _shown(field, values.get(field), names) for field in fields}
     others = ", ".join(sorted({name for party, name in peers.items() if party not in in_sentence}))
+    shown["whole_subject"] = whole(event.subject)
+    if effects := effects_in(event.data):
+        vocabulary = (known or vocabularies_for([event]))[event.subject]
+        text, shown["effects"] = f"{text}. The request: {{effects}}", html(Wording(effects, vocabulary).phrase())
     text = f'<span class="vx-sentence">{text}{" (concerns {other_peers})" if others else ""}</span>'
     return format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
 

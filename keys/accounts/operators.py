@@ -35,7 +35,7 @@ _PEOPLE = ("keys.add_apiuser", "keys.delete_apiuser", "keys.add_apikey", "keys.d
 # The permissions of each group of operators. In addition, every group may view all pages.
 GROUPS: dict[str, tuple[str, ...]] = {
     "viewer": (),
-    "operator": (*_PEOPLE, "audit.propose_deletion"),
+    "operator": (*_PEOPLE, "keys.add_namedaddress", "keys.delete_namedaddress", "audit.propose_deletion"),
     "approver": ("audit.propose_deletion", "audit.approve_deletion"),
     "auditor": ("audit.export_event",),
     EMERGENCY: ("audit.propose_deletion",),

@@ -25,3 +25,7 @@ class Book:
         """Return the entry of a token on this chain, or None. It has `decimals`, and its `name` is the symbol."""
         entry = self._entries.get((contract, str(chain)))
         return entry if entry is not None and entry.decimals is not None else None
+
+    def only_tokens(self) -> Self:
+        """Return the book without the names of recipients."""
+        return type(self)(entry for entry in self._entries.values() if entry.decimals is not None)

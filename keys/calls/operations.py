@@ -120,14 +120,19 @@ def finish(
     return True
 
 
-def finish_each(outcomes: Mapping[UUID, dict[str, Any] | ApiError]) -> None:
-    """End pending operations as `finish` does, each with its result or its error, but in one round trip."""
+def finish_each(
+    outcomes: Mapping[UUID, dict[str, Any] | ApiError], items: Mapping[UUID, Mapping[str, Any]] | None = None
+) -> None:
+    """End pending operations as `finish` does, each with its result or its error, but in one round trip.
+
+    `items` has the argument `item` of `operation_finished` for each operation.
+    """
     ids = sorted(outcomes)  # a fixed order of locks
     ends = queries.end_operations([_outcome(each, outcomes[each]) for each in ids])
     ended = {each: end.batch_id for each, end in zip(ids, ends, strict=True) if end is not None}
     if whole := [each for each, batch in ended.items() if batch is None]:
         for operation_id in whole:
-            operation_finished(operation_id)
+            operation_finished(operation_id, items[operation_id] if items else None)
         transaction.on_commit(lambda: wakes.wake(*whole), robust=True)
     last_parts = {batch: each for each, batch in ended.items() if batch is not None}
     for batch in sorted(last_parts):

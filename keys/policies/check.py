@@ -20,6 +20,7 @@ from keys.policies.builtin import KINDS
 from keys.policies.claims import Approval
 from keys.policies.counts import LimitExceeded, Planned, Usage
 from keys.policies.external import NoServerApproval, ask_server
+from keys.policies.payments import refused_effects
 from keys.policies.request import Action, GuardedCall
 from vertex.errors import ApiError
 
@@ -90,6 +91,7 @@ class Denied(ApiError):
                 "rule_id": str(rule.id) if rule is not None else None,
                 "action": self._call.action,
                 "reason": self.reason,
+                **refused_effects(self._call.key, self._call.request),
             },
         )
 

@@ -1,18 +1,38 @@
-"""The statement of a decision about a call: the facts that operators see and approve."""
+"""The statement of a decision about a call: the facts that operators see and approve.
+
+The statement is computed again for each answer, and must keep its hash. So what a reader found in the message is
+stored in the decision's arguments, and no name from the address book is part of it.
+"""
 
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+from msgspec.structs import replace
+
 from keys.models import KeyShare
+from keys.policies.payments import reading_of, stored_effects
 from keys.policies.request import GuardedCall
 from keys.selectors import public_key_hex
-from transactions.ethereum import NotATransaction, describe, parse_transaction
+from transactions.effects import Unreadable
+from transactions.ethereum import NotATransaction, Unsigned, describe, parse_transaction
+
+_COVERS = "one transaction with these effects and any nonce. Nothing is signed until the program repeats its call"
 
 
 def shown_arguments(call: GuardedCall) -> dict[str, Any]:
-    """Return the arguments of a new decision that only its statement needs."""
-    return {}
+    """Return the argument `shown` of a new decision: the effects of its message. Empty if there are none."""
+    try:
+        reading = reading_of(call.request) if call.action == "sign" else None
+    except Unreadable:
+        return {}
+    if reading is None:
+        return {}
+    effects, more = reading.effects, {} if reading.text is None else {"text_of_the_caller": reading.text}
+    if "payment" in call.request:
+        effects = (*effects[:-1], replace(effects[-1], amount=int(call.request["payment"]["max_fee"])))
+        more = {"data": f"0x{Unsigned.decode(call.message or b'').data.hex()}", "approval_covers": _COVERS}
+    return {"shown": {"effects": stored_effects(effects), **more}}
 
 
 def statement_of(key: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any]:
@@ -28,17 +48,20 @@ def statement_of(key: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any]:
         "rule": arguments["rule"],
         **({} if peer else {"api_key": arguments["api_key"] or "any of this user"}),
         **({} if not_after is None else {"open_until": f"{datetime.fromtimestamp(not_after, UTC):%F %T} UTC"}),
+        **arguments.get("shown", {}),
         **describe_call(call),
     }
 
 
 def describe_call(call: GuardedCall) -> dict[str, Any]:
-    """Return a description of a call for the operators who decide about it.
+    """Return a call's request for the operators who decide about it, and the fields of a transaction of type 0 or 2.
 
-    An Ethereum transaction is described by its fields, any other request is shown as it was sent.
+    A request with `payment` is shown without `msg`, because its approval also passes other nonces and prices.
     """
     if call.message is None or call.request.get("hash_algo") != "keccak256":
         return {"request": call.request}
+    if "payment" in call.request:
+        return {"request": {name: value for name, value in call.request.items() if name != "msg"}}
     try:
         return {"transaction": describe(parse_transaction(call.message)), "request": call.request}
     except NotATransaction:

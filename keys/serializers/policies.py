@@ -217,3 +217,9 @@ class VerdictAnswer(serializers.Serializer[Any]):
 class EvaluateAnswer(serializers.Serializer[Any]):
     passes = serializers.BooleanField()
     verdicts = VerdictAnswer(many=True)
+    effects = serializers.ListField(
+        child=serializers.DictField(), required=False, help_text="What the signature of an Ethereum message can cause."
+    )
+    sentence = serializers.CharField(required=False, help_text="The effects in words, for people only.")
+    warnings = serializers.ListField(child=serializers.CharField(), required=False)
+    unreadable = serializers.CharField(required=False, help_text="Why a message with `keccak256` has no `effects`.")

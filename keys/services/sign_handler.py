@@ -27,6 +27,7 @@ from keys.sessions.signing_requests import (
     items_of,
     may_be_signed_error,
     params_without_messages,
+    releases_for_log,
     request_of,
     signature_answer,
 )
@@ -187,6 +188,7 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
 
     From now on the signature counts for the limits of policies.
     """
+    event_data = releases_for_log(session, checkpoint.items)
     with denials_recorded(), transaction.atomic():
         key = queries.lock_share(session.share_id)
         require(key, "sign")
@@ -198,7 +200,6 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
         if session.sid != checkpoint.sid:  # only ECDSA has recorded it before
             begin(session, lease, checkpoint.sid)
         lease.enter_round_later(RELEASED)
-        event_data = digests_for_log(session, checkpoint.items)
         audit.record_each(action="sign.released", actor="system", subject=str(key.id), data=event_data)
         check_running()
 

@@ -10,7 +10,7 @@ from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.policies.check import policy_check
 from keys.policies.counts import Planned
-from keys.policies.payments import payment_params
+from keys.policies.payments import effect_params
 from keys.policies.request import plain
 from keys.selectors import key_of
 from keys.serializers.ethereum import check_ethereum_fields
@@ -60,7 +60,7 @@ def signed_data(scheme: str, fields: dict[str, Any]) -> dict[str, Any]:
     if scheme_of(scheme).pairwise:
         check_ethereum_fields(fields)
         digest = digest_of(message, fields["hash_algo"])
-        return {"digest": digest.hex(), "path": path} | payment_params(message, fields["hash_algo"])
+        return {"digest": digest.hex(), "path": path} | effect_params(fields)
     asked = {"message": message.hex(), "tweak": plain(fields.get("tweak"))}
     return {"digest": hashlib.sha256(message).hexdigest(), "path": path} | asked
 

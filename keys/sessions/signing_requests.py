@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
 from keys.models import ProtocolSession
+from keys.policies.payments import effects_for_log
 from mpc.batch import NOT_AGREED, BatchRequest, Request, Result
 from mpc.errors import Abort
 from mpc.frost.signing import FrostRequest
@@ -96,6 +97,16 @@ def digests_for_log(session: ProtocolSession, indices: Iterable[int]) -> list[di
     items = items_of(session)
     accepted = [items[index] for index in indices if "error" not in items[index]]
     return [{"session": str(session.id), "digest": item["digest"]} for item in accepted]
+
+
+def releases_for_log(session: ProtocolSession, indices: Sequence[int]) -> list[dict[str, Any]]:
+    """Return the data for the events `sign.released`: those of `digests_for_log`, with each request's effects."""
+    items = items_of(session)
+    accepted = [items[index] for index in indices if "error" not in items[index]]
+    return [
+        data | effects_for_log(session.share, item, item["path"])
+        for data, item in zip(digests_for_log(session, indices), accepted, strict=True)
+    ]
 
 
 def params_without_messages(session: ProtocolSession) -> dict[str, Any]:

@@ -10,11 +10,14 @@ from rest_framework.serializers import Serializer
 
 from audit.models import Decision
 from keys import selectors
+from keys.address_book.vocabulary import vocabulary_of
+from keys.address_book.wording import Wording
 from keys.calls import performing
 from keys.key_ids import parse_public_key
-from keys.models import Policy, Rule
+from keys.models import KeyShare, Policy, Rule, Scheme
 from keys.policies import attaching, editing, received_rules
 from keys.policies.check import explain
+from keys.policies.payments import reading_of, stored_effects
 from keys.selectors import fields_of
 from keys.serializers.policies import (
     BuiltInRuleSerializer,
@@ -37,6 +40,7 @@ from keys.serializers.policies import (
 )
 from keys.views.authentication import principal_in
 from keys.views.base import AdminView, ApiView, ReaderView, body_or_query, run_call_now, valid
+from transactions.effects import Unreadable
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, Waiting, refuses
 
 
@@ -256,4 +260,18 @@ class Evaluate(ApiView):
             }
             for policy, rule, reason in found
         ]
-        return Response({"passes": all(each["passes"] for each in results), "verdicts": results})
+        described = _described(key, asked, principal_in(request).kind == "user") if fields["action"] == "sign" else {}
+        return Response({"passes": all(each["passes"] for each in results), "verdicts": results} | described)
+
+
+def _described(key: KeyShare, asked: dict[str, Any], for_user: bool) -> dict[str, Any]:
+    """Return the effects of an Ethereum message, also in words, or the reason why it is unreadable."""
+    try:
+        reading = reading_of(asked) if key.scheme == Scheme.ECDSA else None
+    except Unreadable as error:
+        return {"unreadable": str(error)}
+    if reading is None:
+        return {}
+    vocabulary = vocabulary_of(str(key.id), reading.effects)
+    wording = Wording(reading.effects, vocabulary.for_users() if for_user else vocabulary, reading.text)
+    return {"effects": stored_effects(reading.effects), **wording.to_json()}

@@ -1,21 +1,25 @@
 """The events that webhooks report, and the functions that write them to the outbox."""
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import msgspec
 import structlog
 from django.conf import settings
 from django.db import connection, transaction
-from django.db.models import Q
+from django.db.models import F, Q
 from django.dispatch import receiver
 
 from audit.models import Decision
 from audit.peer_names import with_party_names
 from audit.signals import decision_proposed
 from keys import clock
-from keys.models import Operation, WebhookDelivery, WebhookEndpoint
+from keys.address_book.vocabulary import vocabulary_of
+from keys.address_book.wording import Wording
+from keys.models import Operation, ProtocolSession, WebhookDelivery, WebhookEndpoint
+from keys.policies.payments import effects_in, stored_effects
+from transactions.effects import Effect
 from vertex import liveness
 from vertex.celery import app
 
@@ -32,7 +36,15 @@ TEST = "webhook.test"
 SEND, QUEUE = "keys.webhooks_send", "webhooks"
 
 
-def announce(event: str, *, user_id: UUID | None, data: Mapping[str, Any]) -> None:
+class Signed(NamedTuple):
+    """The key and the effects of the signature that an event is about. `text` is the signed text, if it is known."""
+
+    key_id: str
+    effects: Sequence[Effect]
+    text: str | None = None
+
+
+def announce(event: str, *, user_id: UUID | None, data: Mapping[str, Any], signed: Signed | None = None) -> None:
     """Send an event to the user's webhook endpoints and to those for all users, after the commit.
 
     ``data``: ids and states, never a secret. Raise RuntimeError outside a transaction.
@@ -43,7 +55,15 @@ def announce(event: str, *, user_id: UUID | None, data: Mapping[str, Any]) -> No
         return
     enabled = WebhookEndpoint.objects.filter(Q(user=None) | Q(user_id=user_id), disabled_at=None)
     endpoints = [endpoint for endpoint in enabled if not endpoint.events or event in endpoint.events]
-    queue_deliveries(event, endpoints=endpoints, data={**data, "user_id": str(user_id) if user_id else None})
+    data = {**data, "user_id": str(user_id) if user_id else None}
+    if not endpoints or signed is None or not signed.effects:
+        queue_deliveries(event, endpoints=endpoints, data=data)
+        return
+    vocabulary = vocabulary_of(signed.key_id, signed.effects)
+    for of_user, known in ((False, vocabulary), (True, vocabulary.for_users())):
+        if theirs := [endpoint for endpoint in endpoints if (endpoint.user_id is not None) == of_user]:
+            words = Wording(signed.effects, known, signed.text).to_json()
+            queue_deliveries(event, endpoints=theirs, data=data | {"effects": stored_effects(signed.effects), **words})
 
 
 def queue_deliveries(event: str, *, endpoints: list[WebhookEndpoint], data: Mapping[str, Any]) -> list[WebhookDelivery]:
@@ -70,10 +90,11 @@ def request_sending() -> None:
     app.send_task(SEND, queue=QUEUE if liveness.alive(QUEUE) else "life")
 
 
-def operation_finished(operation_id: UUID) -> None:
+def operation_finished(operation_id: UUID, item: Mapping[str, Any] | None = None) -> None:
     """Announce that an operation has ended in this transaction.
 
     The message doesn't contain the operation's result, which clients get from `GET /operations/{id}`.
+    `item` has the parameters of a signing request that has no session of its own, with its `key_id`.
     """
     if not settings.VERTEX_WEBHOOK_HOSTS:
         return
@@ -89,7 +110,14 @@ def operation_finished(operation_id: UUID) -> None:
         "err_type": dict(operation.result or {}).get("err_type") if failed else None,
         "request_id": operation.request_id or None,
     }
-    announce("operation.finished", user_id=operation.user_id, data=data)
+    if item is None and operation.action == "ecdsa.sign":
+        item = (
+            ProtocolSession.objects.filter(operation=operation)
+            .values(key_id=F("share"), effects=F("params__effects"))
+            .first()
+        )
+    signed = Signed(str(item["key_id"]), effects_in(item)) if item else None
+    announce("operation.finished", user_id=operation.user_id, data=data, signed=signed)
 
 
 @receiver(decision_proposed)
@@ -101,4 +129,6 @@ def _decision_proposed(*, decision: Decision, **_: Any) -> None:
         "asked_by": decision.asked_by,
         "proposed_by": decision.proposed_by,
     }
-    announce("decision.proposed", user_id=decision.user_id, data=data)
+    shown = decision.statement
+    signed = Signed(shown.get("key_id", ""), effects_in(shown), shown.get("text_of_the_caller"))
+    announce("decision.proposed", user_id=decision.user_id, data=data, signed=signed)

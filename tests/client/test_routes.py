@@ -270,6 +270,13 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "suspend_peer": (Vertex.suspend_peer("I", reason="r"), "POST /peers/I/suspend", {"reason": "r"}),
     "resume_peer": (Vertex.resume_peer("I"), "POST /peers/I/resume", {}),
     "remove_peer": (Vertex.remove_peer("I"), "DELETE /peers/I", None),
+    "address_book": (Vertex.address_book(), "GET /address-book", None),
+    "name_address": (
+        Vertex.name_address("USDC", "0x35", chain=1, decimals=0),
+        "POST /address-book",
+        {"name": "USDC", "address": "0x35", "chain": 1, "decimals": 0},
+    ),
+    "remove_address": (Vertex.remove_address("A"), "DELETE /address-book/A", None),
     "create_webhook": (Vertex.create_webhook("u"), "POST /webhooks", {"url": "u", "events": []}),
     "webhooks": (Vertex.webhooks(), "GET /webhooks", None),
     "webhook": (Vertex.webhook("W"), "GET /webhooks/W", None),

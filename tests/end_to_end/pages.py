@@ -53,6 +53,7 @@ def fill(vertices: list[Vertex]) -> list[Party]:
     for message in (dynamic(to=TO, value=3 * 10**17), dynamic(chain=8453, value=0, data=TRANSFER)):
         payment = body | {"msg": message.hex(), "hash_algo": "keccak256"}
         assert first.user.refused("POST /ecdsa/sign", payment) == "policy_validation_failed"
+    first.admin.ok("POST /address-book", {"name": "Payroll", "address": f"0x{TO.hex()}"})
     hook = first.admin.ok("POST /webhooks", {"url": f"https://{HOOK}/vertex"})
     first.admin.ok(f"POST /webhooks/{hook['webhook_id']}/test", {})
     first.admin.ok("GET /audit/head")
@@ -150,7 +151,9 @@ class Walk:
                 if page.locator(selector).count():
                     yield f"{name}-{part}", str(page.locator(selector).first.evaluate("a => a.href"))
         page.goto(f"{self.vertex.url}/console/audit/decision/?kind=call")
-        payments = page.locator("#result_list a", has_text=" ETH ").evaluate_all("links => links.map(a => a.href)")
+        payments = page.locator("#result_list a", has_text=" fee at most ").evaluate_all(
+            "links => links.map(a => a.href)"
+        )
         assert len(payments) == 2
         yield from ((f"payment-{number}", url) for number, url in enumerate(payments))
 

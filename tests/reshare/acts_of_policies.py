@@ -15,7 +15,8 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer
-from keys.models import ApiUser, KeyShare, Policy, Rule, WebhookDelivery, WebhookEndpoint
+from keys.address_book.services import address_add, address_remove
+from keys.models import ApiUser, KeyShare, NamedAddress, Policy, Rule, WebhookDelivery, WebhookEndpoint
 from keys.policies import approvals, attaching, callers, editing
 from keys.policies.check import policy_check
 from keys.policies.request import GuardedCall
@@ -44,6 +45,15 @@ def webhook_retried() -> Act:
     delivery = endpoints.endpoint_test(endpoint=webhook())
     WebhookDelivery.objects.update(state="failed", finished_at=timezone.now())
     return lambda: endpoints.delivery_retry(delivery_id=delivery.id, actor="admin")
+
+
+def named_address() -> NamedAddress:
+    return address_add(name="Rent", address="0x" + "35" * 20, actor="admin")
+
+
+def address_removed() -> Act:
+    entry = named_address()
+    return lambda: address_remove(address_id=entry.id, actor="admin")
 
 
 def new_rule(kind: str = "operator_approval", **parameters: Any) -> Rule:
@@ -154,6 +164,8 @@ def callers_replaced() -> Act:
 
 
 POLICY_CALLS: dict[str, Callable[[], Act]] = {
+    "address.named": lambda: named_address,
+    "address.removed": address_removed,
     "webhook.created": lambda: webhook,
     "webhook.deleted": webhook_deleted,
     "webhook.disabled": webhook_disabled,

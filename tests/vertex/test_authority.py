@@ -25,6 +25,8 @@ ONE_AT_THE_CONSOLE = {
     "keys.ApiUser save_model",
     "keys.ConsoleSession end",
     "keys.KeyShare refresh_view",
+    "keys.NamedAddress add_view",
+    "keys.NamedAddress remove",
     "keys.Operator disable",
     "keys.Policy add_rule_view",
     "keys.Policy add_view",

@@ -54,6 +54,7 @@ CREATING_IMMEDIATELY = {
     "post /create-room",
     "get /admin/create-user",
     "get /admin/generate-api-key",
+    "post /address-book",
     "post /webhooks",
     "post /api-keys",
 }

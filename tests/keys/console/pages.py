@@ -9,7 +9,7 @@ def visible(answer: Any, tag: str = "main") -> str:
     """Return the text in the page's last element of this kind, without attributes such as `title`."""
     assert answer.status_code == 200
     html = re.findall(rf"<{tag}\b.*?</{tag}>", answer.content.decode(), re.DOTALL)[-1]
-    inline = re.sub(r"</?(code|b|span|a|button|wbr)\b[^>]*>", "", html)
+    inline = re.sub(r"</?(code|bdi|b|span|a|button|wbr)\b[^>]*>", "", html)
     return " ".join(unescape(re.sub(r"<[^>]+>", " ", inline)).split())
 
 

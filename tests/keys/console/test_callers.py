@@ -60,11 +60,11 @@ def test_page_of_a_decision_begins_with_the_peer_that_asks(key: KeyShare) -> Non
     denial(key, "bank", int(time.time()) + 9000, msg=dynamic(**PAY), hash_algo="keccak256")
     client, decision = client_of("approver"), Decision.objects.get()
     page = visible(client.get(page_of(decision), follow=True))
-    assert page.startswith(f"Decision The peer bank asks to send 0.3 ETH to {SHOWN}")
+    assert page.startswith(f"Decision The peer bank asks to pay 0.3 ETH to {SHOWN}")
     assert f"stays open until {decision.statement['open_until']}" in page
     assert ("signed as soon as enough have approved" in page, "can then repeat" in page) == (True, False)
     assert "Missing: an approver, such as you." in page
-    assert "The peer bank asks to send" in visible(client.get("/console/"))
+    assert "The peer bank asks to pay" in visible(client.get("/console/"))
     assert "bank" in visible(client.get("/console/audit/decision/"), "table")
 
 

@@ -1,22 +1,38 @@
 """Tests of what an approver reads about a payment, and of values that must be shown whole."""
 
 import hashlib
+from datetime import timedelta
 from typing import Any
+from uuid import uuid4
 
 import pytest
-from django.db import transaction
+from django.db import connection, transaction
+from django.test.utils import CaptureQueriesContext
 
 from audit import services as audit
-from audit.models import Decision
+from audit.models import Decision, Refusal
 from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Policy, ProtocolSession
 from keys.policies.check import policy_check
-from keys.services.signing import check_request
+from keys.policies.payments import effect_params
+from keys.services.signing import signed_data
 from keys.sessions.signing_requests import params_without_messages
 from tests.audit.console import client_of
+from tests.keys.address_book.messages import (
+    GENERATOR,
+    PAID,
+    SENDER,
+    USDC,
+    fill_book,
+    list_token,
+    signing,
+    token_call,
+    typed,
+)
 from tests.keys.console.pages import visible
-from tests.keys.policies.test_ethereum import dynamic, legacy
+from tests.keys.policies.test_ethereum import dynamic, legacy, rlp
 from tests.keys.test_console import SEALED, share, url
+from transactions.ethereum import text_message
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.usefixtures("operators")
@@ -25,24 +41,33 @@ TO = bytes.fromhex(SHOWN[2:])
 TOKEN = "0x" + "35" * 20
 PAY: dict[str, Any] = {"to": TO, "value": 3 * 10**17}
 TRANSFER = bytes.fromhex("a9059cbb") + TO.rjust(32, b"\0") + (1_500_000).to_bytes(32, "big")
-# The public key and the address of the private key 1.
-GENERATOR = bytes.fromhex("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798")
-ADDRESS = "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf"
+FEE = "on Ethereum, fee at most 0.000042 ETH"
 
 # A transaction, the words for it, and other texts of its page.
 PAYMENTS = [
-    (dynamic(**PAY), f"send 0.3 ETH to {SHOWN}", ["Chain Ethereum (chain 1)", "Highest fee 0.000042 ETH", "Data none"]),
-    (dynamic(to=TO, value=10**24 + 1), f"send 1,000,000.000000000000000001 ETH to {SHOWN}", []),
-    (dynamic(**PAY, chain=137), f"send 0.3 POL to {SHOWN} on Polygon (chain 137)", ["Highest fee 0.000042 POL"]),
-    (dynamic(**PAY, chain=777), f"send 0.3 × 10¹⁸ wei to {SHOWN} on chain 777", ["300000000000000000 wei"]),
-    (legacy(**PAY), f"send 0.3 × 10¹⁸ wei to {SHOWN} on any chain", ["names no chain"]),
+    (dynamic(**PAY), f"pay 0.3 ETH to {SHOWN} {FEE}", ["Chain Ethereum (chain 1)", "Data none", "Nonce 7"]),
+    (
+        dynamic(**PAY, chain=137),
+        f"pay 0.3 POL to {SHOWN} on Polygon, fee at most 0.000042 POL",
+        ["Highest fee 0.000042 POL"],
+    ),
+    (
+        dynamic(**PAY, chain=777),
+        f"pay 0.3 × 10¹⁸ wei to {SHOWN} on chain 777, fee at most 0.000042 × 10¹⁸ wei",
+        ["300,000,000,000,000,000 wei"],
+    ),
+    (
+        legacy(**PAY, price=0),
+        f"pay 0.3 × 10¹⁸ wei to {SHOWN} on any chain, fee at most 0 × 10¹⁸ wei",
+        ["names no chain"],
+    ),
+    (b"\1" + rlp([1, 9, 2 * 10**9, 21_000, TO, 10**18, b"", []]), f"pay 1 ETH to {SHOWN} {FEE}", ["Nonce 9"]),
     (
         dynamic(value=0, data=TRANSFER),
-        f"call {TOKEN} with 0 ETH and 68 bytes of data",
-        [f"sends 1500000 of its smallest units to {SHOWN}", f"Data 0x{TRANSFER.hex()}"],
+        f"pay 1,500,000 smallest units of the token {TOKEN} to {SHOWN} {FEE} "
+        "(no rule lists the token, so it may not be an ERC-20)",
+        [f"Data 0x{TRANSFER.hex()}"],
     ),
-    (dynamic(**PAY, data=b"\1"), f"call {SHOWN} with 0.3 ETH and 1 byte of data", ["can move tokens"]),
-    (dynamic(to=b"", data=b"\x60" * 40), "create a contract with 1 ETH and 40 bytes of code", ["0x" + "60" * 40]),
 ]
 
 
@@ -55,9 +80,9 @@ def key() -> KeyShare:
     return share(user, name="Hot wallet", state="active", policy=policy, **stored)
 
 
-def held(key: KeyShare, message: bytes, hash_algo: str = "keccak256") -> Decision:
+def held(key: KeyShare, msg: bytes, hash_algo: str = "keccak256", **more: Any) -> Decision:
     with pytest.raises(ApiError) as refused:
-        policy_check(key=key, action="sign", fields={"msg": message, "hash_algo": hash_algo})
+        policy_check(key=key, action="sign", fields={"msg": msg, "hash_algo": hash_algo, **more})
     return Decision.objects.get(id=refused.value.decision_id)
 
 
@@ -69,7 +94,7 @@ def test_payment_is_the_heading_of_its_page_and_of_its_line_in_lists(key: KeySha
     client = client_of("approver")
     for message, heading, texts in PAYMENTS:
         answer = client.get(page_of(held(key, message)), follow=True)
-        assert visible(answer, "h1") == f"The API user treasury asks to {heading}, from the key “Hot wallet”."
+        assert visible(answer, "h1") == f"The API user treasury asks to {heading}, with the key “Hot wallet”."
         page = visible(answer)
         assert [text for text in (*texts, message.hex()) if text not in page] == []
         assert ("ETH" in page) == ("ETH" in heading)
@@ -77,26 +102,50 @@ def test_payment_is_the_heading_of_its_page_and_of_its_line_in_lists(key: KeySha
     for path in ("/console/", "/console/audit/decision/"):
         page = visible(client.get(path))
         assert [heading for _, heading, _ in PAYMENTS if heading not in page] == []
-        assert f"sends 1500000 of its smallest units to {SHOWN}" in page
+        assert "If it is no ERC-20" in page
 
 
-def test_decision_of_a_release_keeps_its_statement_and_is_shown_whole(key: KeyShare) -> None:
-    message = dynamic(**PAY, chain=137)
-    decision = held(key, message)
-    described = {"chain": 137, "to": SHOWN.lower(), "value": "0.3 ETH", "fee_at_most": "0.000042 ETH"}
-    statement = {
-        "action": "sign",
-        "user": "treasury",
-        "key_id": str(key.id),
-        "public_key": GENERATOR.hex(),
-        "rule": "by hand",
-        "api_key": "any of this user",
-        "transaction": described | {"bytes_of_data": 0},
-        "request": {"msg": message.hex(), "hash_algo": "keccak256"},
-    }
-    assert bytes(decision.statement_hash) == audit.statement_hash(statement)
-    Decision.objects.update(state="used", decided_by="admin", decided_at=decision.created_at)
-    assert f"asked to send 0.3 POL to {SHOWN}" in visible(client_of("viewer").get(page_of(decision)), "h1")
+def test_decision_of_a_release_without_effects_is_shown_in_words(key: KeyShare) -> None:
+    decision = held(key, dynamic(**PAY, chain=137))
+    del decision.statement["effects"]
+    decided = {"state": "used", "decided_by": "admin", "decided_at": decision.created_at}
+    Decision.objects.update(statement=decision.statement, **decided)
+    assert f"asked to pay 0.3 POL to {SHOWN}" in visible(client_of("viewer").get(page_of(decision)), "h1")
+
+
+def test_approver_sees_exact_units_and_the_origin_of_a_name(key: KeyShare) -> None:
+    list_token(key)
+    fill_book(age=timedelta(days=6))
+    client, decision = client_of("approver"), held(key, token_call())
+    page = visible(client.get(page_of(decision), follow=True))
+    texts = [f"pay {PAID}", "12,500 USDC (12,500,000,000 smallest units)", f"olga gave {SHOWN} the name Payroll on 20"]
+    warnings = [f"The name Payroll of {SHOWN} is new", f"The name USDC of {USDC} is new"]
+    assert [text for text in (*texts, *warnings) if text not in page] == []
+
+
+def test_page_of_a_payment_shows_its_highest_fee_and_neither_nonce_nor_message(key: KeyShare) -> None:
+    decision = held(key, dynamic(**PAY), payment={"id": str(uuid4()), "max_fee": str(10**16)})
+    page = visible(client_of("approver").get(page_of(decision), follow=True))
+    assert "fee at most 0.01 ETH" in page
+    assert "until the program repeats its call" in page
+    assert [text for text in ("0.000042", "Nonce", dynamic(**PAY).hex()) if text in page] == []
+
+
+def test_texts_of_the_caller_are_marked_escaped_and_shown_whole(key: KeyShare) -> None:
+    client, text = client_of("approver"), "<script>" + "word " * 40 + "end"
+    for fields, whole in (
+        (signing(text_message(text.encode())), f"The caller's text {text}"),
+        (typed("Order", [("note", "string", text)], name="<script>"), f'"note": "{text}"'),
+    ):
+        answer = client.get(page_of(held(key, **fields)), follow=True)
+        assert whole in visible(answer)
+        assert r'"\u{3c}script\u{3e}' in visible(answer, "h1")
+        assert "<script>" not in answer.content.decode().partition("<main")[2]
+
+
+def test_approver_is_told_why_a_message_is_unreadable(key: KeyShare) -> None:
+    page = visible(client_of("approver").get(page_of(held(key, dynamic()[:-1])), follow=True))
+    assert "can't read what the message does" in page
 
 
 def test_other_message_is_shown_whole_and_not_as_a_payment(key: KeyShare) -> None:
@@ -121,29 +170,71 @@ def test_no_fact_of_a_decision_is_shortened() -> None:
 
 def test_only_the_page_of_an_ecdsa_key_shows_an_ethereum_address(key: KeyShare) -> None:
     client, page = client_of("viewer"), url(KeyShare, "change", key.pk)
-    assert f"Ethereum address {ADDRESS}" in visible(client.get(page))
+    assert f"Ethereum address {SENDER}" in visible(client.get(page))
     KeyShare.objects.update(scheme="bip340")
     assert "Ethereum address" not in visible(client.get(page))
 
 
+def record_signature(key: KeyShare, message: bytes, params: dict[str, Any] | None = None, **released: Any) -> None:
+    """Record a signature's events. Its session is stored only if it has `params`."""
+    data = {"session": str(uuid4()), "digest": digest_of(message, "keccak256").hex()}
+    if params is not None:
+        place = {"room": data["session"], "relay": "http://relay", "deadline": "2030-01-01T00:00Z", "peer": "bank"}
+        session = ProtocolSession(id=data["session"], kind="sign", share=key, params=data | params, **place)
+        session.params = params_without_messages(session)
+        session.save()
+    with transaction.atomic():
+        audit.record(action="sign.released", actor="system", subject=str(key.id), data=data | released)
+        audit.record(action="sign.done", actor="system", subject=str(key.id), data=data)
+
+
 def test_page_of_a_key_shows_the_payments_that_it_signed(key: KeyShare) -> None:
-    approved, direct = dynamic(**PAY), dynamic(to=TO, value=2 * 10**18)
+    approved, direct, old = (dynamic(to=TO, value=ether * 10**18) for ether in (1, 2, 3))
     Decision.objects.filter(pk=held(key, approved).pk).update(
         state="used", decided_by="admin", decided_at="2030-01-01T00:00Z"
     )
-    key.policy = None
-    params = check_request(key=key, fields={"msg": direct, "hash_algo": "keccak256"}).params
-    place = {"room": "room", "relay": "http://relay", "deadline": "2030-01-01T00:00Z"}
-    session = ProtocolSession(kind="sign", share=key, params=params, **place)
-    session.params = params_without_messages(session)
-    session.save()
-    with transaction.atomic():
-        for message in (approved, direct):
-            data = {"session": str(session.id), "digest": digest_of(message, "keccak256").hex()}
-            audit.record(action="sign.done", actor="system", subject=str(key.id), data=data)
+    list_token(key)
+    record_signature(key, approved)
+    record_signature(key, direct, signed_data("ecdsa", signing(direct)))
+    record_signature(
+        key, old, {"payment": {"chain": "1", "to": TO.hex(), "value": str(3 * 10**18), "bytes_of_data": 0}}
+    )
+    record_signature(key, token_call(), **effect_params(signing(token_call())))
+    fill_book()
+    client, to = client_of("viewer"), f"to Payroll ({SHOWN})"
+    page = visible(client.get(url(KeyShare, "change", key.pk))).partition("Its policies")[0]
+    texts = [f"Pay 1 ETH {to}", f"Pay 2 ETH {to} {FEE} asked by the peer bank", f"Pay 3 ETH {to}", f"Pay {PAID}"]
+    assert [text for text in texts if text not in page] == []
+    assert f"The request: pay {PAID}" in visible(client.get("/console/audit/event/"))
+
+
+def test_queries_of_pages_with_effects_do_not_grow_with_their_rows(key: KeyShare) -> None:
+    list_token(key)
+    client, counts = client_of("approver"), []
+    pages = (url(KeyShare, "change", key.pk), "/console/audit/event/", "/console/audit/decision/")
+    for numbers in ((1,), (2, 3, 4)):
+        for number in numbers:
+            message = token_call(to=f"0x{number:040x}")
+            held(key, message)
+            record_signature(key, message, **effect_params(signing(message)))
+            Refusal.objects.all().delete()  # so that the next refusal is an event too
+        client.get(pages[0])
+        with CaptureQueriesContext(connection) as queries:
+            assert [client.get(page).status_code for page in pages] == [200] * 3
+        counts.append(len(queries))
+    assert counts[0] == counts[1]
+
+
+def test_page_of_a_key_shows_the_lowest_daily_limit_of_each_asset(key: KeyShare) -> None:
+    fill_book()
+    list_token(key, max_per_day=str(50_000 * 10**6))
+    list_token(key, max_per_day=str(10_000 * 10**6), daily_limit_of="policy")
     page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
-    assert f"Send 0.3 ETH to {SHOWN}" in page
-    assert f"Send 2 ETH to {SHOWN}" in page
+    assert (
+        f"The coin on Ethereum (chain 1): no limit The token USDC ({USDC}) on Ethereum (chain 1): "
+        "15,000 USDC in all, if each of the 3 vertices allows 10,000 USDC 20,000 USDC if 1 of them is taken over "
+        "Other keys with this rule use up the same limit"
+    ) in page
 
 
 def test_daily_limit_names_the_coin_of_its_chain(key: KeyShare) -> None:

@@ -5,6 +5,7 @@ Bytes are strings of hex digits without `0x`. Times have a time zone.
 A field with listed values also takes other text, which a newer vertex may send.
 """
 
+from vertex_client.answers.addresses import NamedAddress
 from vertex_client.answers.admin import (
     ApiKey,
     Event,
@@ -101,6 +102,7 @@ __all__ = [
     "Move",
     "MoveLine",
     "MovedKey",
+    "NamedAddress",
     "NewApiKey",
     "NewKey",
     "NewWebhook",

@@ -78,10 +78,16 @@ class Verdict(JsonDict):
 
 @dataclass(frozen=True)
 class Evaluation(JsonDict):
-    """The results of all rules for a call. `passes` is True if the call passes every rule."""
+    """The results of all rules for a call. `passes` is True if the call passes every rule.
+
+    An Ethereum message also has `effects`, a `sentence` and `warnings`, or else the reason why it is `unreadable`."""
 
     passes: bool
     verdicts: tuple[Verdict, ...]
+    effects: tuple[dict[str, Any], ...] | None = None
+    sentence: str | None = None
+    warnings: tuple[str, ...] | None = None
+    unreadable: str | None = None
 
 
 @dataclass(frozen=True)

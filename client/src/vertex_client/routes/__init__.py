@@ -1,5 +1,6 @@
 """All routes of a vertex's API, by topic. Each route serves the blocking and the asynchronous client."""
 
+from vertex_client.routes.addresses import AddressRoutes
 from vertex_client.routes.admin import AdminRoutes
 from vertex_client.routes.keys import KeyRoutes
 from vertex_client.routes.moving import MovingRoutes
@@ -21,5 +22,6 @@ class Routes(
     PlanRoutes,
     PolicyRoutes,
     WebhookRoutes,
+    AddressRoutes,
 ):
     """All routes of a vertex, as methods."""

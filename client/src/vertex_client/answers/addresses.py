@@ -1,0 +1,17 @@
+"""Answers about the address book."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+
+@dataclass(frozen=True)
+class NamedAddress:
+    """The name of a recipient, or with `decimals` the symbol of a token. If `chain` is None, it holds on all chains."""
+
+    address_id: str
+    name: str
+    address: str
+    chain: int | None
+    decimals: int | None
+    named_by: str
+    created_at: datetime

@@ -1,0 +1,95 @@
+"""The console's pages of the address book."""
+
+from typing import Any
+
+from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
+from django.db.models import QuerySet
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
+from django.utils.safestring import SafeString
+from unfold.decorators import display
+
+from console.pages.people import actor, for_each
+from console.pages.policy_pages import render
+from console.toolkit.admins import ReadOnlyAdmin
+from console.toolkit.labels import whole
+from console.toolkit.sentences import actor_name
+from console.toolkit.typed_fields import ServiceForm, Text, as_sentence, whole_number
+from keys.address_book.services import address_add, address_remove
+from keys.models import NamedAddress
+from transactions.chains import chain_name
+from vertex.errors import ApiError
+
+
+class _OptionalNumber(Text):
+    def clean(self, value: Any) -> int | None:
+        return whole_number(text) if (text := super().clean(value)) else None
+
+
+class AddressForm(ServiceForm):
+    """A new entry of the address book."""
+
+    name = Text(label="Name", help_text="For a token its symbol, such as USDC.")
+    address = Text(label="Address", help_text="0x and 40 digits. Copy it from a source that you trust.")
+    chain = _OptionalNumber(
+        label="Chain id", required=False, help_text="1 is Ethereum. If it is empty, the name holds on all chains."
+    )
+    decimals = _OptionalNumber(label="Decimals", required=False, help_text="Only for a token, which needs a chain too.")
+
+
+@admin.register(NamedAddress)
+class NamedAddressAdmin(ReadOnlyAdmin):
+    empty_text = "Name recipients and tokens here. Approvers then read the name beside the address."
+    who_adds = "Only the group “operator” can name addresses."
+    list_display = ["name", "whole_address", "kind", "on_chain", "given_by", "created_at"]
+    fields = list_display
+    search_fields = ["name", "address"]
+    search_help_text = "Name or address"
+    ordering = ["name", "chain"]
+    actions = ["remove"]
+
+    def has_add_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("keys.add_namedaddress")
+
+    def has_remove_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("keys.delete_namedaddress")
+
+    def add_view(
+        self, request: HttpRequest, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        if not self.has_add_permission(request):
+            raise PermissionDenied(self.who_adds)
+        form = AddressForm(request.POST if request.method == "POST" else None)
+        if form.is_valid():
+            try:
+                entry = address_add(**form.cleaned_data, actor=actor(request))
+            except ApiError as error:
+                if error.err_type == "unique_violation":  # the name or the address
+                    form.add_error(None, as_sentence(error.message))
+                else:
+                    form.refuse(error)
+            else:
+                messages.success(request, f"{entry.address} has the name {entry.name} now.")
+                return HttpResponseRedirect(reverse("admin:keys_namedaddress_changelist"))
+        return render(request, self, "address_new", title="New name", add=True, form=form)
+
+    @admin.action(description="Remove the name", permissions=["remove"])
+    def remove(self, request: HttpRequest, chosen: QuerySet[NamedAddress]) -> None:
+        for_each(request, chosen, lambda row: address_remove(address_id=row.id, actor=actor(request)), "removed")
+
+    @display(description="address", ordering="address")
+    def whole_address(self, entry: NamedAddress) -> SafeString:
+        return whole(entry.address)
+
+    @display(description="kind")
+    def kind(self, entry: NamedAddress) -> str:
+        return "recipient" if entry.decimals is None else f"token, {entry.decimals} decimals"
+
+    @display(description="chain")
+    def on_chain(self, entry: NamedAddress) -> str:
+        return chain_name(int(entry.chain)) if entry.chain else "all"
+
+    @display(description="named by", ordering="named_by")
+    def given_by(self, entry: NamedAddress) -> SafeString | str:
+        return actor_name(entry.named_by, {})

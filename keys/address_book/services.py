@@ -1,0 +1,78 @@
+"""Changes of the address book. A name is never edited: operators remove it and add another, which is then recent."""
+
+import unicodedata
+from uuid import UUID
+
+from django.db import IntegrityError, transaction
+
+from audit import services as audit
+from keys.address_book.names import name_problem, skeleton
+from keys.models import NamedAddress
+from transactions.effects import Unreadable
+from transactions.ethereum import checksum_address, parse_address
+from vertex.errors import ApiError
+
+MAX_ENTRIES = 10_000
+MAX_CHAIN = 2**63 - 1
+MAX_DECIMALS = 77  # 256 bits hold no larger power of ten
+
+
+@transaction.atomic
+def address_add(
+    *, name: str, address: str, chain: int | None = None, decimals: int | None = None, actor: str
+) -> NamedAddress:
+    """Name a recipient, or with `decimals` a token. Without `chain`, a recipient has the name on all chains.
+
+    Raise ApiError `bad_request_params` for an invalid value, `unique_violation` if address or name are in the book.
+    """
+    name = unicodedata.normalize("NFC", name)
+    if (problem := name_problem(name, token=decimals is not None)) is not None:
+        raise ApiError("bad_request_params", f"name: {problem}")
+    try:
+        address = checksum_address(parse_address(address))
+    except Unreadable as error:
+        raise ApiError("bad_request_params", f"address: {error}") from error
+    if chain is not None and not 0 < chain <= MAX_CHAIN:
+        raise ApiError("bad_request_params", f"chain: it must be a number from 1 to {MAX_CHAIN}")
+    if decimals is not None and not 0 <= decimals <= MAX_DECIMALS:
+        raise ApiError("bad_request_params", f"decimals: it must be a number from 0 to {MAX_DECIMALS}")
+    if decimals is not None and chain is None:
+        raise ApiError("bad_request_params", "chain: it is required for a token")
+    entry = NamedAddress(name=name, address=address, chain=str(chain or ""), decimals=decimals, named_by=actor)
+    _check_new(entry)
+    try:
+        entry.save(force_insert=True)
+    except IntegrityError as error:
+        raise ApiError("unique_violation", "this name or address was added a moment ago") from error
+    _record("address.named", entry, actor)
+    return entry
+
+
+@transaction.atomic
+def address_remove(*, address_id: UUID, actor: str) -> None:
+    """Remove an entry. Raise ApiError `not_found` if there is none with this id."""
+    entry = NamedAddress.objects.select_for_update().filter(id=address_id).first()
+    if entry is None:
+        raise ApiError("not_found", "the address book has no such entry")
+    entry.delete()
+    _record("address.removed", entry, actor)
+
+
+def _check_new(entry: NamedAddress) -> None:
+    """Raise ApiError if the book is full, or if a chain of the entry has its address or a name that looks alike."""
+    others = NamedAddress.objects.values_list("name", "address", "chain")
+    if len(others) >= MAX_ENTRIES:
+        raise ApiError("bad_request_params", f"the address book has {MAX_ENTRIES:,} entries: remove one first")
+    looks = skeleton(entry.name)
+    for name, address, chain in others:
+        if chain and entry.chain and chain != entry.chain:
+            continue
+        if address == entry.address:
+            raise ApiError("unique_violation", f"this address has the name “{name}” already: remove that first")
+        if skeleton(name) == looks:
+            raise ApiError("unique_violation", f"the name looks like “{name}”, which {address} has: choose another one")
+
+
+def _record(action: str, entry: NamedAddress, actor: str) -> None:
+    data = {"name": entry.name, "chain": entry.chain or None, "decimals": entry.decimals}
+    audit.record(action=action, actor=actor, subject=entry.address, data=data)

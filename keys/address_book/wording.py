@@ -1,0 +1,176 @@
+"""The effects of a signature in words. No address is shortened, and no amount is rounded."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import Any
+
+from django.utils import timezone
+
+from keys.address_book.phrases import Address, Name, Phrase, capitalized, joined, plain, quoted
+from keys.address_book.vocabulary import Vocabulary
+from keys.models import NamedAddress
+from transactions.amounts import number, smallest_units
+from transactions.chains import CHAINS, amount
+from transactions.effects import Effect
+
+RECENT = timedelta(days=7)  # an approver is warned of a younger name
+_UNLIMITED = (2**256 - 1, 2**160 - 1)  # the largest allowances of ERC-20 and of Permit2
+
+
+@dataclass(frozen=True)
+class Wording:
+    """The words for the effects of one signature. `text` is the signed text, if it is known."""
+
+    effects: Sequence[Effect]
+    vocabulary: Vocabulary = field(default_factory=Vocabulary)
+    text: str | None = None
+
+    def phrase(self) -> Phrase:
+        """Return the effects as one phrase that begins with a verb: "pay 1 ETH to 0x… on Ethereum, fee at most …"."""
+        deeds = [self._deed(each) for each in self.effects if each.kind != "fee"]
+        chains = dict.fromkeys(each.chain for each in self.effects if not _is_message(each))
+        where = "".join(f" on {CHAINS[each].name if each in CHAINS else _unknown_chain(each)}" for each in chains)
+        fees = [self._fee(each) for each in self.effects if each.kind == "fee"]
+        first = (*(joined(deeds, ", and ") or ("sign a message",)), where)
+        tokens = joined(list(dict.fromkeys(self._about_tokens())), "; ")
+        return (*joined([first, *fees], ", "), *((" (", *tokens, ")") if tokens else ()))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return `sentence` and `warnings` as plain text."""
+        return {"sentence": plain(capitalized(self.phrase())), "warnings": list(map(plain, self.warnings()))}
+
+    def warnings(self) -> list[Phrase]:
+        """Return the sentences that an approver must read with the phrase."""
+        found = [warning for effect in self.effects for warning in self._warnings(effect)]
+        return list(dict.fromkeys([*found, *self._high_fee(), *self._recent_names()]))
+
+    def entries(self) -> list[NamedAddress]:
+        """Return the address book's entries for the addresses in the effects."""
+        addresses = ((address, each.chain) for each in self.effects for address in _addresses(each))
+        return list(dict.fromkeys(filter(None, (self.vocabulary.book.entry(*each) for each in addresses))))
+
+    def party(self, address: str, chain: int | None) -> Phrase:
+        """Return a whole address, after its name if it has one."""
+        entry = self.vocabulary.book.entry(address, chain)
+        return (Address(address),) if entry is None else (Name(entry.name), " (", Address(address), ")")
+
+    def amount(self, effect: Effect) -> Phrase:
+        """Return an effect's amount with its asset. A token whose decimals are in doubt is shown in smallest units."""
+        if not effect.asset:
+            return (amount(effect.amount, [effect.chain]),)
+        decimals, symbol = self._decimals(effect), self._symbol(effect)
+        token = (Name(symbol),) if symbol else ("the token ", *self.party(effect.asset, effect.chain))
+        if _is_unlimited(effect):
+            return ("an unlimited amount of ", *token)
+        if decimals is None:
+            return (f"{smallest_units(effect.amount)} of ", *token)
+        return (f"{number(effect.amount, decimals)} {'' if symbol else 'of '}", *token)
+
+    def _deed(self, effect: Effect) -> Phrase:
+        to, source = self.party(effect.to, effect.chain) if effect.to else ("the new contract",), self._source(effect)
+        more = f" with {_bytes(effect.trailing)} of further data" if effect.trailing else ""
+        if effect.kind == "transfer":
+            return ("pay ", *self.amount(effect), *source, " to ", *to, more)
+        if effect.kind == "approval":
+            return ("let ", *to, " take ", *self.amount(effect), *source, more)
+        if effect.kind == "deploy":
+            code = (" whose code has the hash ", Address(effect.code_hash)) if effect.code_hash else ()
+            return ("create a contract", *code)
+        if effect.kind == "text":
+            return ("sign a text",) if self.text is None else ("sign the caller's text ", quoted(self.text))
+        return self._other(effect)
+
+    def _other(self, effect: Effect) -> Phrase:
+        contract = ("the contract ", *self.party(effect.contract, effect.chain))
+        account = (" as the account ", *self.party(effect.owner, effect.chain)) if effect.owner else ()
+        if _is_message(effect):
+            return ("sign data that is no readable text",)
+        if effect.selector:
+            return ("call the function ", Address(effect.selector), " of ", *contract, *account)
+        if not effect.type:
+            return ("call ", *contract, *account)
+        domain = (" in the domain ", quoted(effect.domain)) if effect.domain else ()
+        verifier = (" for ", *contract) if effect.contract else ()
+        return ("sign typed data that the caller names ", quoted(effect.type), *domain, *verifier, *account)
+
+    def _fee(self, effect: Effect) -> Phrase:
+        to = (" to ", *self.party(effect.to, effect.chain)) if effect.to else ()
+        is_rollup = not effect.owner and effect.chain in CHAINS and CHAINS[effect.chain].rollup
+        data = " plus the chain's fee for data" if is_rollup else ""
+        return ("fee at most ", *self.amount(effect), *self._source(effect), *to, data)
+
+    def _source(self, effect: Effect) -> Phrase:
+        return (" from the account ", *self.party(effect.owner, effect.chain)) if effect.owner else ()
+
+    def _listed(self, effect: Effect) -> set[int]:
+        return self.vocabulary.decimals.get((effect.chain, effect.asset), set())
+
+    def _decimals(self, effect: Effect) -> int | None:
+        """Return a token's decimals if a rule of the key lists them, and no other rule or the book disagrees."""
+        listed, entry = self._listed(effect), self.vocabulary.book.token(effect.asset, effect.chain)
+        agreed = len(listed) == 1 and (entry is None or entry.decimals in listed)
+        return next(iter(listed)) if agreed else None
+
+    def _symbol(self, effect: Effect) -> str:
+        entry = self.vocabulary.book.token(effect.asset, effect.chain)
+        return entry.name if entry is not None and self._decimals(effect) is not None else ""
+
+    def _about_tokens(self) -> Iterator[Phrase]:
+        for effect in self.effects:
+            if effect.asset and (symbol := self._symbol(effect)):
+                yield (Name(symbol), " is the token ", Address(effect.asset))
+            elif effect.asset and not self._listed(effect):
+                yield ("no rule lists the token, so it may not be an ERC-20",)
+
+    def _warnings(self, effect: Effect) -> Iterator[Phrase]:
+        token = ("the token ", Address(effect.asset))
+        if effect.chain is None and not _is_message(effect):
+            yield ("This message names no chain, so it is valid on every chain that accepts it.",)
+        if effect.asset and not self._listed(effect):
+            yield ("No rule of this key lists ", *token, ". If it is no ERC-20, the call can do something else.")
+        elif effect.asset and self._decimals(effect) is None:
+            yield ("This key's rules or the address book disagree about the decimals of ", *token, ".")
+        if _is_unlimited(effect):
+            yield ("The spender can take all of ", *token, ", now and later, without another signature.")
+        if effect.kind == "transfer" and effect.asset and effect.to == effect.asset:
+            yield ("The recipient is the token's own contract, where tokens are usually lost.",)
+        if effect.trailing:
+            yield ("The call has data after its arguments. An ordinary token ignores that data.",)
+        if effect.kind == "other" and effect.owner and effect.owner == effect.contract:
+            yield ("The account calls itself. If it is a Safe, this can change its owners.",)
+        if effect.kind == "other":
+            yield ("This vertex can't read what the data does. It can move tokens or grant rights.",)
+
+    def _high_fee(self) -> Iterator[Phrase]:
+        if [(each.kind, each.asset) for each in self.effects] == [("transfer", ""), ("fee", "")]:
+            payment, fee = self.effects
+            if fee.amount > payment.amount:
+                yield ("The fee can be ", *self.amount(fee), ", which is more than the amount.")
+
+    def _recent_names(self) -> Iterator[Phrase]:
+        for entry in self.entries():
+            if entry.created_at > timezone.now() - RECENT:
+                yield ("The name ", Name(entry.name), " of ", Address(entry.address), " is new. Check the address.")
+
+
+def _addresses(effect: Effect) -> tuple[str, ...]:
+    """Return the addresses that the words for an effect show."""
+    return (effect.to, effect.asset, effect.owner, effect.contract if effect.kind == "other" else "")
+
+
+def _is_message(effect: Effect) -> bool:
+    """Return whether an effect is that of an EIP-191 message, which belongs to no chain."""
+    return effect.kind == "text" or effect == Effect(kind="other", type="eip191")
+
+
+def _is_unlimited(effect: Effect) -> bool:
+    return effect.kind == "approval" and effect.amount in _UNLIMITED
+
+
+def _unknown_chain(chain: int | None) -> str:
+    return "any chain" if chain is None else f"chain {chain}"
+
+
+def _bytes(count: int) -> str:
+    return f"{count:,} byte{'' if count == 1 else 's'}"
