@@ -88,11 +88,12 @@ def test_signer_of_a_key_that_was_never_listed_is_found_and_then_takes_two_queri
 
 
 def test_keys_beyond_the_bounds_are_not_listed_but_sign(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name, bound in {"MAX_LISTED": 2, "MAX_ADDED": 4, "BATCH": 3}.items():
+    for name, bound in {"MAX_LISTED": 2, "MAX_ADDED": 4, "BATCH": 3, "NEWEST": 1}.items():
         monkeypatch.setattr(accounts, name, bound)
     keys = [key_with(alice, secret) for secret in range(1, 9)]
     assert addresses_of(alice.user) == [address(1), address(2)]
-    assert_unknown(alice, address(3), "repeat the call")
+    assert signer_of(alice.user, address(8)).key == keys[7]
+    assert_unknown(alice, address(9), "repeat the call")
     assert signer_of(alice.user, address(3)).key == keys[2]
     assert_unknown(alice, address(9))
     assert Account.objects.count() == 8

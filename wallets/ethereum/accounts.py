@@ -4,10 +4,10 @@ The table `Account` finds the public key of an address. The row of a key's own a
 so that creating, importing and receiving a key need not know about wallets.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import Count, Min, Q, QuerySet
 
 from keys.key_ids import PublicKey
 from keys.models import ApiUser, KeyShare
@@ -21,9 +21,12 @@ from wallets.models import Account
 State = KeyShare.State
 Stored = bytes | memoryview | None
 MAX_LISTED = 1_000  # keys in `addresses_of`, and as many registered paths; the others sign too
-MAX_ADDED = 20_000  # rows that one call adds, which takes about a second
+MAX_ADDED = 5_000  # rows that one call adds, which takes about a second
 BATCH = 1_000
+NEWEST = 20  # keys that are searched first, because an unknown address usually belongs to a new key
 _SIGNING = (State.ACTIVE, State.RETIRING)
+_GONE = (State.ERASED, State.DISCARDED)
+_CAN_SIGN = Q(state__in=_SIGNING, exported_at=None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,22 +43,12 @@ def addresses_of(user: ApiUser) -> list[str]:
 
     A key is as old as its first share, so a reshare doesn't change the order.
     """
-    same_key = _shares_of(user).filter(public_key=OuterRef("public_key"))
-    signing = same_key.filter(state__in=_SIGNING, exported_at=None)
-    first_shares = _shares_of(user).filter(
-        Exists(signing), ~Exists(same_key.filter(created_at__lt=OuterRef("created_at")))
-    )
-    keys = first_shares.annotate(known=Exists(_own_account(user))).order_by("created_at", "id")
-    rows = [(bytes(key or b""), known) for key, known in keys.values_list("public_key", "known")[:MAX_LISTED]]
-    own = {key: address_of(key) for key, _ in rows}
-    _add(user, {own[key]: key for key, known in rows if not known})
-    registered = Account.objects.filter(user=user).exclude(path=[]).annotate(code=signing.values("chain_code")[:1])
-    derived = [
-        account.address
-        for account in registered.filter(Exists(signing)).order_by("created_at", "id")[:MAX_LISTED]
-        if address_at(account.public_key, account.code, account.path) == account.address
-    ]
-    return list(dict.fromkeys([*own.values(), *derived]))
+    keys = _shares_of(user).values("public_key").annotate(born=Min("created_at"), signing=Count("id", filter=_CAN_SIGN))
+    oldest = keys.filter(signing__gt=0).order_by("born", "public_key")[:MAX_LISTED]
+    own = _by_address(each["public_key"] for each in oldest)
+    known = set(Account.objects.filter(user=user, address__in=own).values_list("address", flat=True))
+    _add(user, {address: key for address, key in own.items() if address not in known})
+    return list(dict.fromkeys([*own, *_registered_addresses(user)]))
 
 
 def signer_of(user: ApiUser, address: str) -> Signer:
@@ -71,7 +64,8 @@ def signer_of(user: ApiUser, address: str) -> Signer:
     if (signer := _recorded_signer(user, address)) is not None:
         return signer
     if not is_complete:
-        raise ApiError("key_id_not_exists", f"{address} is not among the keys that were searched yet: repeat the call")
+        remedy = "repeat the call, or name its key once with GET /keys/{key_id}/accounts"
+        raise ApiError("key_id_not_exists", f"{address} is not among the keys that were searched yet: {remedy}")
     raise ApiError(
         "key_id_not_exists",
         f"{address} is no account of this API user: use an address from eth_accounts, "
@@ -126,8 +120,20 @@ def _shares_of(user: ApiUser) -> QuerySet[KeyShare]:
     return KeyShare.objects.filter(user=user, scheme="ecdsa", public_key__isnull=False)
 
 
-def _own_account(user: ApiUser) -> QuerySet[Account]:
-    return Account.objects.filter(user=user, public_key=OuterRef("public_key"), path=[])
+def _by_address(public_keys: Iterable[Stored]) -> dict[str, bytes]:
+    return {address_of(bytes(key)): bytes(key) for key in public_keys if key}
+
+
+def _registered_addresses(user: ApiUser) -> list[str]:
+    registered = Account.objects.filter(user=user).exclude(path=[])
+    parents = list(registered.values_list("public_key", flat=True).distinct())
+    shares = _shares_of(user).filter(_CAN_SIGN, public_key__in=parents)
+    codes = {bytes(key or b""): code for key, code in shares.values_list("public_key", "chain_code")}
+    return [
+        account.address
+        for account in registered.filter(public_key__in=codes).order_by("created_at", "id")[:MAX_LISTED]
+        if address_at(account.public_key, codes[bytes(account.public_key)], account.path) == account.address
+    ]
 
 
 def _recorded_signer(user: ApiUser, address: str) -> Signer | None:
@@ -149,16 +155,21 @@ def _signer(user: ApiUser, account: Account) -> Signer | None:
 
 
 def _add_own_accounts(user: ApiUser, *, wanted: str) -> bool:
-    """Add the missing rows of keys, newest first, until one has the wanted address. Return whether none is left."""
-    missing = _shares_of(user).exclude(state__in=(State.ERASED, State.DISCARDED)).filter(~Exists(_own_account(user)))
-    keys = list(missing.order_by("-created_at").values_list("public_key", flat=True)[:MAX_ADDED])
-    for start in range(0, len(keys), BATCH):
-        batch = {address_of(key): key for key in (bytes(each or b"") for each in keys[start : start + BATCH])}
+    """Add the missing rows of keys until one has the wanted address. Return whether all keys were searched in vain."""
+    keys = _shares_of(user).exclude(state__in=_GONE).values_list("public_key", flat=True)
+    if key := _by_address(keys.order_by("-created_at")[:NEWEST]).get(wanted):
+        _claim(user, wanted, key, [])
+        return False
+    # EXCEPT is linear. An anti-join is quadratic while PostgreSQL's statistics don't know the added rows yet.
+    known = Account.objects.filter(user=user, path=[]).values_list("public_key", flat=True)
+    missing = list(keys.difference(known)[:MAX_ADDED])
+    for start in range(0, len(missing), BATCH):
+        batch = _by_address(missing[start : start + BATCH])
         _add(user, batch)
         if wanted in batch:
             _claim(user, wanted, batch[wanted], [])
             return False
-    return len(keys) < MAX_ADDED
+    return len(missing) < MAX_ADDED
 
 
 def _add(user: ApiUser, keys: Mapping[str, bytes]) -> None:
@@ -176,7 +187,7 @@ def _claim(user: ApiUser, address: str, public_key: bytes, path: list[int]) -> A
     account, _ = Account.objects.get_or_create(user=user, address=address, defaults=wanted)
     if bytes(account.public_key) != public_key:
         holder = _signer(user, account)
-        if holder is None or holder.key.state in (State.ERASED, State.DISCARDED):
+        if holder is None or holder.key.state in _GONE:
             Account.objects.filter(id=account.id, public_key=account.public_key).update(**wanted)
             account.refresh_from_db()
     return account
