@@ -210,14 +210,16 @@ def reject(*, kind: str, subject: str, answer: OperatorAnswer) -> Decision | Non
 def withdraw(decision_ids: Collection[UUID], *, asked_by: str) -> int:
     """Mark those of these decisions as void that this actor asked for and that are still proposed. Return their number.
 
-    The unused approval of a request with `payment` becomes void too, because it would pass any nonce.
+    The unused approval of a request with `payment` becomes void too, because it would pass any nonce. Only the
+    event log then shows its approver.
+
     Call this in the transaction that ends the calls that wait for them. It locks only the decisions' rows.
     """
     unused = Q(state=State.PROPOSED) | Q(state=State.TAKEN, arguments__request__has_key="payment")
     asked = Decision.objects.filter(unused, id__in=decision_ids, asked_by=asked_by)
     with transaction.atomic(savepoint=False):
         locked = list(asked.select_for_update().order_by("id").values_list("id", flat=True))
-        return Decision.objects.filter(id__in=locked).update(state=State.VOID)
+        return Decision.objects.filter(id__in=locked).update(state=State.VOID, decided_by=None, decided_at=None)
 
 
 def expire() -> int:

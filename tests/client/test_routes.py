@@ -59,7 +59,19 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
             "extra_data": "01",
         },
     ),
-    "sign_ecdsa": (Vertex.sign_ecdsa(TO_SIGN), "POST /ecdsa/sign", TO_SIGN.body()),
+    "sign_ecdsa": (
+        Vertex.sign_ecdsa(
+            ToSign("K", b"m", document={"types": {}}, recipient_path=(0, 1), payment={"id": "P", "max_fee": 10**20})
+        ),
+        "POST /ecdsa/sign",
+        {
+            "key_id": "K",
+            "msg": "6d",
+            "document": {"types": {}},
+            "recipient_path": [0, 1],
+            "payment": {"id": "P", "max_fee": str(10**20)},
+        },
+    ),
     "sign_ed25519": (
         Vertex.sign_ed25519(ToSign("K", b"m", "R")),
         "POST /ed25519/sign",

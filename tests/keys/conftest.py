@@ -11,6 +11,7 @@ import pytest
 from tests.api import admin, alice, anonymous, bob, new_operator, new_user, worker
 from tests.audit.console import operators
 from tests.keys.policed import key
+from tests.keys.policies.messages import wallet
 from tests.keys.session_runs import parties, share
 from tests.keys.webhooks.receiver import Receiver
 from tests.keystore.conftest import provider, store, tokens, vault
@@ -32,6 +33,7 @@ __all__ = [
     "tokens",
     "vault",
     "vertex",
+    "wallet",
     "worker",
 ]
 

@@ -213,7 +213,12 @@ def test_documentation_page_loads_files_only_from_its_vertex(anonymous: Api) -> 
 def test_sign_requests_are_documented_for_each_scheme(document: dict[str, Any]) -> None:
     schemas = document["components"]["schemas"]
     shared = {"key_id", "room_uuid", "room_size", "relay_address", "signers", "msg", "derivation_path", "extra_data"}
-    assert set(schemas["EcdsaSignRequest"]["properties"]) == shared | {"hash_algo"}
+    assert set(schemas["EcdsaSignRequest"]["properties"]) == shared | {
+        "hash_algo",
+        "document",
+        "recipient_path",
+        "payment",
+    }
     assert set(schemas["Ed25519SignRequest"]["properties"]) == shared
     assert set(schemas["Bip340SignRequest"]["properties"]) == shared | {"tweak"}
     assert set(schemas["Bip340SignRequest"]["required"]) == {"key_id", "msg"}

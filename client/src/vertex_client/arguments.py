@@ -72,11 +72,11 @@ def listed(name: str, given: Iterable[T]) -> list[T]:
     return list(given)
 
 
-def steps(derivation_path: Iterable[int] | str) -> str | list[int]:
+def steps(derivation_path: Iterable[int] | str, name: str = "derivation_path") -> str | list[int]:
     """Return a path for a request. Text stays text, because the vertex reads it and explains what is wrong with it."""
     if isinstance(derivation_path, str):
         return derivation_path.strip()
-    return listed("derivation_path", derivation_path)
+    return listed(name, derivation_path)
 
 
 def names(given: Iterable[str], known: Collection[str]) -> list[str]:

@@ -9,7 +9,7 @@ from vertex_client.compat.errors import TooFewSigners
 from vertex_client.errors import DISAGREEMENT
 from vertex_client.quorum.keys import Key
 from vertex_client.quorum.members import Members, new_room, require_agreement
-from vertex_client.routes.signing import HashAlgo, Path, ToSign
+from vertex_client.routes.signing import Document, HashAlgo, Path, Payment, ToSign
 from vertex_client.vertex import AsyncVertex
 
 
@@ -26,10 +26,16 @@ class Signing(Members):
         derivation_path: Path | None = None,
         tweak: bytes | None = None,
         extra_data: bytes | None = None,
+        document: Document | None = None,
+        recipient_path: Path | None = None,
+        payment: Payment | None = None,
     ) -> Signature:
-        """Sign a message. `by` names the vertices that sign, by default as many as the key needs."""
+        """Sign a message. `by` names the vertices that sign, by default as many as the key needs.
+
+        `ToSign` describes the other arguments."""
         signers = self._signers(key, by)
         common = _common_fields(key, len(signers), hash_algo, derivation_path, tweak, extra_data)
+        common |= {"document": document, "recipient_path": recipient_path, "payment": payment}
 
         def call(name: str, vertex: AsyncVertex) -> Coroutine[Any, Any, Signature]:
             return vertex.sign(key.scheme, ToSign(key.at(name).key_id, msg, **common))

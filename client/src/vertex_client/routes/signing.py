@@ -1,8 +1,9 @@
 """Routes for signatures, batches of them, and derived public keys. Messages are bytes; the client sends them as hex."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypeVar
+from uuid import UUID
 
 from vertex_client import arguments
 from vertex_client.answers import (
@@ -23,6 +24,8 @@ S = TypeVar("S")
 HashAlgo = Literal["sha256", "keccak256", "sha256d", "none"]
 HASH_ALGOS: tuple[HashAlgo, ...] = ("sha256", "keccak256", "sha256d", "none")
 Path = Sequence[int] | str  # a non-hardened derivation path: [0, 1] or "m/0/1"
+Document = Mapping[str, Any] | str
+Payment = Mapping[str, UUID | int | str]  # {"id": …, "max_fee": …}
 # The `room_uuid` of a request that leaves it out. It is not None, because a program can pass None by mistake.
 NO_ROOM = "(no room)"
 
@@ -35,7 +38,11 @@ class ToSign:
     every signer must be called.
 
     `room_size` is the number of signers. `hash_algo` is for ECDSA only. `tweak` is for BIP340 only: the root of a
-    taproot script tree, or b"" without one."""
+    taproot script tree, or b"" without one.
+
+    Three fields describe an Ethereum message, and need "keccak256". `document` is the typed data (EIP-712) that hashes
+    to `msg`, as a dictionary or JSON text. `recipient_path` is the recipient's path below this key. `payment` has `id`
+    (a UUID) and `max_fee` (wei): an approval then passes one nonce, with any fee up to that."""
 
     key_id: str
     msg: bytes
@@ -47,9 +54,13 @@ class ToSign:
     relay_address: str | None = None
     room_size: int | None = None
     signers: Sequence[str] | None = field(default=None, kw_only=True)
+    document: Document | None = field(default=None, kw_only=True)
+    recipient_path: Path | None = field(default=None, kw_only=True)
+    payment: Payment | None = field(default=None, kw_only=True)
 
     def body(self) -> dict[str, Any]:
         """Return the request's body. Raises ValueError if it is unclear whether the request has a room."""
+        recipient = self.recipient_path
         return without_none(
             key_id=self.key_id,
             msg=arguments.to_hex("msg", self.msg),
@@ -61,6 +72,9 @@ class ToSign:
             extra_data=None if self.extra_data is None else arguments.to_hex("extra_data", self.extra_data),
             relay_address=self.relay_address,
             signers=_signers(self.signers),
+            document=dict(self.document) if isinstance(self.document, Mapping) else self.document,
+            recipient_path=None if recipient is None else arguments.steps(recipient, "recipient_path"),
+            payment=None if self.payment is None else {name: str(value) for name, value in self.payment.items()},
         )
 
     def _room(self) -> str | None:
