@@ -104,7 +104,7 @@ def releases_for_log(session: ProtocolSession, indices: Sequence[int]) -> list[d
     items = items_of(session)
     accepted = [items[index] for index in indices if "error" not in items[index]]
     return [
-        data | effects_for_log(session.share, item, item["path"])
+        data | effects_for_log(session.share, item, item.get("path", ()))
         for data, item in zip(digests_for_log(session, indices), accepted, strict=True)
     ]
 

@@ -19,6 +19,8 @@ __all__ = ["isolated"]
 # Events whose sentences may contain an id instead of a name. API keys, calls and shares that are not in the
 # database have no names. The other events are about a key that these tests don't create.
 WITHOUT_NAME = {
+    "address.named",
+    "address.removed",
     "api_key.revoked",
     "decision.passkey_refused",
     "decision.password_refused",
