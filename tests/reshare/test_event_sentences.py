@@ -17,7 +17,8 @@ from tests.reshare.test_events_fail import CALLS, TESTED_ELSEWHERE, isolated
 
 __all__ = ["isolated"]
 # Events whose sentences may contain an id instead of a name. API keys, calls and shares that are not in the
-# database have no names. The other events are about a key that these tests don't create.
+# database have no names. An address is always shown whole. The other events are about a key that these tests don't
+# create.
 WITHOUT_NAME = {
     "address.named",
     "address.removed",
