@@ -5,7 +5,9 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
-from keys.calls import operations, performing
+import redis
+
+from keys.calls import operations, performing, wakes
 from keys.calls.call import Call, Preference
 from keys.models import ApiUser, KeyShare, Operation
 from peers.signing.bodies import fields_of
@@ -16,6 +18,7 @@ from vertex.requests import request_id
 from wallets.steps import Steps
 
 PATIENCE = 7.5  # seconds in which a wallet gets its answer, because viem gives up after 10
+_SLICE = 0.5  # seconds of one wait in Redis
 _AFTER_SIGNING = 1.0  # seconds of these that are kept for the rest, such as sending a transaction
 
 
@@ -50,10 +53,14 @@ class Asker:
         """The database's time from which no further attempt to sign begins."""
         return self.time + timedelta(seconds=PATIENCE - _AFTER_SIGNING)
 
-    def new_operation(self, action: str) -> Operation:
-        """Return the row for a call, without storing it. Raise ApiError `not_ready` if it is too late for one."""
+    def check_time(self) -> None:
+        """Raise ApiError `not_ready` if it is too late to begin a signature."""
         if self.left <= _AFTER_SIGNING:
             raise ApiError("not_ready", "the time for this call was over before signing began: repeat the call")
+
+    def new_operation(self, action: str) -> Operation:
+        """Return the row for a call, without storing it. Raise ApiError `not_ready` if it is too late for one."""
+        self.check_time()
         redis_commands.check_running()
         preference = Preference(respond_async=False, seconds=PATIENCE - _AFTER_SIGNING)
         caller: dict[str, Any] = {"caller": self.actor, "user": self.user, "token": self.token}
@@ -65,9 +72,18 @@ class Asker:
         fields = fields_of(key, body)
         return SigningCall(self.user, key.scheme, [fields], False, False, self.time, only_asks)
 
+    def wait_for(self, operation: Operation) -> None:
+        """Read a call's state into its row once it has ended, or the time is over, even if Redis is silent."""
+        while operation.state == Operation.State.PENDING and self.left_to_sign:
+            try:
+                wakes.wait_for(operation.id, seconds=min(self.left_to_sign, _SLICE), timeout=2 * _SLICE)
+            except redis.RedisError:
+                time.sleep(min(self.left_to_sign, _SLICE / 5))
+            performing.with_new_connection_if_broken(lambda: operations.read_again(operation))
+
     def result_of(self, call: SigningCall, operation: Operation) -> dict[str, Any]:
         """Wait for the result of a call that has begun. Raise ApiError if it fails, or doesn't end in time."""
-        performing.wait_for_end(operation, self.left_to_sign)
+        self.wait_for(operation)
         if operation.state == Operation.State.PENDING:
             call.cancel(operation.id)
             operations.read_again(operation)

@@ -3,7 +3,7 @@
 An equal request is a second payment only if the first one's client still waits. That client may be connected to another
 process, which may be dead. So each process beats: it checks its visits' connections, and then stores the number of that
 beat for each open one in Redis. A visit without a number is gone. If Redis loses a number, two payments may be taken
-for one, and the caller that has lost its payment gets an error. One payment is never taken for two.
+for one. The caller that has lost its payment gets an error, unless its answer was ready. One is never taken for two.
 """
 
 import threading

@@ -63,7 +63,7 @@ def perform(
                     start(operation, call.deadline)
         except BaseException:
             with suppress(OperationalError):  # then `end_abandoned_calls` does it later
-                _with_new_connection_if_broken(lambda: abandoned.drop_what_has_not_begun(operation.id))
+                with_new_connection_if_broken(lambda: abandoned.drop_what_has_not_begun(operation.id))
             raise
         with _named_in_outage(earlier or operation):
             if earlier is not None:  # only the first call may end its work
@@ -103,7 +103,7 @@ def respond(
         return Pending(operation.id)
     if operation.state == State.PENDING:
         try:
-            operation = wait_for_end(operation, wanted.seconds)
+            operation = _wait_for_end(operation, wanted.seconds)
         except redis.RedisError:  # the client gets an error, so the work must not begin later
             cancel(operation.id)
             if operations.read_again(operation).state != State.DONE:
@@ -116,7 +116,7 @@ def respond(
     return answers.answer_of(operation, answer_key)
 
 
-def wait_for_end(operation: Operation, seconds: float) -> Operation:
+def _wait_for_end(operation: Operation, seconds: float) -> Operation:
     """Wait until an operation has ended, or until `seconds` are over. Return its present row.
 
     Read the row every few seconds, because a worker can die after it has stored the result and before it calls `wake`.
@@ -125,7 +125,7 @@ def wait_for_end(operation: Operation, seconds: float) -> Operation:
     while operation.state == State.PENDING and (left := deadline - time.monotonic()) > 0:
         wakes.wait_for(operation.id, seconds=min(left, wakes.READ_AGAIN))
         # A broken connection must not cost the answer.
-        _with_new_connection_if_broken(lambda: operations.read_again(operation))
+        with_new_connection_if_broken(lambda: operations.read_again(operation))
     return operation
 
 
@@ -141,7 +141,8 @@ def _named_in_outage(operation: Operation) -> Iterator[None]:
         raise ApiError("not_ready", text) from error
 
 
-def _with_new_connection_if_broken(work: Callable[[], T]) -> T:
+def with_new_connection_if_broken(work: Callable[[], T]) -> T:
+    """Do some work with the database, and once more if the connection was broken."""
     try:
         return work()
     except OperationalError:

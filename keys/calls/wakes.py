@@ -21,13 +21,16 @@ def wake(*ids: UUID) -> None:
     redis_commands.send(*(each for name in names for each in (("RPUSH", name, 1), ("EXPIRE", name, _WAKE_TTL))))
 
 
-def wait_for(operation_id: UUID, *, seconds: float) -> None:
-    """Close the database connection, then wait until `wake` is called for this id or `seconds` are over."""
+def wait_for(operation_id: UUID, *, seconds: float, timeout: float | None = None) -> None:
+    """Close the database connection, then wait until `wake` is called for this id or `seconds` are over.
+
+    Raise RedisError if Redis is silent for `timeout` seconds. Each value of it has its own connections.
+    """
     connection.close()
     name = _wake_list(operation_id)
-    longest = max(READ_AGAIN, settings.VERTEX_RULE_TIMEOUT)
+    timeout = timeout or max(READ_AGAIN, settings.VERTEX_RULE_TIMEOUT) + _LATE
     # Keep the element in the Redis list, so that it also wakes the next waiting view. 0 seconds would mean no limit.
-    redis_commands.send(("BLMOVE", name, name, "LEFT", "RIGHT", max(seconds, 0.01)), timeout=longest + _LATE)
+    redis_commands.send(("BLMOVE", name, name, "LEFT", "RIGHT", max(seconds, 0.01)), timeout=timeout)
 
 
 def _wake_list(operation_id: UUID) -> str:

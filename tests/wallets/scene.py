@@ -4,6 +4,7 @@ import secrets
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from typing import Any
 
 import pytest
@@ -110,7 +111,7 @@ class Scene:
             Payment.objects.update(used_at=F("used_at") - later, began_at=F("began_at") - later)
             due = Payment.objects.filter(due_at__isnull=False)
             due.update(due_at=Now())
-            watching.watch_task(1, SENDER, [str(each.id) for each in due])
+            watching.watch_task([str(each.id) for each in due])
 
     # --- the quorum ---
 
@@ -163,7 +164,7 @@ class Scene:
     def answer(self, asked: Asked) -> None:
         method, params = asked.call["method"], asked.call["params"]
         try:
-            result = self.lies.get(method, lambda truth: truth())(lambda: self._truth(method, params))
+            result = self.lies.get(method, lambda truth: truth())(partial(self._truth, method, params))
         except Refusal as refusal:
             asked.answer(error={"code": -32000, "message": refusal.args[0], "data": "0x08c379a0"})
         else:

@@ -12,7 +12,23 @@ from peers.signing import requests
 from peers.signing.calls import SigningCall
 from tests.api import alice, new_user
 from tests.keys.policed import bind, decide_waiting_call, rule
-from tests.wallets.scene import ETHER, FRIEND, GWEI, OTHER, PAYMENT, SENDER, SILENCE, URL, Scene, refusing, scene
+from tests.wallets.scene import (
+    ETHER,
+    FRIEND,
+    GWEI,
+    ORDER,
+    OTHER,
+    PAYMENT,
+    SENDER,
+    SILENCE,
+    URL,
+    Scene,
+    Signed,
+    refusing,
+    scene,
+    signature_of,
+)
+from transactions.ethereum import keccak256
 from vertex.errors import ApiError
 from wallets import signing
 from wallets.ethereum.payments.retention import delete_old_payments
@@ -69,7 +85,7 @@ NODE_FAULTS = {
 
 @pytest.mark.parametrize("fault", NODE_FAULTS)
 def test_nothing_that_a_node_says_causes_a_second_nonce(scene: Scene, fault: str) -> None:
-    scene.lies = {SEND: NODE_FAULTS[fault], LOOK_UP: lambda truth: None}
+    scene.lies = {SEND: NODE_FAULTS[fault], LOOK_UP: lambda truth: None, COUNT: lambda truth: "0x0"}
     assert [scene.pay(), scene.pay()] == [UNSURE, UNSURE]
     named = scene.error["data"]["transaction_hash"]
     scene.lies = {}
@@ -157,6 +173,65 @@ def test_node_cannot_invent_a_signature(scene: Scene) -> None:
     assert (scene.pay(), "transaction_hash" in scene.error["data"]) == (UNSURE, False)
 
 
+def test_signature_of_an_earlier_attempt_of_the_same_call_is_found(scene: Scene) -> None:
+    scene.lies[SEND] = refusing("down")
+    scene.pay()
+    own = scene.signed[0].transaction
+    withheld = scene.submit(Signed(own, signature_of(keccak256(own.encode()))))
+    scene.lies = {}
+    assert scene.pay() == withheld
+
+
+def test_node_cannot_replace_a_signature_by_its_invalid_twin(scene: Scene) -> None:
+    scene.mines = False
+    sent, signed = scene.pay(), scene.signed[0]
+    twin = signed.json | {"s": hex(ORDER - int(signed.signature["s"], 16)), "v": hex(1 - signed.signature["v"])}
+    block = {"transactions": [twin]}
+    scene.lies = {COUNT: lambda truth: "0x1", LOOK_UP: lambda truth: None, "eth_getBlockByNumber": lambda truth: block}
+    scene.work()
+    assert bytes(Payment.objects.get().signed) == signed.raw
+    assert sent == signed.hash
+
+
+def test_silent_node_never_causes_the_advice_to_pay_anew(scene: Scene) -> None:
+    scene.lies = {SEND: lambda truth: truth() and SILENCE, LOOK_UP: lambda truth: SILENCE}
+    scene.lies["eth_blockNumber"] = lambda truth: SILENCE
+    assert (scene.pay(), "Repeat exactly the same" in scene.error["message"]) == (UNSURE, True)
+
+
+def test_repetition_continues_a_signed_payment_before_an_older_refused_one(scene: Scene) -> None:
+    scene.mishaps, scene.lies[SEND] = [BY_PEER], refusing("down")
+    scene.api.call(URL, [{"id": each, "method": "eth_sendTransaction", "params": [PAYMENT]} for each in range(2)])
+    scene.lies = {}
+    scene.pay()
+    scene.work(3)
+    assert scene.paid() == [FILLED[0], (1, FRIEND, ETHER)]
+
+
+def test_filler_never_displaces_a_payment_whose_hash_was_returned(scene: Scene) -> None:
+    scene.mines, scene.mishaps = False, ["withheld", None, BY_PEER, BY_PEER]
+    scene.pay()
+    scene.pay(to=OTHER)
+    scene.base_fee, scene.lies[SEND] = 20 * GWEI, refusing("down")
+    scene.work(2)
+    assert Payment.objects.get(fills_gap=True).signed is not None
+    scene.lies = {}
+    sent = scene.pay()
+    scene.work(2)
+    assert scene.pool[0].hash == sent
+
+
+def test_false_report_of_a_used_nonce_loses_no_gap(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    pay_slowly(scene, monkeypatch)
+    scene.pay(to=OTHER)
+    scene.finish_slow(BY_PEER)
+    scene.lies[COUNT] = lambda truth: "0x1"
+    scene.work(2)
+    scene.lies = {}
+    scene.work()
+    assert scene.paid() == FILLED
+
+
 def test_refused_payment_gives_its_nonce_back(scene: Scene) -> None:
     scene.mishaps = [BY_PEER]
     assert (scene.pay(to=OTHER), scene.error["code"]) == (REFUSED, -32003)
@@ -176,7 +251,7 @@ def test_worker_finishes_a_payment_that_outlasts_its_request(scene: Scene, monke
 def test_call_that_never_began_gives_its_nonce_back(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(SigningCall, "start", lambda *arguments: 1 / 0)
-        assert scene.pay(to=OTHER) == "internal_problem"
+        assert scene.pay(to=OTHER) == UNSURE
     Operation.objects.update(created_at=Now() - timedelta(seconds=4))
     scene.work()
     scene.pay()
@@ -275,7 +350,8 @@ def test_repeated_replacement_gets_the_hash_of_its_mined_original(scene: Scene) 
 
 
 def test_other_payment_takes_a_held_nonce_only_with_higher_fees(scene: Scene) -> None:
-    scene.mines = False
+    scene.mines, scene.mishaps = False, [BY_PEER]
+    scene.pay(to=OTHER, **NAMED)
     scene.pay(**NAMED)
     assert (scene.pay(to=OTHER, **NAMED), len(scene.signed)) == ("executor_result", 1)
     cancelled = scene.pay(to=OTHER, **NAMED | {"maxFeePerGas": hex(30 * GWEI)})
@@ -290,7 +366,8 @@ def test_stopped_vertex_sends_nothing(scene: Scene) -> None:
     scene.lies = {}
     stopping.stop(actor="admin", reason="theft")
     scene.work()
-    assert (scene.pay(), scene.paid()) == ("vertex_stopped", [])
+    assert (scene.pay(to=OTHER), scene.pay(), scene.paid()) == ("vertex_stopped", UNSURE, [])
+    assert "this vertex is stopped" in scene.error["message"]
     Stop.objects.all().delete()
     scene.work()
     assert scene.paid() == ONCE
@@ -306,6 +383,8 @@ UNSENDABLE = {
     "intrinsic gas too low": ({"gas": hex(21_000), "data": "0x01"}, {}),
     "exceeds block gas limit": (NAMED | {"gas": hex(30_000_001)}, {}),
     "less than block base fee": ({"maxFeePerGas": "0x1"}, {}),
+    "500 unmined transactions": ({}, {COUNT: lambda truth: hex(500 * (truth.args[1][1] == "pending"))}),
+    "oversized data": ({"data": "0x" + "00" * 130_001, "gas": hex(600_000)}, {}),
     "nonce too low": (NAMED, {COUNT: lambda truth: "0x1"}),
 }
 
@@ -322,6 +401,13 @@ def test_chain_without_base_fee_gets_a_legacy_transaction(scene: Scene) -> None:
     scene.base_fee = None
     scene.pay()
     assert (scene.mined[0].transaction.type, scene.mined[0].transaction.max_fee_per_gas) == (0, GWEI)
+    assert (scene.pay(type="0x2"), len(scene.signed)) == ("executor_result", 1)
+
+
+def test_unmined_payments_count_against_the_balance(scene: Scene) -> None:
+    scene.mines = False
+    scene.pay(value=hex(60 * ETHER))
+    assert (scene.pay(value=hex(60 * ETHER)), len(scene.signed)) == ("executor_result", 1)
 
 
 def test_only_payments_that_no_request_can_continue_are_deleted(scene: Scene) -> None:

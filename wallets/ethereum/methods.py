@@ -45,9 +45,9 @@ class Methods:
         except BadParams as error:  # after INVALID_PARAMS, viem sends a payment again under another method's name
             raise RpcError.of(error, REFUSED if method == "eth_sendTransaction" else INVALID_PARAMS) from error
         except NodeFailed as error:  # libraries find the reason of a revert in a member `data`, at any depth
-            raise RpcError.of(error, **({"data": error.revert} if error.revert else {})) from error
+            raise RpcError.of(error, REFUSED, **({"data": error.revert} if error.revert else {})) from error
         except Unconfirmed as error:
-            raise RpcError.of(error, **error.facts) from error
+            raise RpcError.of(error, REFUSED, **error.facts) from error
 
     def _result(self, method: str, params: list[Any]) -> Steps[Any]:
         chain = self._chain

@@ -155,7 +155,7 @@ def _fields(given: Any) -> dict[str, Any]:
         raise BadParams("the transaction must be an object")
     fields: dict[str, Any] = {}
     for spelt, value in given.items():
-        name = _ALIASES.get(spelt, spelt)
+        name = _ALIASES.get(spelt) or spelt
         if value is None or (value == [] and name in (*_UNSUPPORTED, "accessList", "blobVersionedHashes")):
             continue
         if name in _UNSUPPORTED:

@@ -13,6 +13,9 @@ from wallets.ethereum.params import MAX_NONCE, BadParams, TransactionRequest, qu
 from wallets.steps import Steps
 
 PLAIN_GAS, CREATION_GAS = 21_000, 32_000
+_MAX_GAS = 2**24  # of one transaction, on chains with EIP-7825
+_MAX_DATA = 130_000  # bytes with which a transaction stays within the 128 KiB that nodes take
+MAX_PENDING = 500  # unmined transactions of an account. More are taken for an error of the node
 _PART = 0.6  # of the time that is left, so that a slow node is named before the time for signing is over
 
 
@@ -27,10 +30,15 @@ class Block:
 
 @dataclass(frozen=True)
 class Proposal:
-    """A transaction that can be sent. Unless the request names a nonce, it has the node's next one."""
+    """A transaction that can be sent. Unless the request names a nonce, it has the node's next one.
+
+    In the latest block, its account has `mined` transactions and this `balance` in wei.
+    """
 
     transaction: Unsigned
     block: Block
+    mined: int
+    balance: int
 
     def within(self, max_fee: int) -> "Proposal":
         """Return the proposal with a price that keeps the fee within `max_fee`, if that gets into the next block."""
@@ -52,7 +60,7 @@ def to_sign(chain: Chain, request: TransactionRequest) -> Steps[Unsigned]:
     questions = _ask(chain, request)
     yield from pause()
     with before_signing():
-        return _proposal(chain, request, questions).transaction
+        return _filled(chain, request, questions)[0]
 
 
 def to_send(chain: Chain, request: TransactionRequest) -> Steps[Proposal]:
@@ -61,12 +69,15 @@ def to_send(chain: Chain, request: TransactionRequest) -> Steps[Proposal]:
     That is checked here, because a signed transaction keeps its nonce even if no node takes it.
     """
     questions = _ask(chain, request)
+    mined = chain.begin("eth_getTransactionCount", request.sender, "latest", part=_PART)
     balance = chain.begin("eth_getBalance", request.sender, "latest", part=_PART)
     yield from pause()
     with before_signing():
-        proposal = _proposal(chain, request, questions)
-        fault = _fault(proposal, balance.number(), count_in(questions["count"]))
-    if fault:
+        proposal = Proposal(*_filled(chain, request, questions), count_in(mined), balance.number())
+    if request.nonce is None:
+        next_one = max(proposal.transaction.nonce, proposal.mined)  # a block may have come between the two answers
+        proposal = replace(proposal, transaction=replace(proposal.transaction, nonce=next_one))
+    if fault := _fault(proposal, is_named=request.nonce is not None):
         raise ApiError("executor_result", f"nothing was signed: {fault}")
     return proposal
 
@@ -79,8 +90,9 @@ def _ask(chain: Chain, request: TransactionRequest) -> dict[str, Question]:
     asked: dict[str, tuple[Any, ...]] = {
         "chain": ("eth_chainId",),
         "block": ("eth_getBlockByNumber", "latest", False),
-        "count": ("eth_getTransactionCount", request.sender, "pending" if request.nonce is None else "latest"),
     }
+    if request.nonce is None:
+        asked["count"] = ("eth_getTransactionCount", request.sender, "pending")
     if request.gas is None:
         asked["gas"] = ("eth_estimateGas", _call_of(request))
     if request.price is None or (request.type not in (0, 1) and request.tip is None):
@@ -104,7 +116,7 @@ def access_list_json(entries: tuple[tuple[bytes, tuple[bytes, ...]], ...]) -> li
     return [{"address": f"0x{at.hex()}", "storageKeys": [f"0x{key.hex()}" for key in keys]} for at, keys in entries]
 
 
-def _proposal(chain: Chain, request: TransactionRequest, questions: dict[str, Question]) -> Proposal:
+def _filled(chain: Chain, request: TransactionRequest, questions: dict[str, Question]) -> tuple[Unsigned, Block]:
     if (reported := questions["chain"].number()) != chain.id:
         raise NodeUnavailable(f"it serves chain {reported}, not {chain.id}: check VERTEX_ETHEREUM_NODES")
     block = _block(questions["block"].answer())
@@ -113,7 +125,8 @@ def _proposal(chain: Chain, request: TransactionRequest, questions: dict[str, Qu
         estimate = questions["gas"].number()
         if not PLAIN_GAS <= estimate <= MAX_NONCE // 2:
             raise NodeUnavailable("its estimate of the gas is impossible")
-        roomy = min(estimate * 5 // 4, max(estimate, block.gas_limit))  # the state may change before the execution
+        most = max(estimate, min(block.gas_limit, _MAX_GAS))
+        roomy = min(estimate * 5 // 4, most)  # the state may change before the execution
         filled = replace(filled, gas=estimate if estimate == PLAIN_GAS else roomy)
     if request.nonce is None:
         filled = replace(filled, nonce=count_in(questions["count"]))
@@ -122,7 +135,7 @@ def _proposal(chain: Chain, request: TransactionRequest, questions: dict[str, Qu
         fee, most = transaction.max_fee, settings.VERTEX_ETHEREUM_MAX_FEE
         text = f"the node proposes a fee of up to {fee:,} wei, and VERTEX_ETHEREUM_MAX_FEE allows {most:,}"
         raise ApiError("executor_result", f"nothing was signed: {text}. Name gas and fees yourself, or try later")
-    return Proposal(transaction, block)
+    return transaction, block
 
 
 def _block(answer: Any) -> Block:
@@ -162,19 +175,19 @@ def _unsigned(request: TransactionRequest) -> Unsigned:
     )
 
 
-def _fault(proposal: Proposal, balance: int, count: int) -> str:
+def _fault(proposal: Proposal, *, is_named: bool) -> str:
     """Return the reason why a node refuses the transaction, or empty text. Libraries know the first words of each."""
-    given, block = proposal.transaction, proposal.block
+    given, block, base_fee = proposal.transaction, proposal.block, proposal.block.base_fee or 0
     listed = sum(2_400 + 1_900 * len(keys) for _, keys in given.access_list)
     least = PLAIN_GAS + CREATION_GAS * (given.to is None) + 16 * len(given.data) - 12 * given.data.count(0) + listed
-    if given.nonce < count:
-        return f"nonce too low: the account's next nonce is {count}"
-    if given.gas < least:
-        return f"intrinsic gas too low: the transaction needs at least {least:,}"
-    if given.gas > block.gas_limit:
-        return f"exceeds block gas limit, which is {block.gas_limit:,}"
-    if given.max_fee_per_gas < (block.base_fee or 0):
-        return f"max fee per gas less than block base fee, which is {block.base_fee:,} wei"
-    if (cost := given.value + given.max_fee) > balance:
-        return f"insufficient funds: value and fee can be {cost:,} wei, and the account has {balance:,}"
-    return ""
+    pending = 0 if is_named else given.nonce - proposal.mined
+    faults = {
+        f"nonce too low: the account's next nonce is {proposal.mined}": given.nonce < proposal.mined,
+        f"the node reports {pending:,} unmined transactions: wait, or name a nonce": pending >= MAX_PENDING,
+        f"intrinsic gas too low: the transaction needs at least {least:,}": given.gas < least,
+        f"exceeds block gas limit, which is {block.gas_limit:,}": given.gas > block.gas_limit,
+        f"oversized data: nodes take at most {_MAX_DATA:,} bytes": len(given.data) > _MAX_DATA,
+        "transaction type not supported: this chain needs gasPrice": given.type == 2 and block.base_fee is None,
+        f"max fee per gas less than block base fee, which is {base_fee:,} wei": given.max_fee_per_gas < base_fee,
+    }
+    return next((text for text, applies in faults.items() if applies), "")

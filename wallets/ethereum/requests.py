@@ -4,7 +4,6 @@ from typing import Any
 from uuid import UUID
 
 from keys.serializers.ethereum import MAX_RECIPIENT_STEPS, RECIPIENT_INDICES
-
 from transactions.effects import Unreadable
 from transactions.ethereum import Unsigned, read
 from wallets.ethereum.accounts import Signer, path_of

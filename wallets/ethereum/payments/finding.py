@@ -6,10 +6,11 @@ from uuid import UUID
 
 import structlog
 from django.db import IntegrityError, connection, transaction
-from django.db.models import QuerySet
+from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
 from keys.calls.operations import check_idempotency_key
+from keys.calls.performing import with_new_connection_if_broken
 from vertex.errors import ApiError
 from vertex.link import LinkState
 from wallets.ethereum.params import TransactionRequest
@@ -76,11 +77,11 @@ class Payer:
 
     def _end_visit(self) -> None:
         """Close payments only after the answer was sent, so that a death in between leaves them open."""
-        own = Payment.objects.filter(visit=self._visit.id)
         closed = self._answered if self._visit.link.state is LinkState.ANSWERED else []
+        own = Payment.objects.filter(id__in=self._attended, visit=self._visit.id)
+        is_closed = (Q(id__in=closed) | Q(is_closed=True)) if closed else F("is_closed")
         try:
-            own.filter(id__in=closed).update(visit=None, is_closed=True)
-            own.filter(id__in=set(self._attended) - set(closed)).update(visit=None)
+            with_new_connection_if_broken(lambda: own.update(visit=None, is_closed=is_closed))
         except Exception as error:
             log.exception("payments_left_open", payments=list(map(str, closed)), error=type(error).__name__)
         finally:
@@ -113,10 +114,13 @@ class Payer:
         return payment
 
     def _oldest_open(self, request: TransactionRequest) -> Payment | None:
-        """Continue the oldest open payment. Return None once it is proven that all equal ones have waiting clients."""
+        """Continue the oldest open payment. Return None once it is proven that all equal ones have waiting clients.
+
+        Those with a nonce come first, because they are made even without a repetition.
+        """
         unclosed = self._equal(request).filter(is_closed=False, idempotency_key=None).exclude(id__in=self._attended)
         while True:
-            visits = dict(unclosed.order_by("created_at").values_list("id", "visit"))
+            visits = dict(unclosed.order_by(F("nonce").asc(nulls_last=True), "created_at").values_list("id", "visit"))
             unclosed = unclosed.filter(id__in=visits)  # this request can't be the repetition of a later one
             presence = self._visit.presence_of(list({visit for visit in visits.values() if visit is not None}))
             opened = [each for each, visit in visits.items() if visit is None or presence[visit] == "gone"]

@@ -14,6 +14,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 
+from keys import clock
 from keys.calls import queries as calls
 from keys.models import Operation
 from transactions.ethereum import Unsigned
@@ -44,6 +45,17 @@ def next_nonce(chain: int, sender: str, *, at_least: int) -> int:
     return next(nonce for nonce in count(at_least) if nonce not in held)
 
 
+def is_replaced(payment: Payment) -> bool:
+    """Return whether the node has taken a transaction that has precedence for this payment's nonce.
+
+    The later of two has it. But a payment that the node has taken always precedes the filler of a gap.
+    """
+    taken = holders(payment.chain, payment.sender).filter(nonce=payment.nonce, is_accepted=True).exclude(id=payment.id)
+    if payment.fills_gap:
+        return taken.exists()
+    return taken.filter(began_at__gt=payment.began_at, **({"fills_gap": False} if payment.is_accepted else {})).exists()
+
+
 @contextmanager
 def locked(payment: Payment) -> Iterator[Payment]:
     """Lock the payment's account, and yield its present row. Raise ApiError `not_ready` if the row was deleted."""
@@ -58,7 +70,7 @@ def locked(payment: Payment) -> Iterator[Payment]:
 def take_nonce(payment: Payment, proposal: Proposal, operation: Operation) -> Payment:
     """Give a payment its nonce and its message, and store the call that is to sign it. Return the present row.
 
-    Nothing changes if another request has given it a message meanwhile. Raise ApiError if a named nonce is taken.
+    Nothing changes if another request has given it a message meanwhile. Raise ApiError if it would not be mined.
     """
     with locked(payment) as stored:
         if stored.message is not None:
@@ -68,10 +80,11 @@ def take_nonce(payment: Payment, proposal: Proposal, operation: Operation) -> Pa
             _check_replaces(stored, given)
         elif not stored.fills_gap:
             given = replace(given, nonce=next_nonce(stored.chain, stored.sender, at_least=given.nonce))
+        _check_funds(stored, given, proposal)
         for gap in watched(stored.chain, stored.sender).filter(nonce=given.nonce, message=None).exclude(id=stored.id):
             delete_gap(gap)
         stored.nonce, stored.message, stored.block = given.nonce, given.encode(), proposal.block.number
-        stored.began_at = Now()
+        stored.began_at = clock.now()
         _begin_call(stored, operation, "nonce", "message", "block", "began_at")
         return stored
 
@@ -100,6 +113,17 @@ def _check_replaces(stored: Payment, given: Unsigned) -> None:
         if given.max_fee_per_gas <= (price := unsigned_of(other).max_fee_per_gas):
             text = f"another payment has nonce {given.nonce} and offers {price:,} wei for a gas. Offer a tenth more"
             raise ApiError("executor_result", f"replacement transaction underpriced: {text}, or name another nonce")
+
+
+def _check_funds(stored: Payment, given: Unsigned, proposal: Proposal) -> None:
+    """Raise ApiError if the account can't pay for a transaction after its unmined payments with lower nonces."""
+    earlier = holders(stored.chain, stored.sender).filter(nonce__gte=proposal.mined, nonce__lt=given.nonce)
+    messages = dict(earlier.order_by("began_at").values_list("nonce", "message"))  # the latest for each nonce
+    unmined = [Unsigned.decode(bytes(message or b"")) for message in messages.values()]
+    if (cost := sum(each.value + each.max_fee for each in (given, *unmined))) > proposal.balance:
+        others = f" with {len(unmined)} earlier payments" if unmined else ""
+        text = f"value and fee can be {cost:,} wei{others}, and the account has {proposal.balance:,}"
+        raise ApiError("executor_result", f"nothing was signed: insufficient funds: {text}")
 
 
 def collect(payment: Payment) -> Payment:

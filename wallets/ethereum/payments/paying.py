@@ -1,7 +1,7 @@
 """The method `eth_sendTransaction`: it takes a payment from wherever it stands to the node."""
 
 from keys.stopping import check_running
-from vertex.errors import ApiError
+from vertex.errors import ApiError, as_api_error
 from wallets.ethereum.accounts import signer_of
 from wallets.ethereum.chain import Chain, before_signing
 from wallets.ethereum.params import BadParams, TransactionRequest
@@ -16,13 +16,24 @@ def pay(chain: Chain, payer: Payer, request: TransactionRequest, position: int) 
     """Return the hash of a request's transaction once the node has it. Raise ApiError, after which it is open."""
     if request.type == 3:
         raise BadParams("a vertex sends no blobs: use eth_signTransaction, and send the transaction with its blobs")
+    chain.asker.check_time()
     signer_of(chain.asker.user, request.sender)
     chain.require_node("use eth_signTransaction")
-    check_running()
-    payment = yield from signing.continue_earlier(chain.asker, payer.find(request, position))
-    if (yield from _outbids(chain, request, payment)):
-        payment = yield from signing.continue_earlier(chain.asker, payer.replace(payment, request, position))
-    found = yield from _finish(chain, payment, request)
+    payment = payer.find(request, position)
+    try:
+        check_running()
+        payment = yield from signing.continue_earlier(chain.asker, payment)
+        if (yield from _outbids(chain, request, payment)):
+            payment = payer.replace(payment, request, position)
+            payment = yield from signing.continue_earlier(chain.asker, payment)
+        found = yield from _finish(chain, payment, request)
+    except Unconfirmed:
+        raise
+    except Exception as error:
+        stored = Payment.objects.filter(id=payment.id, message__isnull=False).first()
+        if stored is None:
+            raise
+        raise Unconfirmed(stored, as_api_error(error).message.removeprefix("nothing was signed: ")) from error
     payer.record_answer(payment)
     return found
 

@@ -14,12 +14,12 @@ def lock_account(chain: int, sender: str) -> None:
     execute("SELECT pg_advisory_xact_lock(%s::int, %s::int)", [_ACCOUNT_LOCK, number])
 
 
-def take_due(*, lease: float, limit: int) -> list[tuple[int, str, UUID]]:
-    """Return chain, sender and id of some payments that are due. They are due again after `lease` seconds."""
+def take_due(*, lease: float, limit: int) -> list[tuple[int, UUID]]:
+    """Return chain and id of some payments that are due. They are due again after `lease` seconds."""
     query = """
         UPDATE wallets_payment SET due_at = statement_timestamp() + %s * interval '1 second' WHERE id IN (
             SELECT id FROM wallets_payment WHERE due_at <= statement_timestamp()
              ORDER BY due_at LIMIT %s FOR UPDATE SKIP LOCKED
-        ) RETURNING chain, sender, id
+        ) RETURNING chain, id
     """
     return fetch(query, [lease, limit])

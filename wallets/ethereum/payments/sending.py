@@ -7,6 +7,7 @@ from typing import Any
 from django.db.models.functions import Now
 
 from keys.stopping import check_running
+from mpc.group import SECP256K1
 from transactions.ethereum import keccak256, recover_address
 from vertex.errors import ApiError
 from wallets.ethereum.chain import Chain, pause, reason_of
@@ -31,7 +32,9 @@ class Unconfirmed(ApiError):
             decision_id=cause.decision_id if cause else None,
             peers=cause.peers if cause else (),
         )
-        self.facts = {"nonce": payment.nonce} | ({"transaction_hash": hash_of(payment)} if payment.signed else {})
+        self.facts: dict[str, Any] = {"nonce": payment.nonce}
+        if payment.signed:
+            self.facts["transaction_hash"] = hash_of(payment)
 
 
 def hash_of(payment: Payment) -> str:
@@ -58,35 +61,61 @@ def send(chain: Chain, payment: Payment) -> Steps[None]:
 
 def deliver(chain: Chain, payment: Payment) -> Steps[str]:
     """Return the hash of a signed payment once the node has its transaction. Raise ApiError otherwise."""
-    try:
-        yield from send(chain, payment)
-    except NodeError as error:
-        if (mined := (yield from mined_hash(chain, payment))) is None:
-            raise Unconfirmed(payment, reason_of(error)) from error
-        return mined
-    return hash_of(payment)
+    why = "the node has got another transaction with this nonce"
+    if not nonces.is_replaced(payment):
+        try:
+            yield from send(chain, payment)
+        except NodeError as error:
+            why = reason_of(error)
+        else:
+            return hash_of(payment)
+    if (mined := (yield from mined_hash(chain, payment))) is None:
+        raise Unconfirmed(payment, why)
+    return mined
 
 
 def mined_hash(chain: Chain, payment: Payment) -> Steps[str | None]:
-    """Return the hash with which a payment was mined, or None if its nonce is not known to be used.
+    """Return the hash with which a payment was mined, or None if the node doesn't show that.
 
-    Raise Unconfirmed if the node reports that the nonce is used, and has no transaction of this payment.
+    Raise Unconfirmed if the node shows another transaction with its nonce.
     """
-    try:
-        if (yield from chain.count(payment.sender)) <= (payment.nonce or 0):
-            return None
-    except NodeError:
-        return None
     equal = Payment.objects.filter(user=payment.user_id, fingerprint=payment.fingerprint, nonce=payment.nonce)
-    versions = list(equal.filter(message__isnull=False)) if payment.names_nonce else [payment]
+    with suppress(NodeError):
+        if (yield from chain.count(payment.sender)) > (payment.nonce or 0):
+            versions = [each for each in equal if each.is_fixed] if payment.names_nonce else [payment]
+            if (found := (yield from find_mined(chain, versions))) is not None:
+                return hash_of(found)
+            advice = "It gets no second nonce. Check the account, and pay anew with a new Idempotency-Key or nonce"
+            raise Unconfirmed(payment, "the node shows another mined transaction with this nonce", advice)
+    return None
+
+
+def find_mined(chain: Chain, versions: Sequence[Payment]) -> Steps[Payment | None]:
+    """Return the mined one of payments whose common nonce is used, or None if another transaction has used it.
+
+    A peer that has withheld its last message has a signature that this vertex never saw, with another hash. If that one
+    was mined, it is verified and stored. Raise NodeError if the node doesn't show the transaction.
+    """
     for each in versions:
         if each.signed is not None and (yield from _is_known(chain, each)):
-            return hash_of(each)
-    if (found := (yield from adopt_signature(chain, versions))) is not None:
-        return hash_of(found)
-    why = "the node reports that this nonce is used, and doesn't show this transaction"
-    advice = "A payment never gets a second nonce. Check the account, and pay anew with a new Idempotency-Key or nonce"
-    raise Unconfirmed(payment, why, advice)
+            return each
+    mined = yield from _mined_with_nonce(chain, min(versions, key=lambda each: each.block))
+    try:
+        r, s, v = (quantity(name, mined.get(name)) for name in "rsv")
+        parity = v if v < 2 else (v + 1) % 2
+        signers = [recover_address(keccak256(bytes(each.message or b"")), r, s, parity) for each in versions]
+    except (BadParams, ValueError) as error:
+        raise NodeUnavailable("it doesn't show the transaction with this nonce") from error
+    if s > SECP256K1.order // 2:  # anybody can make this of a valid signature, and no chain takes it (EIP-2)
+        raise NodeUnavailable("it shows an invalid signature")
+    for each, signer in zip(versions, signers, strict=True):
+        if signer == each.sender:
+            with nonces.locked(each) as stored:
+                stored.signed, stored.is_accepted = nonces.unsigned_of(stored).signed(r, s, parity), True
+                approvals.withdraw(stored)
+                stored.save(update_fields=["signed", "is_accepted", "decisions"])
+            return stored
+    return None
 
 
 def _is_known(chain: Chain, payment: Payment) -> Steps[bool]:
@@ -94,29 +123,6 @@ def _is_known(chain: Chain, payment: Payment) -> Steps[bool]:
         found = yield from chain.ask("eth_getTransactionByHash", hash_of(payment), part=0.6)
         return isinstance(found, dict) and str(found.get("hash")).lower() == hash_of(payment)
     return False
-
-
-def adopt_signature(chain: Chain, versions: Sequence[Payment]) -> Steps[Payment | None]:
-    """Find the mined transaction with these payments' nonce. If it is one of them, store its signature and return it.
-
-    A peer that has withheld its last message has a signature that this vertex never saw, with another hash. The node
-    can't invent one, because it is verified here.
-    """
-    doubtful = [each for each in versions if each.is_released]
-    if not doubtful:
-        return None
-    with suppress(NodeError, BadParams, KeyError, ValueError):
-        mined = yield from _mined_with_nonce(chain, min(doubtful, key=lambda each: each.block))
-        r, s, v = (quantity(name, mined[name]) for name in "rsv")
-        parity = v if v < 2 else (v + 1) % 2
-        for payment in doubtful:
-            if recover_address(keccak256(bytes(payment.message or b"")), r, s, parity) == payment.sender:
-                with nonces.locked(payment) as stored:
-                    stored.signed, stored.is_accepted = nonces.unsigned_of(stored).signed(r, s, parity), True
-                    approvals.withdraw(stored)
-                    stored.save(update_fields=["signed", "is_accepted", "decisions"])
-                return stored
-    return None
 
 
 def _mined_with_nonce(chain: Chain, payment: Payment) -> Steps[dict[str, Any]]:

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from django.db.models.functions import Now
 
-from keys.calls import abandoned, operations, performing
+from keys.calls import abandoned, operations
 from keys.models import Operation
 from vertex.errors import ApiError
 from wallets.ethereum import proposals
@@ -85,7 +85,7 @@ def _wait(asker: Asker, payment: Payment) -> Steps[Payment]:
     if payment.operation is None:
         return payment
     yield
-    performing.wait_for_end(Operation(id=payment.operation), asker.left_to_sign)
+    asker.wait_for(Operation(id=payment.operation))
     return nonces.collect(payment)
 
 

@@ -1,6 +1,7 @@
 """The workers' part of payments: they finish signatures, send transactions until they are mined, and fill gaps."""
 
 from collections import defaultdict
+from contextlib import suppress
 from datetime import datetime, timedelta
 
 import structlog
@@ -13,7 +14,7 @@ from transactions.ethereum import parse_address
 from vertex.celery import app
 from vertex.errors import ApiError
 from wallets.ethereum.chain import Chain
-from wallets.ethereum.node import NodeError
+from wallets.ethereum.node import NodeError, NodeUnavailable
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, nonces, queries, sending, signing
 from wallets.models import Payment
@@ -33,29 +34,31 @@ def sweep() -> None:
     if not settings.VERTEX_ETHEREUM_NODES:
         return
     due = defaultdict(list)
-    for chain, sender, payment_id in queries.take_due(lease=_LEASE, limit=_AT_ONCE):
-        due[chain, sender].append(str(payment_id))
-    for (chain, sender), ids in due.items():
-        app.send_task(_TASK, args=[chain, sender, ids], queue="life")
+    for chain, payment_id in queries.take_due(lease=_LEASE, limit=_AT_ONCE):
+        due[chain].append(str(payment_id))
+    for ids in due.values():  # one task for each chain, so that a silent node holds few threads
+        app.send_task(_TASK, args=[ids], queue="life", expires=_LEASE)
 
 
 @shared_task(name=_TASK)
-def watch_task(chain: int, sender: str, ids: list[str]) -> None:
-    """Take the next step of these payments of one account. It may run twice, or be lost."""
-    payments = list(nonces.watched(chain, sender).filter(id__in=ids).select_related("user").order_by("nonce"))
-    if not payments:
-        return
+def watch_task(ids: list[str]) -> None:
+    """Take the next step of these payments of one chain. It may run twice, or be lost."""
+    watched = Payment.objects.filter(due_at__isnull=False)
+    payments, now = list(watched.filter(id__in=ids).select_related("user").order_by("nonce")), clock.now()
+    senders = {payment.sender: payment for payment in payments}
+    asked = [_chain_for(payment, now).count(sender) for sender, payment in senders.items()]
+    counts = {sender: each for sender, each in zip(senders, run_together(asked), strict=True) if isinstance(each, int)}
     now = clock.now()
-    [count] = run_together([_chain_for(payments[0], now).count(sender)])
-    steps = [_advance(payment, None if isinstance(count, Exception) else count, now) for payment in payments]
+    steps = [_advance(payment, counts.get(payment.sender), now) for payment in payments]
     for payment, outcome in zip(payments, run_together(steps), strict=True):
+        about = {"chain": payment.chain, "sender": payment.sender, "nonce": payment.nonce}
         if isinstance(outcome, ApiError | NodeError):
-            log.warning("payment_waits", chain=chain, sender=sender, nonce=payment.nonce, why=str(outcome))
+            log.warning("payment_waits", **about, why=str(outcome))
         elif isinstance(outcome, Exception):
-            log.error("payment_check_failed", exc_info=outcome)
+            log.error("payment_check_failed", **about, exc_info=outcome)
         since = payment.used_at or payment.began_at or payment.created_at
         pause = min(LONGEST_PAUSE, max(nonces.SOON, (now - since) * (4 if payment.used_at else 0.25)))
-        nonces.watched(chain, sender).filter(id=payment.id).update(due_at=Now() + pause)
+        watched.filter(id=payment.id).update(due_at=Now() + pause)
 
 
 def _chain_for(payment: Payment, now: datetime) -> Chain:
@@ -64,18 +67,21 @@ def _chain_for(payment: Payment, now: datetime) -> Chain:
 
 def _advance(payment: Payment, count: int | None, now: datetime) -> Steps[None]:
     """Take a payment one step further. `count` is the number of its account's mined transactions, if that is known."""
-    chain = _chain_for(payment, clock.now() if payment.signed is None else now)
+    chain = _chain_for(payment, now)
     payment = yield from signing.continue_earlier(chain.asker, payment)
-    if payment.operation is not None or payment.nonce is None or count is None:
+    if payment.operation is not None or payment.nonce is None:
         return
+    if count is None:
+        raise NodeUnavailable("the node doesn't report the account's nonce")
+    is_used = count > payment.nonce
     if payment.message is None:
-        payment = yield from _fill(chain, payment, is_used=count > payment.nonce)
-    elif count > payment.nonce:
+        payment = yield from _fill(chain, payment, is_used=is_used)
+    elif is_used:
         yield from _record_use(chain, payment, now)
         return
     elif payment.used_at is not None:  # a block was undone, or the node has lied
         Payment.objects.filter(id=payment.id).update(used_at=None)
-    if payment.message is None or _is_replaced(payment):
+    if payment.message is None or nonces.is_replaced(payment):
         return
     if payment.signed is None and payment.is_released:
         payment = yield from _sign_again(chain, payment, now)
@@ -87,16 +93,12 @@ def _record_use(chain: Chain, payment: Payment, now: datetime) -> Steps[None]:
     rows = Payment.objects.filter(id=payment.id, operation=None)
     if payment.used_at is None:
         rows.update(used_at=now)
-        yield from sending.adopt_signature(chain, [payment])  # now, while the node has the state of that block
+        with suppress(NodeError):  # a repetition searches again
+            yield from sending.find_mined(chain, [payment])  # now, while the node has the state of that block
     elif now - payment.used_at >= CLOSES_AFTER:
         with nonces.locked(payment) as stored:
             approvals.withdraw(stored)
             rows.update(is_closed=True, due_at=None, decisions={})
-
-
-def _is_replaced(payment: Payment) -> bool:
-    same_nonce = nonces.holders(payment.chain, payment.sender).filter(nonce=payment.nonce, is_accepted=True)
-    return same_nonce.filter(created_at__gt=payment.created_at).exists()
 
 
 def _holds_up_others(payment: Payment) -> bool:
@@ -128,10 +130,11 @@ def _fill(chain: Chain, gap: Payment, *, is_used: bool) -> Steps[Payment]:
     """Sign a transfer of nothing to the account itself with a gap's nonce. Delete a gap that needs none."""
     with nonces.locked(gap) as stored:
         signed = nonces.holders(gap.chain, gap.sender).filter(signed__isnull=False)
-        is_needless = is_used or not _holds_up_others(gap) or signed.filter(nonce=gap.nonce).exists()
+        is_needless = not _holds_up_others(gap) or signed.filter(nonce=gap.nonce).exists()
         if stored.message is None and is_needless:
             nonces.delete_gap(stored)
-        if stored.message is not None or is_needless or not signed.filter(nonce__gt=gap.nonce or 0).exists():
+        # A gap whose nonce seems used stays, because the node may be wrong.
+        if stored.message is not None or is_needless or is_used or not signed.filter(nonce__gt=gap.nonce or 0).exists():
             return gap
     request = TransactionRequest(chain=gap.chain, sender=gap.sender, to=parse_address(gap.sender), nonce=gap.nonce)
     return (yield from signing.sign_new(chain, gap, request))
