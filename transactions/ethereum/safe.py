@@ -26,6 +26,7 @@ _NO_ADDRESS = "0x" + "0" * 40
 # * The data is copied to memory, whose price grows with the memory in use. The executor controls that, by padding the
 #   signatures. With G gas it can fill √(512 G) words, and the next word then costs 6 + √(G / 128) gas.
 #   The bound holds for transactions of up to 2³² gas, which is 256 times Ethereum's limit (EIP-7825).
+#   Safe 1.4.1 spends far less, but the bound doesn't rely on how a compiler lays out the memory.
 _GAS_FOR_CALL = 250_000
 _GAS_PER_WORD = 6_000
 
