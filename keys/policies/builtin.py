@@ -10,7 +10,7 @@ from keys.policies.claims import DAY, Approval, Claim, Count
 from keys.policies.ethereum import Ethereum
 from keys.policies.fields import ClockField, TimeZoneField, WeiField, choices_field
 from keys.policies.request import ACTIONS, GuardedCall
-from keys.policies.rule_kind import KINDS_WITH, BuiltIn, Parameters
+from keys.policies.rule_kind import KINDS_WITH, BuiltIn, RuleParameters
 from keys.policies.transfers.rule import Transfers
 from keys.policies.windows import WEEKDAYS, is_open
 from keys.request_fields import HexField, StrictIntegerField, StrictListField
@@ -28,7 +28,7 @@ class AllowedActions(BuiltIn):
 
     name = "allowed_actions"
 
-    class Parameters(Parameters):
+    class Parameters(RuleParameters):
         actions = choices_field(ACTIONS)
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
@@ -43,7 +43,7 @@ class HashAlgorithms(BuiltIn):
 
     name = "hash_algorithms"
 
-    class Parameters(Parameters):
+    class Parameters(RuleParameters):
         algorithms = choices_field(sorted(HASH_ALGOS))
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
@@ -58,7 +58,7 @@ class MessagePrefix(BuiltIn):
 
     name = "message_prefix"
 
-    class Parameters(Parameters):
+    class Parameters(RuleParameters):
         prefixes = StrictListField(child=HexField(max_bytes=256), min_length=1, max_length=100)
 
         def validate_prefixes(self, prefixes: list[bytes]) -> list[bytes]:
@@ -89,7 +89,7 @@ class TimeWindow(BuiltIn):
 
     name = "time_window"
 
-    class Parameters(Parameters):
+    class Parameters(RuleParameters):
         weekdays = choices_field(WEEKDAYS, default=list(WEEKDAYS))
         begin = ClockField(default="00:00")
         end = ClockField(default="24:00")
@@ -119,7 +119,7 @@ class Rate(BuiltIn):
 
     name = "rate"
 
-    class Parameters(Parameters):
+    class Parameters(RuleParameters):
         calls = StrictIntegerField(min_value=1, max_value=10**9)
         seconds = StrictIntegerField(min_value=1, max_value=366 * DAY)
         actions = choices_field(ACTIONS, required=False)
@@ -134,7 +134,7 @@ class OperatorApproval(BuiltIn):
 
     name = "operator_approval"
 
-    class Parameters(Parameters):
+    class Parameters(RuleParameters):
         actions = choices_field(ACTIONS, required=False)
         above = WeiField(required=False)
 

@@ -6,7 +6,7 @@ from typing import Any
 from keys.policies.claims import DAY, Claim, Count
 from keys.policies.fields import MAX_LIST, AddressField, WeiField
 from keys.policies.request import GuardedCall
-from keys.policies.rule_kind import BuiltIn, Parameters
+from keys.policies.rule_kind import BuiltIn, RuleParameters
 from keys.request_fields import StrictBooleanField, StrictIntegerField, StrictListField
 from transactions.ethereum import NotATransaction, Transaction, Unsupported, parse_transaction
 
@@ -16,7 +16,7 @@ class Ethereum(BuiltIn):
 
     name = "ethereum"
 
-    class Parameters(Parameters):
+    class Parameters(RuleParameters):
         chain_ids = StrictListField(
             child=StrictIntegerField(min_value=1, max_value=2**63 - 1), min_length=1, max_length=MAX_LIST
         )

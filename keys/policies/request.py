@@ -174,6 +174,6 @@ class GuardedCall:
         if self.key.scheme != "ecdsa":
             return ""
         try:
-            return ethereum_address(bytes(self.key.public_key or b""), bytes(self.key.chain_code or b""), path)
+            return ethereum_address(self.key.public_key or b"", self.key.chain_code or b"", path)
         except ValueError:
             return ""

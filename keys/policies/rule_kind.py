@@ -32,7 +32,7 @@ PARAMETER_SYNONYMS = {
 KINDS_WITH: dict[str, list[str]] = {}
 
 
-class Parameters(RequestSerializer):
+class RuleParameters(RequestSerializer):
     """A serializer that refuses unknown fields, because a misspelt limit would limit nothing."""
 
     closed = True
@@ -51,7 +51,7 @@ class BuiltIn:
 
     name: ClassVar[str]
 
-    class Parameters(Parameters):
+    class Parameters(RuleParameters):
         pass
 
     def validated(self, parameters: dict[str, Any]) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from mpc.derive import child
 from transactions.ethereum import checksum_address
 
 
-def ethereum_address(public_key: bytes, chain_code: bytes, path: Sequence[int]) -> str:
+def ethereum_address(public_key: bytes | memoryview, chain_code: bytes | memoryview, path: Sequence[int]) -> str:
     """Return the checksummed address of the account at a derivation path below a key on secp256k1.
 
     `public_key` is compressed (33 bytes). An empty path needs no chain code. Raise ValueError if there is no such key.

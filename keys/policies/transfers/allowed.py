@@ -77,4 +77,5 @@ class Allowed:
     @property
     def typed_data_chains(self) -> set[int | None]:
         """The chains for which typed data can pass, with None for a domain that names no chain."""
-        return {chain for chain, *_ in (*self.assets, *self.calls, *self.typed_data)}
+        named = {each[0] for each in self.calls} | {each[0] for each in self.typed_data}
+        return named | {chain for chain, _ in self.assets}

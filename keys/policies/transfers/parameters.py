@@ -7,7 +7,7 @@ from typing import Any
 from rest_framework import serializers
 
 from keys.policies.fields import MAX_LIST, AmountField, ChecksumAddressField, FixedHexField
-from keys.policies.rule_kind import Parameters
+from keys.policies.rule_kind import RuleParameters
 from keys.request_fields import (
     MAX_NAME,
     StrictBooleanField,
@@ -84,7 +84,7 @@ class _TypedData(_Item):
     type = StrictCharField(max_length=MAX_NAME)
 
 
-class TransfersParameters(Parameters):
+class TransfersParameters(RuleParameters):
     synonyms = {
         "assets": "tokens coins currencies",
         "calls": "functions methods selectors",

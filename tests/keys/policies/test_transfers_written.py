@@ -70,6 +70,7 @@ def test_new_rule_is_refused_with_its_fault(name: str) -> None:
     assert bool(why_unusable({"kind": "transfers", "parameters": parameters})) == (name in INVALID)
 
 
+@pytest.mark.django_db
 def test_rule_is_stored_in_one_form_that_other_parties_accept(admin: Api) -> None:
     typed = {"recipients": [CHECKSUMMED.lower()[2:]], "calls": [CALL | {"selector": "ABCDEF01"}]}
     new_rule(admin, "transfers", assets=[COIN, TOKEN | {"contract": USDC.lower(), "max_amount": "007"}], **typed)
