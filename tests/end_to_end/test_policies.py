@@ -6,8 +6,10 @@ from pathlib import Path
 from playwright.sync_api import Browser, Page, expect
 
 from cluster.cluster import Cluster
+from tests.cluster.outside import Caller
 from tests.end_to_end.pages import Walk, named_party
 from tests.keys.console.test_payments import ADDRESS
+from tests.keys.console.test_transfer_sentences import PAYROLL, USDC
 
 
 class PolicyWalk(Walk):
@@ -58,7 +60,7 @@ class PolicyWalk(Walk):
             self._look(page, "transfers-preview")
             page.click("text=Store the rule")
             expect(page.locator("main h1")).to_have_text("Salaries")
-            expect(page.locator("main")).to_contain_text(f"Payroll {ADDRESS}")
+            expect(page.locator("main")).to_contain_text(f"Payroll {PAYROLL}")
             self._look(page, "transfers-rule")
 
     def _new_rule(self, page: Page) -> Page:
@@ -96,3 +98,13 @@ def test_operator_writes_a_limit_and_attaches_it(browser: Browser, cluster: Clus
     asked = {"key_id": party.key_id, "action": "sign", "request": {"msg": "00", "hash_algo": "sha256"}}
     verdicts = party.user.ok("POST /policies/evaluate", asked)["verdicts"]
     assert [(each["rule"], each["passes"]) for each in verdicts] == [("Daily limit", False)]
+
+
+def test_operator_writes_a_rule_for_payments_in_a_token(browser: Browser, cluster: Cluster) -> None:
+    vertex = cluster.vertices[0]
+    admin = Caller(vertex.url, vertex.admin_token)
+    admin.ok("POST /address-book", {"name": "USDC", "address": USDC, "chain": 1, "decimals": 6})
+    admin.ok("POST /address-book", {"name": "Payroll", "address": PAYROLL})
+    walk = PolicyWalk(browser, vertex, Path(kept) if (kept := os.environ.get("VERTEX_PICTURES")) else None)
+    walk.write_payments()
+    assert walk.problems == []
