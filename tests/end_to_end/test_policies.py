@@ -8,7 +8,7 @@ from playwright.sync_api import Browser, Page, expect
 from cluster.cluster import Cluster
 from tests.cluster.outside import Caller
 from tests.end_to_end.pages import Walk, named_party
-from tests.keys.console.test_payments import ADDRESS
+from tests.keys.console.test_rule_sentences import ADDRESS
 from tests.keys.console.test_transfer_sentences import PAYROLL, USDC
 
 

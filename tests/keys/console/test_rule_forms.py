@@ -14,8 +14,7 @@ from console.toolkit.rule_forms import RULE_FORMS
 from keys.models import Policy, Rule
 from tests.audit.console import client_of
 from tests.keys.console.pages import visible
-from tests.keys.console.test_payments import ADDRESS
-from tests.keys.console.test_rule_sentences import SERVER
+from tests.keys.console.test_rule_sentences import ADDRESS, SERVER
 from tests.keys.policed import UUID, rule
 from tests.keys.policies.called import new_peers
 from tests.keys.test_console import url

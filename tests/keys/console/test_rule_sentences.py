@@ -10,11 +10,11 @@ from console.toolkit.rule_forms import RULE_FORMS
 from console.toolkit.rule_sentences import KNOWN_KINDS, policy_html, rule_sentences
 from keys.models import Rule
 from keys.policies.builtin import KINDS
-from tests.keys.console.test_payments import ADDRESS
 from tests.keys.policies.test_external import OTHER, OURS, RSA, pem
 from transactions.ethereum import checksum_address
 from vertex_input.repeated_rules import RepeatedRules
 
+ADDRESS = "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf"
 SERVER = {"url": "https://rules.test/ask", "pubkey": pem(OURS), "jwt_alg": "ES256"}
 SIGN = {"actions": ["sign"]}
 # For each kind: the fewest parameters, and another value for each of its parameters.
