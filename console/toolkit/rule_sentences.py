@@ -90,9 +90,9 @@ def policy_sentences(
     return rules, [*overall, *_grant_sentences(content, judged=judged)]
 
 
-def sentences_html(sentences: Iterable[str]) -> SafeString:
-    """Return sentences as a list in HTML. Long lists of values are complete, but folded."""
-    items = format_html_join("", "<li>{}</li>", ((_sentence_html(each),) for each in sentences))
+def sentences_html(sentences: Iterable[str], *, folded: bool = True) -> SafeString:
+    """Return sentences as a list in HTML. Long lists of values are complete, but by default folded."""
+    items = format_html_join("", "<li>{}</li>", ((_sentence_html(each, folded),) for each in sentences))
     return format_html('<ul class="vx-sentences">{}</ul>', items) if items else items
 
 
@@ -173,11 +173,12 @@ def _name_html(name: str, url: str) -> SafeString:
     return format_html('<b class="vx-name">{}</b>', printable(name))
 
 
-def _sentence_html(sentence: str) -> SafeString | str:
+def _sentence_html(sentence: str, folded: bool) -> SafeString | str:
     if not isinstance(sentence, Listing):
         return printable(sentence)
     values = format_html_join("", "<li>{}</li>", ((_value_html(each),) for each in sentence.values))
-    if len(sentence.values) <= _OPEN_VALUES and sum(map(len, sentence.values)) <= _OPEN_CHARACTERS:
+    is_short = len(sentence.values) <= _OPEN_VALUES and sum(map(len, sentence.values)) <= _OPEN_CHARACTERS
+    if is_short or not folded:
         return format_html("{} <ul>{}</ul>", printable(sentence.lead), values)
     return format_html("<details><summary>{}</summary> <ul>{}</ul></details>", printable(sentence.lead), values)
 

@@ -26,9 +26,9 @@ def transfer_sentences(parameters: Parameters, book: Book) -> Iterator[str]:
         yield from _asset(stored, book, per)
     for chain in chains:
         yield _fee(chain, next((each for each in assets if each["chain"] == chain and "contract" not in each), None))
+    yield "No other asset may be paid." if assets else "No asset may be paid."
     if any("contract" in each for each in assets):
         yield "An allowance, with which another address can take tokens, counts as a payment to that address."
-    yield "No other asset may be paid." if assets else "No asset may be paid."
     yield from _recipients(parameters, chains, book)
     if any("max_per_day" in each for each in assets):
         yield f"Days are UTC days. A vertex counts only what it signs. {ONCE} counts once."

@@ -163,7 +163,7 @@ class TransfersForm(AssetsForm):
             return None
         sentences = rule_sentences(self.kind, self._parameters)
         digest = TH("rule preview", json.dumps([self._parameters, sentences]).encode()).hex()
-        return Preview(sentences_html(sentences), list(self._meanings()), digest)
+        return Preview(sentences_html(sentences, folded=False), list(self._meanings()), digest)
 
     @property
     def has_rare(self) -> bool:
