@@ -229,7 +229,10 @@ class RuleServerForm(RuleForm):
         return editing.external_rule_add(**fields, actor=actor)
 
 
-_FORMS = (TransfersForm, *(form for form in RuleForm.__subclasses__() if form.__module__ == __name__))
+_FORMS: list[type[RuleForm]] = [
+    TransfersForm,
+    *(form for form in RuleForm.__subclasses__() if form.__module__ == __name__),
+]
 RULE_FORMS: dict[str, type[RuleForm]] = {form.kind: form for form in _FORMS}
 
 
