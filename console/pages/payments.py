@@ -1,10 +1,10 @@
 """The summary of a decision about an Ethereum signature: a transaction, a text or typed data."""
 
+import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-import msgspec
 from django.utils.html import format_html
 
 from console.toolkit.labels import Fact, Text, bold, whole
@@ -92,7 +92,7 @@ def _message_facts(statement: Mapping[str, Any], wording: Wording) -> Iterator[F
     if wording.text is not None:
         yield "the caller's text", callers_box(wording.text)
     elif "document" in request:
-        yield "the caller's document", callers_box(msgspec.json.format(request["document"], indent=2))
+        yield "the caller's document", callers_box(_laid_out(request["document"]))
     elif "payment" in request:
         yield "data", _data(statement["data"])
         yield "the approval covers", "one transaction with these effects, at any price up to the highest fee"
@@ -101,6 +101,13 @@ def _message_facts(statement: Mapping[str, Any], wording: Wording) -> Iterator[F
         transaction = Unsigned.decode(bytes.fromhex(request["msg"]))
         yield "data", _data(f"0x{transaction.data.hex()}")
         yield "nonce", str(transaction.nonce)
+
+
+def _laid_out(document: str) -> str:
+    """Return typed data with its values first, and then its types on one line. Needless escapes can't hide a letter."""
+    values = json.loads(document)
+    types = json.dumps(values.pop("types"), ensure_ascii=False)
+    return f'{json.dumps(values, indent=2, ensure_ascii=False).removesuffix("}").rstrip()},\n  "types": {types}\n}}'
 
 
 def _data(data: str) -> Text:

@@ -45,7 +45,7 @@ def ethereum_address(share: KeyShare) -> str:
     if share.scheme != Scheme.ECDSA or share.public_key is None:
         return ""
     try:
-        return addresses.ethereum_address(share.public_key, b"", ())
+        return addresses.ethereum_address(bytes(share.public_key), b"", ())
     except ValueError:  # the page of a damaged row must still open
         return ""
 
@@ -71,7 +71,9 @@ def _asset_limits(share: KeyShare, rules: Sequence[Rule]) -> Iterator[Text]:
     for asset in assets:
         chain, contract = asset
         name = ("the token ", *wording.party(contract, chain)) if contract else ("the coin",)
-        yield format_html('<span class="vx-asset">{}</span>', html(capitalized((*name, f" on {chain_name(chain)}:"))))
+        yield format_html(
+            '<span class="vx-limit-of">{}</span>', html(capitalized((*name, f" on {chain_name(chain)}:")))
+        )
         limits = [
             (int(each[asset]["max_per_day"]), rule.parameters.get("daily_limit_of") == "policy")
             for rule, each in zip(rules, listed, strict=True)

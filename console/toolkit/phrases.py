@@ -4,7 +4,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from console.toolkit.labels import Text, bold, whole
-from keys.address_book.phrases import Address, Name, Phrase, Quoted, made_visible
+from keys.address_book.phrases import Address, InBrackets, Name, Phrase, Quoted, made_visible
 
 
 def html(phrase: Phrase) -> SafeString:
@@ -19,7 +19,9 @@ def callers_box(text: str) -> SafeString:
 
 def _part(part: str) -> Text:
     if isinstance(part, Address):
-        return whole(part)
+        return format_html('<span class="vx-unbroken">{}</span>', whole(part))
+    if isinstance(part, InBrackets):
+        return format_html('<span class="vx-unbroken">({})</span>', whole(part[1:-1]))
     if isinstance(part, Quoted):
         return format_html('<bdi class="vx-foreign" title="The caller has chosen this text">{}</bdi>', part)
     return bold(part) if isinstance(part, Name) else part

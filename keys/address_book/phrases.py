@@ -11,6 +11,10 @@ class Address(str):
     """A whole address or hash."""
 
 
+class InBrackets(str):
+    """A whole address in round brackets, as it follows a name."""
+
+
 class Name(str):
     """A name from the address book."""
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from django.utils import timezone
 
-from keys.address_book.phrases import Address, Name, Phrase, capitalized, joined, plain, quoted
+from keys.address_book.phrases import Address, InBrackets, Name, Phrase, capitalized, joined, plain, quoted
 from keys.address_book.vocabulary import Vocabulary
 from keys.models import NamedAddress
 from transactions.amounts import number, smallest_units
@@ -53,7 +53,7 @@ class Wording:
     def party(self, address: str, chain: int | None) -> Phrase:
         """Return a whole address, after its name if it has one."""
         entry = self.vocabulary.book.entry(address, chain)
-        return (Address(address),) if entry is None else (Name(entry.name), " (", Address(address), ")")
+        return (Address(address),) if entry is None else (Name(entry.name), " ", InBrackets(f"({address})"))
 
     def amount(self, effect: Effect) -> Phrase:
         """Return an effect's amount with its asset. A token whose decimals are in doubt is shown in smallest units."""

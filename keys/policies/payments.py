@@ -54,7 +54,7 @@ def effects_for_log(key: KeyShare, params: Mapping[str, Any], path: Iterable[int
     data = {name: params[name] for name in ("effects", "recipient_path") if name in params}
     if data:
         with suppress(ValueError):  # a refusal must be recorded also for a key that has no such account
-            data["sender"] = ethereum_address(key.public_key or b"", key.chain_code or b"", tuple(path))
+            data["sender"] = ethereum_address(bytes(key.public_key or b""), bytes(key.chain_code or b""), tuple(path))
     return data
 
 

@@ -288,7 +288,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
         "POST /address-book",
         {"name": "USDC", "address": "0x35", "chain": 1, "decimals": 0},
     ),
-    "remove_address": (Vertex.remove_address("A"), "DELETE /address-book/A", None),
+    "remove_address": (Vertex.remove_address("I"), "DELETE /address-book/I", None),
     "create_webhook": (Vertex.create_webhook("u"), "POST /webhooks", {"url": "u", "events": []}),
     "webhooks": (Vertex.webhooks(), "GET /webhooks", None),
     "webhook": (Vertex.webhook("W"), "GET /webhooks/W", None),

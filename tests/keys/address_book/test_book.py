@@ -124,6 +124,7 @@ def test_console_adds_finds_and_removes_names() -> None:
         found = visible(approver.get(url(NamedAddress), {"q": text}), "table")
         assert (PAYROLL in found, SAFE in found) == (True, False)
     rent = NamedAddress.objects.get(name="Rent")
+    assert f"Address {SAFE}" in visible(approver.get(url(NamedAddress, "change", rent.pk)))
     run_action(approver, NamedAddress, "remove", rent)
     assert NamedAddress.objects.count() == 3
     run_action(operator, NamedAddress, "remove", rent)

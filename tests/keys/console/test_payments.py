@@ -135,7 +135,7 @@ def test_texts_of_the_caller_are_marked_escaped_and_shown_whole(key: KeyShare) -
     client, text = client_of("approver"), "<script>" + "word " * 40 + "end"
     for fields, whole in (
         (signing(text_message(text.encode())), f"The caller's text {text}"),
-        (typed("Order", [("note", "string", text)], name="<script>"), f'"note": "{text}"'),
+        (typed("Order", [("note", "string", text)], name="<script>"), f'"note": "{text}" }}, "types": {{'),
     ):
         answer = client.get(page_of(held(key, **fields)), follow=True)
         assert whole in visible(answer)
