@@ -7,19 +7,19 @@ from pathlib import Path
 from typing import Any
 
 from cluster.cluster import CHECKOUT, Cluster
-from cluster.demo.ethereum import Transaction
 from cluster.peers import Share, allow, call, make_key, new_user, wait_for_names
+from cluster.transfers import ETHER, transfer
 
 HOLDERS = 3
 CHAIN_ID = 31337  # that of Anvil and Hardhat
 # The rules of each key. A key without rules gets the waiver, and signs any message.
 RULES: dict[str, dict[str, Any]] = {
-    "ecdsa": {"ethereum": {"chain_ids": [CHAIN_ID], "max_value_per_day": str(10 * 10**18)}},
+    "ecdsa": {"ethereum": {"chain_ids": [CHAIN_ID], "max_value_per_day": str(10 * ETHER)}},
     "ed25519": {},
     "bip340": {},
 }
 # It has neither a value nor a fee, so it leaves the day's limit whole.
-_NO_PAYMENT = Transaction(CHAIN_ID, nonce=0, max_priority_fee=0, max_fee=0, gas_limit=0, to=bytes(20), value=0)
+_NO_PAYMENT = transfer(0, chain_id=CHAIN_ID, price=0)
 
 
 def make_example(cluster: Cluster) -> dict[str, str]:
@@ -45,7 +45,7 @@ def make_example(cluster: Cluster) -> dict[str, str]:
 
 def _sign(share: Share, scheme: str) -> None:
     hashed = {"hash_algo": "keccak256"} if scheme == "ecdsa" else {}
-    body = {"key_id": share.public_key, "msg": _NO_PAYMENT.message().hex(), **hashed}
+    body = {"key_id": share.public_key, "msg": _NO_PAYMENT.encode().hex(), **hashed}
     call(share.vertex, f"POST /{scheme}/sign", body, token=share.api_key)
 
 

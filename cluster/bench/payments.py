@@ -5,16 +5,16 @@ from typing import Any
 
 from coincurve import PublicKey
 
-from cluster.demo.ethereum import Transaction, keccak256
+from cluster.transfers import ETHER, GWEI, RECIPIENT, transfer
+from transactions.ethereum import keccak256
 
-RECIPIENT = b"\x35" * 20
 RULES: dict[str, Any] = {"ethereum": {"chain_ids": [1], "recipients": ["0x" + RECIPIENT.hex()]}}
 
 
 def payment(nonce: int) -> dict[str, str]:
     """Return the fields of a call that signs a payment of one ether. Each nonce gives another message."""
-    transaction = Transaction(1, nonce, 10**9, 20 * 10**9, 21_000, RECIPIENT, 10**18)
-    return {"msg": transaction.message().hex(), "hash_algo": "keccak256"}
+    transaction = transfer(ETHER, nonce=nonce, price=20 * GWEI, tip=GWEI)
+    return {"msg": transaction.encode().hex(), "hash_algo": "keccak256"}
 
 
 def check_signature(public_key: str, fields: Mapping[str, str], signature: Mapping[str, Any]) -> None:

@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ from cluster.bench import cpu
 from cluster.bench.client import Party, User
 from cluster.bench.figures import Figure, say
 from cluster.bench.memory import Run
+from cluster.bench.payments import payment
 from cluster.bench.rest import Bench
 from cluster.cluster import Cluster
 from mpc.hashing import TH
@@ -24,8 +26,6 @@ from mpc.identity import Identity
 ROUNDS, EACH = 15, 20
 IDLE = 2.0  # seconds in which the idle cluster is measured, three times
 RATIO_BAR, POLICY_BAR = 4.0, 4.5
-# The example transaction of EIP-155. It transfers one ether, and a few wei that make each request a new one.
-TRANSACTION = "ec098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a764{:04x}80018080"
 RULES: dict[str, dict[str, Any]] = {
     "ethereum": {"chain_ids": [1], "recipients": ["0x" + "35" * 20]},
     "rate": {"calls": 1_000_000, "seconds": 86_400},
@@ -58,7 +58,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         yield from _compared("2-of-3", RATIO_BAR, partial(bench.sign, key[:2]), in_memory, idle)
         for party in key[:2]:
             _attach_rules(party)
-        transfers = ({"msg": TRANSACTION.format(wei), "hash_algo": "keccak256"} for wei in range(2**16))
+        transfers = (payment(nonce) for nonce in count())
 
         def sign() -> float:
             return bench.sign(key[:2], signed=next(transfers))

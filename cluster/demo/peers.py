@@ -11,11 +11,12 @@ from vertex_client import ToSign, Vertex, VertexError
 
 from cluster import vertex as processes
 from cluster.cluster import Cluster
-from cluster.demo.account import CHAIN_ID, ETHER, Account
+from cluster.demo.account import CHAIN_ID, Account
 from cluster.demo.client import PATIENCE, names_text, until
 from cluster.demo.console import Operator
 from cluster.demo.story import Story, check
 from cluster.peers import introduce
+from cluster.transfers import ETHER
 
 OLD, NEW = ["a", "b", "c"], ["a", "b", "d"]
 CONFIRMATIONS = 2  # n − t + 1
@@ -78,7 +79,7 @@ def _result(vertex: Vertex, operation_id: str | None) -> dict[str, str]:
 
 
 def _pay(a: Vertex, account: Account, peer: str) -> str:
-    to_sign = ToSign(account.public_key, account.next().message(), hash_algo="keccak256", signers=[peer])
+    to_sign = ToSign(account.public_key, account.next().encode(), hash_algo="keccak256", signers=[peer])
     return f"{names_text(['a', peer])} signed: {account.accept(asdict(a.sign('ecdsa', to_sign)))}"
 
 

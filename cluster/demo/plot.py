@@ -59,12 +59,12 @@ class Wallet(Account):
 
     def pay(self, signers: Sequence[str]) -> str:
         """Sign the next transaction, check it, and return a line about it."""
-        signature = self.quorum.sign(self.key, self.next().message(), by=signers, hash_algo="keccak256")
+        signature = self.quorum.sign(self.key, self.next().encode(), by=signers, hash_algo="keccak256")
         return f"{names_text(signers)} signed: {self.accept(asdict(signature))}"
 
     def refuses(self, key: Key, signers: Sequence[str], expected: dict[str, str]) -> str:
         """Check that nobody can sign with these shares, and that vertices return the `expected` errors."""
-        got = sign_refusals(self.quorum, key, self.next().message(), signers, "keccak256")
+        got = sign_refusals(self.quorum, key, self.next().encode(), signers, "keccak256")
         check({name: got[name] for name in expected} == expected, f"expected {expected}, got {got}")
         return ", ".join(f"{name.upper()}: {error}" for name, error in got.items())
 

@@ -19,10 +19,10 @@ from cluster.bench.figures import Figure, of_times, quantile
 from cluster.bench.link import Link
 from cluster.bench.memory import CHANNEL, Run
 from cluster.bench.payments import check_signature, payment
-from cluster.demo.ethereum import keccak256
 from mpc import group, hashing
 from mpc.hashing import TH
 from mpc.identity import Identity
+from transactions.ethereum import keccak256
 
 
 @pytest.mark.parametrize(

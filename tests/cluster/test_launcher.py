@@ -23,12 +23,13 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from cluster import cluster as launcher
 from cluster.cluster import Cluster
-from cluster.demo.ethereum import Transaction, keccak256
 from cluster.embedded import Servers
 from cluster.process import StartError
+from cluster.transfers import transfer
 from tests.cluster import standin
 from tests.cluster.outside import Caller
 from tests.cluster.test_embedded import alive, eventually
+from transactions.ethereum import keccak256
 
 VERTEX_KEYS = {
     *("name", "url", "admin_token", "admin_user", "admin_password", "approver_user", "approver_password"),
@@ -227,8 +228,8 @@ def launched(folder: Path, parties: int, **settings: str) -> Iterator[Launched]:
 
 def payment(value: int, *, nonce: int = 0, chain_id: int = 31337, fee: int = 10**9) -> dict[str, str]:
     """Return the fields that sign a payment which costs `value` wei with its fee. `fee` is the price of gas."""
-    transaction = Transaction(chain_id, nonce, 0, fee, 21_000, b"\x35" * 20, value - 21_000 * fee)
-    return {"msg": transaction.message().hex(), "hash_algo": "keccak256"}
+    transaction = transfer(value - 21_000 * fee, nonce=nonce, chain_id=chain_id, price=fee)
+    return {"msg": transaction.encode().hex(), "hash_algo": "keccak256"}
 
 
 class TestExampleKeys:

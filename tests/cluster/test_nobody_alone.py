@@ -14,9 +14,9 @@ import psycopg
 import pytest
 from vertex_client import Quorum, QuorumError, Vertex
 
+from cluster import transfers
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.demo.console import Operator
-from cluster.demo.ethereum import Transaction
 from cluster.embedded import EmbeddedServers
 from tests.cluster.outside import (
     Caller,
@@ -302,7 +302,7 @@ NONCES = itertools.count()
 
 def transfer(ether: float) -> bytes:
     value = int(ether * 1000) * ETHER // 1000
-    return Transaction(1, next(NONCES), 1, 1, 21_000, b"\x11" * 20, value, b"").message()
+    return transfers.transfer(value, nonce=next(NONCES), to=b"\x11" * 20).encode()
 
 
 def test_hot_wallet_of_the_documents_keeps_its_limits(cluster: Cluster, people: dict[str, People]) -> None:

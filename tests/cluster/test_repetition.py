@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 
 from cluster.cluster import Cluster
-from cluster.demo.ethereum import Transaction
+from cluster.transfers import transfer
 from tests.cluster.outside import Party, keygen, parallel_map, room, sign, sign_body, until
 from tests.cluster.test_contract_policies import add_built_in_rule, create_policy, route
 
@@ -14,8 +14,8 @@ ETHER = 10**18
 
 
 def payment(nonce: int) -> dict[str, str]:
-    transaction = Transaction(1, nonce, 1, 1, 21_000, b"\x11" * 20, 7 * ETHER // 10, b"")
-    return {"msg": transaction.message().hex(), "hash_algo": "keccak256"}
+    transaction = transfer(7 * ETHER // 10, nonce=nonce)
+    return {"msg": transaction.encode().hex(), "hash_algo": "keccak256"}
 
 
 def test_payment_that_may_be_signed_is_repeated_within_limit_rate_and_approval(

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from cluster.demo.ethereum import Transaction
+from cluster.transfers import transfer
 from tests.cluster.peers.companies import NAMES, Companies
 from tests.cluster.peers.conftest import Wallets
 from tests.cluster.peers.wallets import Body, Wallet, outcomes
@@ -28,8 +28,8 @@ def ether(wallets: Wallets, set_clocks: Callable[[str, float], None]) -> Wallet:
 
 def payment(wallet: Wallet, **fields: object) -> Body:
     """Return the request for a new payment of 1 ETH."""
-    transaction = Transaction(1, next(NONCES), 1, 1, 21_000, b"\x11" * 20, ETHER, b"")
-    return wallet.body(msg=transaction.message().hex(), hash_algo="keccak256", **fields)
+    transaction = transfer(ETHER, nonce=next(NONCES))
+    return wallet.body(msg=transaction.encode().hex(), hash_algo="keccak256", **fields)
 
 
 def test_signers_that_take_turns_pay_at_most_the_limit_times_n_over_t(ether: Wallet) -> None:

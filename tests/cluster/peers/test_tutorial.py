@@ -9,12 +9,12 @@ from pathlib import Path
 from coincurve import PublicKey
 
 from cluster.cluster import CHECKOUT
-from cluster.demo.ethereum import keccak256
 from cluster.example import make_example
 from cluster.peers import call
 from tests import packages
 from tests.cluster.outside import until
 from tests.cluster.peers.companies import Companies
+from transactions.ethereum import keccak256
 
 BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 BETWEEN = "--- next block ---"

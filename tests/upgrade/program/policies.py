@@ -2,9 +2,10 @@
 
 from datetime import UTC, datetime
 
-from cluster.demo.ethereum import Transaction, address_of, sender
+from cluster.transfers import GWEI, sender, transfer
 from tests.upgrade.checks import contains, same
 from tests.upgrade.program.world import unique
+from transactions.ethereum import address_of
 
 ETHER = 10**18
 
@@ -50,7 +51,7 @@ def use(world):
     with world.check("the 6 ether still count: 5 more are refused, 3 more are signed"):
         if new_day:
             _transfer(world, 6)
-        message = _transaction(5).message()
+        message = _transaction(5).encode()
         request = {"msg": message.hex(), "hash_algo": "keccak256"}
         same(field(world["a"].evaluate_policies(kept.wallet.at("a").key_id, "sign", request), "passes"), False)
         assert_refused_by("ethereum", world.refusals(kept.wallet, "ab", message, hash_algo="keccak256"))
@@ -63,14 +64,14 @@ def use(world):
 
 
 def _transaction(ether):
-    return Transaction(1, ether, 10**9, 30 * 10**9, 21_000, b"\x11" * 20, ether * ETHER)
+    return transfer(ether * ETHER, nonce=ether, price=30 * GWEI, tip=GWEI)
 
 
 def _transfer(world, ether):
     key, transaction = world.kept.wallet, _transaction(ether)
-    signature = world.quorum.sign(key, transaction.message(), by=["a", "b"], hash_algo="keccak256")
-    signed = transaction.signed({"r": signature.r, "s": signature.s, "v": signature.v})
-    same(sender(signed), address_of(bytes.fromhex(key.public_key)))
+    signature = world.quorum.sign(key, transaction.encode(), by=["a", "b"], hash_algo="keccak256")
+    signer = sender(transaction, {"r": signature.r, "s": signature.s, "v": signature.v})
+    same(signer, address_of(bytes.fromhex(key.public_key)))
 
 
 def _today():
