@@ -69,6 +69,7 @@ cluster: $(INSTALLED)
 # The figures of docs/performance.md, as JSON lines.
 bench: $(INSTALLED)
 	@$(PY) -m cluster.bench
+	@$(PY) -m tests.bench.nonces
 	@exec $(PY) -m tests.bench.attacked
 
 # Coverage of mpc/ by its own tests. Fails below the limit in pyproject.toml.

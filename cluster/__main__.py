@@ -11,7 +11,7 @@ from types import FrameType
 
 from cluster.bench.client import Refused
 from cluster.cluster import MAX_PARTIES, Cluster
-from cluster.example import HOLDERS, make_example, signing_command
+from cluster.example import ETHEREUM_NODES, HOLDERS, make_example, signing_command, wallet_variables
 from cluster.peers import introduce
 from cluster.process import StartError
 from vertex_input.values import switch
@@ -20,6 +20,8 @@ from vertex_input.values import switch
 TUNABLE = (
     "VERTEX_CLEAN_BY",
     "VERTEX_COMPLETE_BY",
+    "VERTEX_ETHEREUM_MAX_FEE",
+    "VERTEX_ETHEREUM_NODES",
     "VERTEX_LEASE",
     "VERTEX_LOG_LEVEL",
     "VERTEX_RULE_HOSTS",
@@ -33,7 +35,8 @@ TUNABLE = (
 EPILOG = (
     "All vertices are peers, and the first three hold an example key of each scheme. "
     "It starts its own PostgreSQL and Valkey, unless DATABASE_URL and REDIS_URL name yours. "
-    f"It passes these settings on to all vertices: {', '.join(TUNABLE)}."
+    f"It passes these settings on to all vertices: {', '.join(TUNABLE)}. "
+    f"The default of VERTEX_ETHEREUM_NODES is a local anvil: {ETHEREUM_NODES}."
 )
 
 
@@ -99,12 +102,14 @@ def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, p
             signal.signal(number, _interrupt)
         try:
             (run_dir / "cluster.json").unlink(missing_ok=True)
-            settings = {name: os.environ[name] for name in TUNABLE if name in os.environ}
+            settings = {"VERTEX_ETHEREUM_NODES": ETHEREUM_NODES}
+            settings |= {name: os.environ[name] for name in TUNABLE if name in os.environ}
             with Cluster(options.parties, run_dir, settings=settings, say=_say) as cluster:
                 example = _prepare(cluster)
                 _say(f"described in {cluster.write_description(example)}; Ctrl-C stops it")
                 if example:
                     _say(f"to sign: {signing_command(run_dir)}")
+                    _say(f"for Ethereum programs: {wallet_variables(example)}")
                 _watch(cluster)
         except KeyboardInterrupt:
             _say("stopped")

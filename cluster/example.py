@@ -3,15 +3,19 @@
 import shlex
 import shutil
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.peers import Share, allow, call, make_key, new_user, wait_for_names
 from cluster.transfers import ETHER, transfer
+from cluster.vertex import Vertex
+from transactions.ethereum import address_of
 
 HOLDERS = 3
 CHAIN_ID = 31337  # that of Anvil and Hardhat
+ETHEREUM_NODES = f"{CHAIN_ID}=http://127.0.0.1:8545"  # where both listen by default
 # The rules of each key. A key without rules gets the waiver, and signs any message.
 RULES: dict[str, dict[str, Any]] = {
     "ecdsa": {"ethereum": {"chain_ids": [CHAIN_ID], "max_value_per_day": str(10 * ETHER)}},
@@ -25,7 +29,8 @@ _NO_PAYMENT = transfer(0, chain_id=CHAIN_ID, price=0)
 def make_example(cluster: Cluster) -> dict[str, str]:
     """Make the keys at the first three vertices, and sign once with each. All vertices must be peers of each other.
 
-    Return the owner's `api_key` at the first vertex, and each scheme's public key. Raise Refused if a call fails.
+    Return the owner's `api_key` at the first vertex, each scheme's public key, and the ECDSA key's `address` and
+    `wallet_url`. Raise Refused if a call fails.
     """
     holders, callers = cluster.vertices[:HOLDERS], [vertex.name for vertex in cluster.vertices]
     api_keys = [new_user(vertex, "example") for vertex in holders]
@@ -40,13 +45,24 @@ def make_example(cluster: Cluster) -> dict[str, str]:
         made += shares
     for share in made:
         wait_for_names(share)
-    return example
+    wallet_url = wallet_url_of(holders[0], api_keys[0])
+    return example | {"address": address_of(bytes.fromhex(example["ecdsa"])), "wallet_url": wallet_url}
+
+
+def wallet_url_of(vertex: Vertex, api_key: str) -> str:
+    """Return the URL with which an Ethereum program uses a user's keys on the local chain."""
+    return f"http://any:{api_key}@127.0.0.1:{vertex.port}/wallets/ethereum/{CHAIN_ID}"
 
 
 def _sign(share: Share, scheme: str) -> None:
     hashed = {"hash_algo": "keccak256"} if scheme == "ecdsa" else {}
     body = {"key_id": share.public_key, "msg": _NO_PAYMENT.encode().hex(), **hashed}
     call(share.vertex, f"POST /{scheme}/sign", body, token=share.api_key)
+
+
+def wallet_variables(example: Mapping[str, str]) -> str:
+    """Return a shell command that sets the variables which the documents' Ethereum programs read."""
+    return shlex.join(["export", f"WALLET_URL={example['wallet_url']}", f"ADDRESS={example['address']}"])
 
 
 def signing_command(run_dir: Path) -> str:

@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from cluster.bench import company, cpu, delay, growth, move, peers, rest, schnorr, service, vault_start
+from cluster.bench import company, cpu, delay, growth, move, peers, rest, schnorr, service, vault_start, wallet
 from cluster.bench.figures import say
 from cluster.cluster import Cluster
 
@@ -19,7 +19,7 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=50, help="number of measured runs of each call")
     parser.add_argument("--warm-ups", type=int, default=5, help="number of runs before them that don't count")
     parser.add_argument("--run-dir", type=Path, help="directory for the cluster and its logs (default: temporary)")
-    parts = ("cpu", "rest", "service", "move", "peers", *ALONE)
+    parts = ("cpu", "rest", "service", "move", "peers", "wallet", *ALONE)
     text = f"run only this part. {', '.join(ALONE)} are not run without this option"
     parser.add_argument("--only", choices=parts, help=text)
     text = "seconds between the signatures beside the move of `company` (default: they follow each other at once)"
@@ -34,7 +34,7 @@ def main() -> int:
             figure.show()
     if arguments.only != "cpu":
         alone = ALONE.get(arguments.only)
-        parties = (ALONE | {"move": move, "peers": peers}).get(arguments.only, rest).PARTIES
+        parties = (ALONE | {"move": move, "peers": peers, "wallet": wallet}).get(arguments.only, rest).PARTIES
         with (
             tempfile.TemporaryDirectory(prefix="vertex-bench-") as temporary,
             Cluster(parties, arguments.run_dir or Path(temporary), say=say) as cluster,
@@ -50,6 +50,9 @@ def main() -> int:
                     figure.show()
             if arguments.only in (None, "peers"):
                 for figure in peers.measure(cluster):
+                    figure.show()
+            if arguments.only in (None, "wallet"):
+                for figure in wallet.measure(cluster):
                     figure.show()
             if alone:
                 options = {"sign_every": arguments.sign_every} if alone is company else {}

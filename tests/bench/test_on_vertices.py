@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from cluster.bench import company, delay, growth, move, peers, rest, service, sustained, vault_start, waiting
+from cluster.bench import company, delay, growth, move, peers, rest, service, sustained, vault_start, waiting, wallet
 from cluster.bench.queries import Size
 from cluster.cluster import Cluster
 from tests.bench.test_figures import names_of
@@ -102,6 +102,19 @@ def test_signatures_through_one_vertex_are_compared_with_those_in_a_room(cluster
         assert grown.value == pytest.approx(sum(grown.more[process] for process in ("web", "worker", "listen")))
         assert grown.more["before"] > 3
     assert cluster.vertices == before
+
+
+def test_cost_of_a_transaction_under_a_rule_is_compared_with_that_of_a_plain_signature(cluster: Cluster) -> None:
+    with patch.multiple(wallet, ROUNDS=1, EACH=3), patch.object(service, "IDLE", 0.2):
+        plain, ruled, transaction, ratio = figures = list(wallet.measure(cluster))
+    assert names_of(figures) == [
+        "wallet cpu plain signature",
+        "wallet cpu signature under the rule",
+        "wallet cpu eth_signTransaction",
+        "wallet ratio eth_signTransaction",
+    ]
+    assert (ratio.value, ratio.bar) == pytest.approx((transaction.value / plain.value, 1.2))
+    assert ratio.more["rule alone"] == pytest.approx(ruled.value / plain.value)
 
 
 def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster) -> None:

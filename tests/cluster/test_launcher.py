@@ -156,13 +156,23 @@ sys.exit(main.main(cluster.CHECKOUT / ".cluster"))
 """
 
 
-@pytest.mark.parametrize("sig", [signal.SIGINT, signal.SIGTERM])
-def test_command_runs_until_interrupted_and_stops_in_order(tmp_path: Path, sig: int) -> None:
+@pytest.mark.parametrize(
+    ("sig", "given", "nodes"),
+    [
+        pytest.param(signal.SIGINT, {}, "31337=http://127.0.0.1:8545", id="Ctrl-C, default node"),
+        pytest.param(signal.SIGTERM, {"VERTEX_ETHEREUM_NODES": ""}, "", id="SIGTERM, no node"),
+    ],
+)
+def test_command_runs_until_interrupted_and_stops_in_order(
+    tmp_path: Path, sig: int, given: dict[str, str], nodes: str
+) -> None:
+    """The processes are stand-ins, which only note their settings and contact no node."""
     notes = standin.write(tmp_path)
     environment = {name: value for name, value in os.environ.items() if name not in ("DATABASE_URL", "REDIS_URL")}
+    environment.pop("VERTEX_ETHEREUM_NODES", None)
     command = subprocess.Popen(
         [sys.executable, "-c", COMMAND, str(tmp_path), "--parties", "1"],
-        env=environment | {"VERTEX_NOTES": str(notes)},
+        env=environment | given | {"VERTEX_NOTES": str(notes)},
         stderr=subprocess.PIPE,
         text=True,
     )
@@ -170,11 +180,13 @@ def test_command_runs_until_interrupted_and_stops_in_order(tmp_path: Path, sig: 
     try:
         assert eventually(lambda: description.exists() or command.poll() is not None, 60)
         vertex = json.loads(description.read_text())["vertices"][0]
+        assert eventually(lambda: bool(standin.notes(notes, "listen")))
         command.send_signal(sig)
         _, output = command.communicate(timeout=30)
     finally:
         command.kill()
     assert command.returncode == 0
+    assert standin.notes(notes, "listen")["a"]["VERTEX_ETHEREUM_NODES"] == nodes
     assert "1 vertices are ready" in output
     assert output.endswith("stopped\n")
     assert standin.notes(notes, "stopped") == {"a": [True, []]}
@@ -212,7 +224,7 @@ class Launched:
 @contextmanager
 def launched(folder: Path, parties: int, **settings: str) -> Iterator[Launched]:
     environment = {name: value for name, value in os.environ.items() if name not in ("DATABASE_URL", "REDIS_URL")}
-    environment |= {"PYTHONPATH": str(ROOT), **settings}
+    environment |= {"PYTHONPATH": str(ROOT), "VERTEX_ETHEREUM_NODES": "", **settings}
     log, description = folder / "output", folder / ".cluster" / "cluster.json"
     with log.open("w") as output:
         arguments = [sys.executable, "-m", "cluster", "--parties", str(parties)]
@@ -261,12 +273,19 @@ class TestExampleKeys:
         assert four.owner.refused("POST /ecdsa/sign", key | payment(1, nonce=1, fee=0)) == "policy_validation_failed"
 
     def test_all_vertices_are_peers_and_may_ask_each_holder(self, four: Launched) -> None:
-        assert four.description["example"].keys() == {"api_key", "ecdsa", "ed25519", "bip340"}
+        assert four.description["example"].keys() == {"api_key", "ecdsa", "ed25519", "bip340", "address", "wallet_url"}
         assert four.peers == [list(others) for others in ("bcd", "acd", "abd", "abc")]
         for index, others in enumerate(four.peers[:3]):
             policies = four.admin(index).ok("GET /admin/policies/list-all-policies")["policies"]
             grants = [(each["callers"], each["callers_sign_anything"], len(each["rules"])) for each in policies]
             assert sorted(grants) == [(others, False, 1), (others, True, 0), (others, True, 0)]
+
+    def test_printed_variables_name_the_account_of_the_ecdsa_key(self, four: Launched) -> None:
+        assert eventually(lambda: "for Ethereum programs: " in four.log.read_text())
+        command = four.log.read_text().partition("for Ethereum programs: ")[2].splitlines()[0]
+        url, address = subprocess.check_output(f"{command}; printenv WALLET_URL ADDRESS", shell=True, text=True).split()
+        assert (url, address) == (four.description["example"]["wallet_url"], four.description["example"]["address"])
+        assert httpx.post(url, json={"jsonrpc": "2.0", "id": 1, "method": "eth_accounts"}).json()["result"] == [address]
 
     def test_printed_command_signs(self, four: Launched) -> None:
         assert eventually(lambda: "to sign: " in four.log.read_text())

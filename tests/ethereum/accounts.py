@@ -6,9 +6,12 @@ from functools import cached_property
 from typing import Any
 
 from coincurve import PublicKey
+from vertex_client import Vertex
 
 from cluster.cluster import Cluster
+from cluster.example import wallet_url_of
 from cluster.peers import Share, allow, call, make_key, wait_for_names
+from tests.cluster.outside import until
 from tests.ethereum.chain import CHAIN_ID, ETHER, Rpc, keccak256
 from transactions.ethereum import checksum_address
 
@@ -53,8 +56,7 @@ class Account:
         return Rpc(self.url)
 
     def url_at(self, name: str) -> str:
-        share = self.shares[name]
-        return f"http://any:{share.api_key}@127.0.0.1:{share.vertex.port}/wallets/ethereum/{CHAIN_ID}"
+        return wallet_url_of(self.shares[name].vertex, self.shares[name].api_key)
 
     def set_rule(self, at: str = "", **transfers: Any) -> None:
         """Replace the key's policy by one rule `transfers` with these parameters. All peers may ask.
@@ -68,6 +70,25 @@ class Account:
     def ask(self, route: str, body: Any = None) -> Any:
         """Call a route at a with the user's API key. Raise Refused unless the status is 200."""
         return call(self.shares["a"].vertex, route, body, token=self.shares["a"].api_key)
+
+    def reshare(self, names: str, threshold: int) -> None:
+        """Ask a for a quorum that includes all old vertices, let all operators approve, and wait until it can sign.
+
+        Joining vertices take over the rules. `shares` still has the old shares afterwards.
+        """
+        share = self.shares["a"]
+        with Vertex(share.vertex.url, share.api_key) as a:
+            move_id = a.change_quorum("ecdsa", share.public_key, list(names), threshold).move_id
+
+        def asked(name: str) -> list[str]:
+            decisions = call(self.cluster.vertex(name), "GET /decisions?state=proposed")["results"]
+            return [each["decision_id"] for each in decisions if each["subject"] == move_id]
+
+        for name in names:
+            until(lambda name=name: len(asked(name)), 1)
+            call(self.cluster.vertex(name), f"POST /decisions/{asked(name)[0]}/approve", {})
+        for vertex in map(self.cluster.vertex, names):
+            until(lambda vertex=vertex: call(vertex, f"GET /moves/{move_id}")["stages"], {"moved": 1})
 
     def decide(self, refusal: Mapping[str, Any], verb: str = "approve") -> str:
         """Let operators `approve` or `reject` each decision that a refusal's `data` names. Return their vertices."""

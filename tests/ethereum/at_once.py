@@ -1,0 +1,46 @@
+"""Many payments of one account at the same moment."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from threading import Barrier
+
+from cluster.peers import PATIENCE
+from tests.ethereum.accounts import Account
+from tests.ethereum.chain import Chain, RpcError, new_address
+
+PAYMENTS = 100
+VALUES = [1 + number % 25 for number in range(PAYMENTS)]  # in wei. Four payments each are equal to the byte
+
+
+@dataclass
+class Paid:
+    """The nonces that the chain shows for the callers' hashes, and the errors after which a caller has repeated."""
+
+    recipient: str = field(default_factory=new_address)
+    nonces: list[int] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
+
+
+def pay_at_once(account: Account, chain: Chain) -> Paid:
+    """Pay `VALUES`, each from a thread that repeats its call until it gets a hash. Wait until all are mined."""
+    paid, start, rpc = Paid(), Barrier(PAYMENTS), account.rpc
+    payment, deadline = {"from": account.address, "to": paid.recipient}, time.monotonic() + PATIENCE
+
+    def pay(value: int) -> str:
+        start.wait()
+        while True:
+            try:
+                return str(rpc.call("eth_sendTransaction", payment | {"value": hex(value)}))
+            except RpcError as error:  # a busy machine needs longer than a vertex holds a call
+                paid.errors.append(error.message)
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.5)
+
+    with ThreadPoolExecutor(PAYMENTS) as threads:
+        hashes = list(threads.map(pay, VALUES))
+    for each in hashes:
+        chain.receipt(each)
+        paid.nonces.append(int(chain.call("eth_getTransactionByHash", each)["nonce"], 16))
+    return paid

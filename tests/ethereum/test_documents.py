@@ -1,0 +1,74 @@
+"""Tests that run the Ethereum programs of the README and of docs/ethereum.md without any change."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from cluster.cluster import CHECKOUT, Cluster
+from cluster.example import make_example, wallet_variables
+from tests.ethereum.accounts import ether
+from tests.ethereum.chain import ETHER, Chain
+from tests.ethereum.conftest import NewAccount
+from tests.ethereum.programs import Project
+
+README, GUIDE = CHECKOUT / "README.md", CHECKOUT / "docs" / "ethereum.md"
+RECIPIENT = "0x" + "35" * 20
+# The interpreter of each section's first block, and the name of its file.
+PROGRAMS = {
+    "web3.py": ("python", "pay.py"),
+    "ethers": ("node", "pay.mjs"),
+    "viem": ("node", "pay.mjs"),
+    "Foundry": ("sh", "pay.sh"),
+}
+
+
+def blocks(page: Path, heading: str) -> list[str]:
+    section = page.read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    return re.findall(r"^```\w+\n(.*?)^```$", section, re.DOTALL | re.MULTILINE)
+
+
+def test_readme_pays_with_the_example_key_up_to_its_limit(cluster: Cluster, chain: Chain, project: Project) -> None:
+    example, before = make_example(cluster), chain.balance(RECIPIENT)
+    program, commands = blocks(README, "Pay with a key that nobody has")
+    (project.folder / "pay.py").write_text(program)
+    done = project.attempt("sh", "-c", f"{wallet_variables(example)}\n{commands}", ETH_RPC_URL=chain.url)
+    assert chain.balance(RECIPIENT) - before == 6 * ETHER, done.stderr
+    assert chain.receipt(done.stdout.split()[-1])["from"] == example["address"].lower()
+    assert "policy_validation_failed" in done.stderr
+
+
+def test_each_section_of_the_guide_is_tested() -> None:
+    assert re.findall(r"^## (.*)", GUIDE.read_text(), re.MULTILINE) == list(PROGRAMS)
+
+
+@pytest.mark.parametrize("heading", PROGRAMS)
+def test_example_shows_the_refusal_and_pays_once_after_the_approval(
+    heading: str, new_account: NewAccount, chain: Chain, project: Project
+) -> None:
+    account, before = new_account(), chain.balance(RECIPIENT)
+    account.set_rule(at="a", assets=[ether(approve_above=ETHER // 2)])
+    (project.folder / PROGRAMS[heading][1]).write_text(blocks(GUIDE, heading)[0])
+    variables = {"WALLET_URL": account.url, "ADDRESS": account.address}
+
+    refused = project.attempt(*PROGRAMS[heading], **variables)
+    shown = refused.stdout + refused.stderr
+    assert "policy_validation_failed" in shown
+    assert account.shares["a"].api_key not in shown
+    [decision_id] = set(re.findall(r"decision_id\W+([0-9a-f-]{36})", shown))
+    assert chain.nonce(account.address) == 0
+
+    account.decide({"decision_id": decision_id})
+    assert chain.receipt(project.run(*PROGRAMS[heading], **variables))["status"] == "0x1"
+    assert (chain.nonce(account.address), chain.balance(RECIPIENT) - before) == (1, ETHER)
+
+
+def test_forge_deploys_the_code_whose_hash_the_guide_computes(
+    new_account: NewAccount, chain: Chain, project: Project
+) -> None:
+    payment, code_hash, deployment = blocks(GUIDE, "Foundry")
+    account = new_account(deploys=[project.run("sh", "-c", code_hash)])
+    export = payment.splitlines()[0]
+    output = project.run("sh", "-c", f"{export}\n{deployment}", WALLET_URL=account.url, ADDRESS=account.address)
+    [token] = re.findall(r"Deployed to: (\w+)", output)
+    assert chain.balance(account.address, token) == chain.read(token, "totalSupply()") > 0
