@@ -34,9 +34,9 @@ def _handle(received: Received) -> None:
             replies.record_answer(peer.name, content)
         case Decided():
             replies.record_decided(peer.name, content.decisions)
-            received.answer(Settled(content.decisions))
+            received.answer(Settled(content.decisions, is_receipt=True))
         case Settled():
-            awaited.settle(peer, content.decisions)
+            awaited.settle(peer, content.decisions, is_receipt=content.is_receipt)
         case WhichParties():
             parties.answer_question(received, content)
         case Parties():

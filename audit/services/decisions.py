@@ -15,7 +15,7 @@ from uuid import UUID
 import msgspec
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet
 from django.utils import timezone
 
 from audit import chain, queries, signals
@@ -215,10 +215,11 @@ def withdraw(decision_ids: Collection[UUID], *, asked_by: str) -> int:
 
     Call this in the transaction that ends the calls that wait for them. It locks only the decisions' rows.
     """
-    unused = Q(state=State.PROPOSED) | Q(state=State.TAKEN, arguments__request__has_key="payment")
-    asked = Decision.objects.filter(unused, id__in=decision_ids, asked_by=asked_by)
+    asked = Decision.objects.filter(id__in=decision_ids, asked_by=asked_by).order_by("id").values_list("id", flat=True)
+    unused = asked.filter(state=State.TAKEN, arguments__request__has_key="payment")
     with transaction.atomic(savepoint=False):
-        locked = list(asked.select_for_update().order_by("id").values_list("id", flat=True))
+        # A locked approval is being used. Waiting for it could deadlock, because a release locks in another order.
+        locked = [*asked.filter(state=State.PROPOSED).select_for_update(), *unused.select_for_update(skip_locked=True)]
         return Decision.objects.filter(id__in=locked).update(state=State.VOID, decided_by=None, decided_at=None)
 
 

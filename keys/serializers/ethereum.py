@@ -11,10 +11,10 @@ from keys.policies.fields import WeiField
 from keys.request_fields import PathField, StrictUUIDField
 from keys.request_names import RequestSerializer
 from transactions.effects import Unreadable
-from transactions.ethereum import Unsigned, typed_data_message
+from transactions.ethereum import Unsigned, read, typed_data_message
 from vertex.errors import ApiError
 
-# Without these limits, a caller could send money to an account of the key that no search would ever find.
+# These limits keep the usual accounts within reach of a search. The event `sign.released` has the whole path.
 MAX_RECIPIENT_STEPS, RECIPIENT_INDICES = 5, 100_000
 
 
@@ -112,8 +112,9 @@ def _check_document(document: str, message: bytes) -> None:
 def _check_payment(max_fee: int, message: bytes) -> None:
     try:
         fee = Unsigned.decode(message).max_fee
+        read(message)  # approvers see its effects in place of its bytes
     except Unreadable as error:
-        raise ApiError("bad_request_params", f"payment: msg must be a transaction, but {error}") from error
+        raise ApiError("bad_request_params", f"payment: msg must be a readable transaction, but {error}") from error
     if fee > max_fee:
         text = f"payment: the transaction's fee may be {fee} wei, which is above max_fee. Lower its gas or its price"
         raise ApiError("bad_request_params", text)

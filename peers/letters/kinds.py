@@ -68,9 +68,13 @@ class Decided(Letter, frozen=True, tag="decided"):
 
 
 class Settled(Letter, frozen=True, tag="settled"):
-    """The news that the sender no longer waits for these decisions of the recipient's operators."""
+    """The news that the sender no longer waits for these decisions of the recipient's operators.
+
+    If it `is_receipt` for `Decided`, the request goes on. Otherwise unused approvals of payments end too.
+    """
 
     decisions: Decisions
+    is_receipt: bool = False
 
 
 class WhichParties(Letter, frozen=True, tag="which_parties"):

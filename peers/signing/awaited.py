@@ -20,9 +20,10 @@ LONGEST_PAUSE = 600  # seconds between two letters about a decision, if the peer
 
 
 @transaction.atomic
-def settle(peer: Peer, decisions: Collection[UUID]) -> None:
-    """Forget that a peer waits for these decisions. Operators are no longer asked for those that are still open."""
-    audit.withdraw(decisions, asked_by=peer.actor)
+def settle(peer: Peer, decisions: Collection[UUID], *, is_receipt: bool = False) -> None:
+    """Forget that a peer waits for these decisions. Unless it only `is_receipt` for their end, withdraw them."""
+    if not is_receipt:
+        audit.withdraw(decisions, asked_by=peer.actor)
     AwaitedDecision.objects.filter(peer=peer, decision__in=decisions).delete()
 
 

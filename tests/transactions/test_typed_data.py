@@ -116,6 +116,7 @@ REFUSED: dict[str, tuple[Json | bytes, str]] = {
     "bytes without 0x": (one_field("bytes", "1234"), "must be 0x"),
     "bytes with spaces": (one_field("bytes", "0x12  34"), "must be 0x"),
     "a number for a string": (one_field("string", 1), "must be a string"),
+    "unknown null in the domain": (permit(domain=TOKEN_DOMAIN | {"checked": None}), "checked"),
     "null for a string": (one_field("string", None), "must be a string"),
     "NUL": (one_field("string", "a\0"), "NUL character"),
     "half of a surrogate pair": (one_field("string", "\ud800"), "surrogate pair"),

@@ -13,7 +13,7 @@ from transactions.ethereum.unsigned import Unsigned
 MAX_EFFECTS = 20  # a person must be able to check them all
 
 
-@lru_cache(maxsize=128)  # because rules, decisions and events read the same messages, also those of a batch
+@lru_cache(maxsize=256)  # because rules, decisions and events read the same messages, also those of a batch
 def read(message: bytes, document: bytes | None = None) -> Reading:
     """Return what a signature of the Keccak-256 of `message` can cause: at least one effect. Raise only Unreadable.
 

@@ -50,7 +50,8 @@ def typed_data_message(document: bytes) -> bytes:
 def parse_typed_data(document: bytes) -> TypedData:
     """Check and hash typed data. Raise Unreadable if it is invalid."""
     types, primary, domain, values = _parts(parse_document(document))
-    domain = {name: value for name, value in domain.items() if value is not None}  # ethers writes null for "absent"
+    # ethers writes null for a standard field that is absent.
+    domain = {name: value for name, value in domain.items() if value is not None or name not in _DOMAIN_FIELDS}
     standard = [{"name": name, "type": kind} for name, kind in _DOMAIN_FIELDS.items() if name in domain]
     structs = Structs({DOMAIN: standard} | types)
     for name, kind in structs.fields[DOMAIN].items():

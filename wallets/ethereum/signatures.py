@@ -67,6 +67,7 @@ def sign_typed_data(chain: Chain, sender: str, given: Any) -> Steps[str]:
     """Return the signature (65 bytes in hex) of typed data (EIP-712), given as an object or as its JSON."""
     if not isinstance(given, dict | str):
         raise BadParams("the typed data must be an object with types, primaryType, domain and message, or its JSON")
+    chain.asker.check_time()  # an array of large documents takes long to hash
     document = given.encode() if isinstance(given, str) else msgspec.json.encode(given)
     try:
         message = typed_data_message(document)

@@ -9,9 +9,21 @@ from keys.policies.request import GuardedCall
 from keys.policies.transfers.allowed import Allowed, Asset
 from transactions.chains import chain_name
 from transactions.effects import Effect, Reading
-from transactions.ethereum import PERMIT2
+from transactions.ethereum import PERMIT2, keccak256
 
-SAFE_TRANSACTION = "SafeTx"
+# The types with which owners let a Safe pay, or sign in its name (EIP-1271, ERC-4337).
+SAFE_TYPES = ("SafeTx", "SafeMessage", "SafeOp")
+# The selectors of well-known functions that spend a token's balance: those of ERC-20 and of its extensions.
+SPENDING = frozenset(
+    f"0x{keccak256(signature.encode())[:4].hex()}"
+    for signature in (
+        *(f"{name}(address,uint256)" for name in ("transfer", "approve", "increaseAllowance", "increaseApproval")),
+        *(f"{name}AndCall(address,uint256{more})" for name in ("transfer", "approve") for more in ("", ",bytes")),
+        *(f"transferFromAndCall(address,address,uint256{more})" for more in ("", ",bytes")),
+        *("transferFrom(address,address,uint256)", "send(address,uint256,bytes)", "authorizeOperator(address)"),
+        "multicall(bytes[])",
+    )
+)
 _QUOTED = 100  # characters of a caller's text in a refusal
 
 
@@ -131,11 +143,11 @@ class Judgement:
         """Return whether an effect that no limit counts could move a listed asset."""
         tokens = self.allowed.tokens_on(effect.chain)
         if effect.contract in tokens or effect.asset in tokens:
-            return True
+            return effect.kind != "other" or not effect.selector or effect.selector in SPENDING
         if effect.kind != "other":
             return False
         # An old Safe's inner call is unknown. A Safe's call to itself can add an owner or a module that has no limits.
-        if effect.type == SAFE_TRANSACTION or (effect.owner and effect.owner == effect.contract):
+        if effect.type in SAFE_TYPES or (effect.owner and effect.owner == effect.contract):
             return bool(self.allowed.assets)
         is_witness = any(each.kind == "approval" for each in self.reading.effects)  # its tokens are effects too
         return effect.contract == PERMIT2 and bool(tokens) and not is_witness

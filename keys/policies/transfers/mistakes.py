@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from keys.policies.transfers.allowed import Allowed
-from keys.policies.transfers.judging import SAFE_TRANSACTION
+from keys.policies.transfers.judging import SAFE_TYPES, SPENDING
 from transactions.ethereum import PERMIT2
 
 # The types of Permit2 whose tokens the reader knows. Listed tokens keep their limits in them.
@@ -27,7 +27,7 @@ def mistakes(allowed: Allowed) -> Iterator[str]:
             yield f"assets: No payment would need an approval, because none above {most} passes. Lower `approve_above`."
     for chain, contract, selector in sorted(allowed.calls):
         tokens = allowed.tokens_on(chain)
-        if contract in tokens or (contract == PERMIT2 and tokens):
+        if (contract in tokens and selector in SPENDING) or (contract == PERMIT2 and tokens):
             yield f"calls: {selector} at {contract} {_EVADES}. `assets` allows a token's transfers and approvals."
         if chain not in allowed.transaction_chains:
             yield f"calls: No fee on chain {chain} passes. Add its coin to `assets`, with `max_fee`."
@@ -35,8 +35,8 @@ def mistakes(allowed: Allowed) -> Iterator[str]:
         tokens = allowed.tokens_on(chain)
         if contract in tokens or (contract == PERMIT2 and tokens and name not in _READ_AT_PERMIT2):
             yield f"typed_data: {name} for {contract} {_EVADES}. `assets` allows a token's permits."
-        if name == SAFE_TRANSACTION and allowed.assets:
-            yield f"typed_data: A {name} is judged by its inner call. Leave it out, and use `assets` or `calls`."
+        if name in SAFE_TYPES and allowed.assets:
+            yield f"typed_data: A {name} could evade the limits. Leave it out: a SafeTx is judged by its inner call."
 
 
 def _of_lists(allowed: Allowed) -> Iterator[str]:

@@ -1,6 +1,7 @@
 """Tests of what an operator's approval binds, with and without the field `payment`."""
 
 from typing import Any
+from unittest.mock import Mock
 from uuid import UUID
 
 import pytest
@@ -9,11 +10,15 @@ from audit import services as audit
 from audit.models import Decision
 from keys.models import KeyShare
 from keys.policies.check import Denied
+from peers import delivery
+from peers.letters.kinds import Decided, Settled
+from peers.models import Peer
 from tests.keys.policed import Fields, decide_waiting_call, passes, rule
 from tests.keys.policies.called import attach, denial, policy_for
 from tests.keys.policies.messages import COIN, FEE, THIEF, USDC, sent, tokens
 from tests.keys.policies.test_repetitions import sibling
 from tests.keys.policies.test_transfers_counts import in_one_batch, use
+from tests.peers.made import new_peer
 from transactions.ethereum.unsigned import MAX_SIZE
 
 TERMS: Fields = {"id": UUID(int=1), "max_fee": str(FEE)}
@@ -102,6 +107,16 @@ def test_withdrawal_voids_only_unused_approvals_of_the_callers_payments(held: Ke
     assert [audit.withdraw(ids, asked_by=actor) for actor in ("peer:b", used.asked_by)] == [0, 1]
     assert [Decision.objects.get(id=each).state for each in ids] == ["used", "rejected", "taken", "void"]
     assert not passes(held, **payment(7))
+
+
+def test_receipt_for_a_decision_withdraws_no_approval(held: KeyShare) -> None:
+    decision, peer = decide(held, payment()), Peer.objects.first() or new_peer("b")
+    Decision.objects.update(asked_by=peer.actor)
+    initiator = Mock(peer=peer, content=Decided([decision.id]))
+    delivery._handle(initiator)
+    for content, state in ((initiator.answer.call_args.args[0], "taken"), (Settled([decision.id]), "void")):
+        delivery._handle(Mock(peer=peer, content=content))
+        assert Decision.objects.get().state == state
 
 
 def test_largest_transaction_can_be_approved(held: KeyShare) -> None:

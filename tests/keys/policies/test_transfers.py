@@ -71,6 +71,7 @@ def call_of(fields: Fields) -> GuardedCall:
 
 WITNESS = named("PermitBatchWitnessTransferFrom", chain=1, contract=PERMIT2)
 PASSING: dict[str, tuple[Fields, Fields]] = {
+    "named function of a listed token": (calls(USDC, "0x40c10f19"), tokens(1, THIEF, "0x40c10f19")),
     "coins and fee at their limits": ({}, sent(value=ETHER)),
     "legacy transaction": ({}, sent(value=1, type=0)),
     "tokens at the limit": ({}, tokens(MOST)),
@@ -163,6 +164,12 @@ REFUSED: dict[str, tuple[Fields, Fields, str]] = {
     # Only a rule that another party has sent can name most of these.
     "named transfer of a listed token": (calls(USDC, TRANSFER), tokens(1, THIEF), "not in `recipients`"),
     "increaseAllowance": (calls(USDC, "0x39509351"), tokens(1, THIEF, "0x39509351"), EVADES),
+    "unnamed function of a listed token": ({}, tokens(1, THIEF, "0x40c10f19"), "is not in `calls`"),
+    "message of a Safe": (
+        named("SafeMessage", chain=1, contract=SAFE),
+        typed(at(SAFE), {"message": "0x00"}, SafeMessage="bytes message"),
+        EVADES,
+    ),
     "approve at Permit2": (calls(PERMIT2, "0x87517c45"), sent(PERMIT2, 0, data_of("0x87517c45")), EVADES),
     "unknown type of a listed token": (named("Order", chain=1, contract=USDC), order(at(USDC)), EVADES),
     "unknown type of Permit2": (named("Order", chain=1, contract=PERMIT2), order(at(PERMIT2)), EVADES),
