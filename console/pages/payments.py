@@ -13,7 +13,7 @@ from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, Summary
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
-from keys.policies.payments import effects_in, reading_of
+from keys.effects import effects_in, reading_of
 from transactions.amounts import smallest_units
 from transactions.chains import chain_name
 from transactions.effects import Effect, Unreadable

@@ -18,9 +18,9 @@ from keys.address_book.book import Book
 from keys.address_book.phrases import capitalized
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
+from keys.effects import effects_in
 from keys.message_digest import digest_of
 from keys.models import KeyShare, ProtocolSession, Rule, Scheme
-from keys.policies.payments import effects_in
 from keys.sessions.signing_requests import items_of
 from keys.shares import addresses
 from transactions.chains import ETHEREUM, amount, chain_name

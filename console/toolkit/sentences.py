@@ -20,7 +20,7 @@ from console.toolkit.labels import named, short, whole
 from console.toolkit.phrases import html
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
-from keys.policies.payments import effects_in
+from keys.effects import effects_in
 
 _RESHARE = {
     # Changes of the attempt's state

@@ -6,15 +6,13 @@ from typing import Any
 
 from django import forms
 from django.core.exceptions import ValidationError
-from rest_framework import serializers
 
 from console.toolkit.assets import Asset
 from console.toolkit.typed_fields import Lines, whole_number
 from keys.models import NamedAddress
-from keys.policies.fields import AddressField
+from keys.policies.fields import read_address
 from keys.policies.transfers.parameters import MAX_DECIMALS
 from transactions.chains import CHAINS, chain_name
-from transactions.ethereum import checksum_address
 
 MAX_ASSETS = 50  # their fields must fit into the 1,000 that Django accepts in a form
 _MAX_CHAIN = 2**63 - 1
@@ -24,9 +22,9 @@ _TYPED_DATA = re.compile(r"(?P<type>[^\s=]+)(?: +chain=(?P<chain>\S+))?(?: +cont
 def address(text: str) -> str:
     """Return an address with its checksum. Raise ValidationError if the text is no address."""
     try:
-        return checksum_address(AddressField().run_validation(text))
-    except serializers.ValidationError as error:
-        raise ValidationError(f"“{text[:100]}”: {error.detail[0]}") from error  # type: ignore[index]
+        return read_address(text)
+    except ValueError as error:
+        raise ValidationError(f"“{text[:100]}”: {error}") from error
 
 
 def is_like_address(text: str) -> bool:

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from audit import services as audit
+from keys.effects import refused_effects
 from keys.models import KeyShare, Policy, Rule
 from keys.policies import approvals, callers, counts, queries
 from keys.policies.approvals import NotApproved, Rejected
@@ -20,7 +21,6 @@ from keys.policies.builtin import KINDS
 from keys.policies.claims import Approval
 from keys.policies.counts import LimitExceeded, Planned, Usage
 from keys.policies.external import NoServerApproval, ask_server
-from keys.policies.payments import refused_effects
 from keys.policies.request import Action, GuardedCall
 from vertex.errors import ApiError
 

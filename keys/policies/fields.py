@@ -66,6 +66,14 @@ class FixedHexField(HexField):
         return f"0x{value.hex()}"
 
 
+def read_address(text: str) -> str:
+    """Return an address as `ChecksumAddressField` does. Raise ValueError with that field's message."""
+    try:
+        return str(ChecksumAddressField().run_validation(text))
+    except serializers.ValidationError as error:
+        raise ValueError(error.detail[0]) from error  # type: ignore[index]
+
+
 class WeiField(serializers.Field[str, Any, str, Any]):
     """An amount of wei as a decimal string, because JSON numbers of that size are not exact."""
 

@@ -10,8 +10,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from keys.effects import reading_of, stored_effects
 from keys.models import KeyShare
-from keys.policies.payments import reading_of, stored_effects
 from keys.policies.request import GuardedCall
 from keys.selectors import public_key_hex
 from transactions.effects import Unreadable

@@ -6,11 +6,11 @@ from typing import Any
 from uuid import UUID
 
 from keys.calls import abandoned
+from keys.effects import effect_params
 from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.policies.check import policy_check
 from keys.policies.counts import Planned
-from keys.policies.payments import effect_params
 from keys.policies.request import plain
 from keys.selectors import key_of
 from keys.serializers.ethereum import check_ethereum_fields

@@ -7,8 +7,8 @@ parameters of one request, or ``{"error": …}`` if this vertex refused that req
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
+from keys.effects import effects_for_log
 from keys.models import ProtocolSession
-from keys.policies.payments import effects_for_log
 from mpc.batch import NOT_AGREED, BatchRequest, Request, Result
 from mpc.errors import Abort
 from mpc.frost.signing import FrostRequest

@@ -13,11 +13,11 @@ from keys import selectors
 from keys.address_book.vocabulary import vocabulary_of
 from keys.address_book.wording import Wording
 from keys.calls import performing
+from keys.effects import reading_of, stored_effects
 from keys.key_ids import parse_public_key
 from keys.models import KeyShare, Policy, Rule, Scheme
 from keys.policies import attaching, editing, received_rules
 from keys.policies.check import explain
-from keys.policies.payments import reading_of, stored_effects
 from keys.selectors import fields_of
 from keys.serializers.policies import (
     BuiltInRuleSerializer,

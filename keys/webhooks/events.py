@@ -17,8 +17,8 @@ from audit.signals import decision_proposed
 from keys import clock
 from keys.address_book.vocabulary import vocabulary_of
 from keys.address_book.wording import Wording
+from keys.effects import effects_in, stored_effects
 from keys.models import Operation, ProtocolSession, WebhookDelivery, WebhookEndpoint
-from keys.policies.payments import effects_in, stored_effects
 from transactions.effects import Effect
 from vertex import liveness
 from vertex.celery import app

@@ -238,7 +238,8 @@ def test_creating_operations_accept_an_idempotency_key_and_slow_ones_a_wait_pref
         for route, operation in found.items()
     }
     keyed = {route for route, names in headers.items() if "Idempotency-Key" in names}
-    assert keyed == CREATING | CREATING_IMMEDIATELY | RETURNING_SECRETS
+    paying = {"post /wallets/ethereum/{chain_id}", "post /wallets/ethereum/{chain_id}/geth"}
+    assert keyed == CREATING | CREATING_IMMEDIATELY | RETURNING_SECRETS | paying
     assert {route for route, names in headers.items() if "Prefer" in names} == CREATING | {"get /audit/head"}
     waiting = {route for route, operation in found.items() if "202" in operation["responses"]}
     assert waiting == CREATING | {"get /audit/head", "post /peers", "post /peers/{name}/resume"} | PROPOSING

@@ -57,7 +57,7 @@ class Accounts(UserView):
     @refuses("key_id_not_exists", *possible_errors("derive"))
     @extend_schema(request=NewAccountSerializer, responses={200: AccountAnswer})
     def post(self, request: Request, key_id: str) -> Response:
-        """Register a derivation path of an ECDSA key as an Ethereum account. Wallets can then sign with its address.
+        """Register a derivation path as an Ethereum account. Wallets can then sign with its address.
         A repeated call changes nothing."""
         key = _ecdsa_key(request, key_id)
         return Response(_shown(accounts.register(key, valid(NewAccountSerializer, request.data)["derivation_path"])))

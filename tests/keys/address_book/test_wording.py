@@ -11,8 +11,8 @@ from keys.address_book.book import Book
 from keys.address_book.phrases import made_visible, plain, quoted
 from keys.address_book.vocabulary import Vocabulary, vocabulary_of
 from keys.address_book.wording import Wording
+from keys.effects import reading_of
 from keys.models import KeyShare, NamedAddress, Policy
-from keys.policies.payments import reading_of
 from tests.keys.address_book.messages import (
     PAID,
     PAYROLL,

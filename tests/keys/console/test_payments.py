@@ -11,10 +11,10 @@ from django.test.utils import CaptureQueriesContext
 
 from audit import services as audit
 from audit.models import Decision, Refusal
+from keys.effects import effect_params
 from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Policy, ProtocolSession
 from keys.policies.check import policy_check
-from keys.policies.payments import effect_params
 from keys.services.signing import signed_data
 from keys.sessions.signing_requests import params_without_messages
 from tests.audit.console import client_of

@@ -70,7 +70,8 @@ def first_models() -> Any:
 def install() -> None:
     """Create the tables of the first release, and fill them."""
     executor = MigrationExecutor(connection)
-    others = [node for node in executor.loader.graph.leaf_nodes() if node[0] not in (*dict(FIRST), "peers")]
+    later = (*dict(FIRST), "peers", "wallets")
+    others = [node for node in executor.loader.graph.leaf_nodes() if node[0] not in later]
     models = executor.migrate([*FIRST, *others]).apps
     with isolate_apps("keys"), connection.schema_editor() as editor:
 
