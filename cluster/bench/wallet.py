@@ -87,7 +87,7 @@ class Key:
     def __init__(self, vertices: Sequence[Vertex], rules: Mapping[str, Any]) -> None:
         shares = make_key(vertices)
         for share in shares:
-            allow(share, [vertices[0].name], rules, sign_anything=not rules)
+            allow(share, [vertex.name for vertex in vertices], rules, sign_anything=not rules)
             wait_for_names(share)
         self._key_id, self._address = shares[0].key_id, address_of(bytes.fromhex(shares[0].public_key))
         self._caller = Caller(vertices[0].url, shares[0].api_key)

@@ -5,6 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from threading import Barrier
 
+from httpx import HTTPStatusError
+
 from cluster.peers import PATIENCE
 from tests.ethereum.accounts import Account
 from tests.ethereum.chain import Chain, RpcError, new_address
@@ -32,8 +34,8 @@ def pay_at_once(account: Account, chain: Chain) -> Paid:
         while True:
             try:
                 return str(rpc.call("eth_sendTransaction", payment | {"value": hex(value)}))
-            except RpcError as error:  # a busy machine needs longer than a vertex holds a call
-                paid.errors.append(error.message)
+            except (RpcError, HTTPStatusError) as error:  # a busy machine needs longer than a vertex holds a call
+                paid.errors.append(str(error))
                 if time.monotonic() > deadline:
                     raise
                 time.sleep(0.5)

@@ -1,0 +1,13 @@
+"""Test of the nonces of concurrent payments."""
+
+from tests.ethereum.accounts import ether
+from tests.ethereum.at_once import PAYMENTS, VALUES, pay_at_once
+from tests.ethereum.chain import ETHER, Chain
+from tests.ethereum.conftest import NewAccount
+
+
+def test_concurrent_payments_get_nonces_in_a_row_even_if_some_are_equal(new_account: NewAccount, chain: Chain) -> None:
+    account = new_account(assets=[ether(max_per_day=50 * ETHER)])
+    paid = pay_at_once(account, chain)
+    assert sorted(paid.nonces) == list(range(PAYMENTS)), set(paid.errors)
+    assert (chain.nonce(account.address), chain.balance(paid.recipient)) == (PAYMENTS, sum(VALUES))
