@@ -1,4 +1,4 @@
-"""The nonces of an account's payments, and the outcomes of the calls that sign them. Both change under its lock.
+"""The nonces of an account's payments, and the outcomes of the calls that sign them. Nonces change under its lock.
 
 A payment gives its nonce back only if its call has ended before this vertex released its signature share. Nothing that
 a node reports can cause that.
@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from itertools import count
+from typing import Any
 
 from django.db import transaction
 from django.db.models import QuerySet
@@ -61,10 +62,14 @@ def locked(payment: Payment) -> Iterator[Payment]:
     """Lock the payment's account, and yield its present row. Raise ApiError `not_ready` if the row was deleted."""
     with transaction.atomic():
         queries.lock_account(payment.chain, payment.sender)
-        stored = Payment.objects.select_for_update().filter(id=payment.id).first()
-        if stored is None:
-            raise ApiError("not_ready", "nothing was signed, and the request has expired: repeat it")
-        yield stored
+        yield _locked_row(payment)
+
+
+def _locked_row(payment: Payment) -> Payment:
+    stored = Payment.objects.select_for_update().filter(id=payment.id).first()
+    if stored is None:
+        raise ApiError("not_ready", "nothing was signed, and the request has expired: repeat it")
+    return stored
 
 
 def take_nonce(payment: Payment, proposal: Proposal, operation: Operation) -> Payment:
@@ -76,12 +81,18 @@ def take_nonce(payment: Payment, proposal: Proposal, operation: Operation) -> Pa
         if stored.message is not None:
             return stored
         given = proposal.transaction
+        # One query serves all checks, because the account's other payments wait meanwhile.
+        others = queries.watched_from(stored.chain, stored.sender, min(proposal.mined, given.nonce))
+        held = {nonce: bytes(message) for _, nonce, message in others if message is not None}  # the latest for each
         if stored.names_nonce:
             _check_replaces(stored, given)
         elif not stored.fills_gap:
-            given = replace(given, nonce=next_nonce(stored.chain, stored.sender, at_least=given.nonce))
-        _check_funds(stored, given, proposal)
-        for gap in watched(stored.chain, stored.sender).filter(nonce=given.nonce, message=None).exclude(id=stored.id):
+            given = replace(given, nonce=next(nonce for nonce in count(given.nonce) if nonce not in held))
+        _check_funds(given, [held[nonce] for nonce in held if proposal.mined <= nonce < given.nonce], proposal.balance)
+        gaps = [
+            each for each, nonce, message in others if (nonce, message) == (given.nonce, None) and each != stored.id
+        ]
+        for gap in Payment.objects.filter(id__in=gaps) if gaps else ():
             delete_gap(gap)
         stored.nonce, stored.message, stored.block = given.nonce, given.encode(), proposal.block.number
         stored.began_at = clock.now()
@@ -115,34 +126,48 @@ def _check_replaces(stored: Payment, given: Unsigned) -> None:
             raise ApiError("executor_result", f"replacement transaction underpriced: {text}, or name another nonce")
 
 
-def _check_funds(stored: Payment, given: Unsigned, proposal: Proposal) -> None:
-    """Raise ApiError if the account can't pay for a transaction after its unmined payments with lower nonces."""
-    earlier = holders(stored.chain, stored.sender).filter(nonce__gte=proposal.mined, nonce__lt=given.nonce)
-    messages = dict(earlier.order_by("began_at").values_list("nonce", "message"))  # the latest for each nonce
-    unmined = [Unsigned.decode(bytes(message or b"")) for message in messages.values()]
-    if (cost := sum(each.value + each.max_fee for each in (given, *unmined))) > proposal.balance:
+def _check_funds(given: Unsigned, earlier: list[bytes], balance: int) -> None:
+    """Raise ApiError if the account can't pay for a transaction after the unmined messages with lower nonces."""
+    unmined = list(map(Unsigned.decode, earlier))
+    if (cost := sum(each.value + each.max_fee for each in (given, *unmined))) > balance:
         others = f" with {len(unmined)} earlier payments" if unmined else ""
-        text = f"value and fee can be {cost:,} wei{others}, and the account has {proposal.balance:,}"
+        text = f"value and fee can be {cost:,} wei{others}, and the account has {balance:,}"
         raise ApiError("executor_result", f"nothing was signed: insufficient funds: {text}")
 
 
 def collect(payment: Payment) -> Payment:
     """Store the outcome of the payment's call, if that has ended. Return the present row."""
+    # A signature changes no nonce, so it usually doesn't wait for the account's lock.
+    with transaction.atomic():
+        stored = _locked_row(payment)
+        if (outcome := _outcome_of(stored)) is None:
+            return stored
+        if outcome[0] == Operation.State.DONE and not stored.decisions:
+            _store_outcome(stored, *outcome)
+            return stored
     with locked(payment) as stored:
-        if stored.operation is None:
-            return stored
-        state, _, result = calls.read_outcome(stored.operation) or (Operation.State.FAILED, 0, _LOST.body)
-        if state == Operation.State.PENDING:
-            return stored
-        stored.operation, stored.due_at = None, Now() + SOON
-        if state == Operation.State.DONE:
-            stored.signed = stored.signed or signed_bytes(unsigned_of(stored), result)
-            approvals.withdraw(stored)
-        else:
-            _record_failure(stored, ApiError.from_body(result))
-        outcome = ("operation", "signed", "error", "decisions", "is_released")
-        stored.save(update_fields=[*outcome, "nonce", "message", "due_at"])
+        if (outcome := _outcome_of(stored)) is not None:
+            _store_outcome(stored, *outcome)
         return stored
+
+
+def _outcome_of(stored: Payment) -> tuple[str, Any] | None:
+    """Return the state and result of the payment's call, or None if it has no call that has ended."""
+    if stored.operation is None:
+        return None
+    state, _, result = calls.read_outcome(stored.operation) or (Operation.State.FAILED, 0, _LOST.body)
+    return None if state == Operation.State.PENDING else (state, result)
+
+
+def _store_outcome(stored: Payment, state: str, result: Any) -> None:
+    stored.operation, stored.due_at = None, Now() + SOON
+    if state == Operation.State.DONE:
+        stored.signed = stored.signed or signed_bytes(unsigned_of(stored), result)
+        approvals.withdraw(stored)
+    else:
+        _record_failure(stored, ApiError.from_body(result))
+    outcome = ("operation", "signed", "error", "decisions", "is_released")
+    stored.save(update_fields=[*outcome, "nonce", "message", "due_at"])
 
 
 def _record_failure(stored: Payment, error: ApiError) -> None:

@@ -14,6 +14,15 @@ def lock_account(chain: int, sender: str) -> None:
     execute("SELECT pg_advisory_xact_lock(%s::int, %s::int)", [_ACCOUNT_LOCK, number])
 
 
+def watched_from(chain: int, sender: str, lowest: int) -> list[tuple[UUID, int, bytes | None]]:
+    """Return id, nonce and message of an account's payments and gaps from this nonce on, in the order they began."""
+    query = """
+        SELECT id, nonce, message FROM wallets_payment
+         WHERE chain = %s AND sender = %s AND nonce >= %s AND due_at IS NOT NULL ORDER BY began_at
+    """
+    return fetch(query, [chain, sender, lowest])
+
+
 def take_due(*, lease: float, limit: int) -> list[tuple[int, UUID]]:
     """Return chain and id of some payments that are due. They are due again after `lease` seconds."""
     query = """
