@@ -53,6 +53,7 @@ _SHARED = {
     "503": ("NotReady", "not_ready", "A part of this vertex does not answer, or too many calls wait"),
 }
 _TAGS = {
+    "address-book": "policies",
     "approvals": "policies",
     "card": "peers",
     "create-room": "rooms",

@@ -382,7 +382,8 @@ def test_every_documented_route_has_a_method() -> None:
     ours.add(normal(f"POST {Vertex.approve(approval_id='I').path}"))
     other_names = {"GET /{s}/export/exportId/{}"}
     assert len(documented()) > 40
-    assert documented() - ours - other_names == set()
+    for_wallets = {"POST /wallets/ethereum/{}", "POST /wallets/ethereum/{}/geth"}
+    assert documented() - ours - other_names == for_wallets
 
 
 def public(kind: type) -> set[str]:

@@ -74,7 +74,8 @@ def ways_of(method: str, path: str) -> list[Any]:
     return [set(way().fields) for way in (body.with_rooms, body.by_names)] if hasattr(body, "by_names") else [None]
 
 
-WAYS = [(name, way) for name, route in WITH_BODY.items() for way in range(len(ways_of(*route)))]
+WALLETS = [name for name, (_, path) in WITH_BODY.items() if path.startswith("/wallets/")]  # they answer in JSON-RPC
+WAYS = [(name, way) for name, at in WITH_BODY.items() if name not in WALLETS for way in range(len(ways_of(*at)))]
 
 
 class World:
@@ -118,7 +119,8 @@ class World:
             "private_key": bytes([2] * 32).hex(),
             "others_keygen_ids": ids,
             "keygen_ids": ids,
-            "name": str(self.reshare.id),
+            "name": "Payroll" if path == "/address-book" else str(self.reshare.id),
+            "address": "0x" + "11" * 20,
             "operation_id": str(self.operation.id),
             "user_id": str(uuid.uuid4()),
             "pubkey": PEM,

@@ -301,6 +301,32 @@ def test_late_approval_passes_once_and_holds_no_nonce(scene: Scene) -> None:
     assert scene.paid() == [(0, OTHER, 1), (1, FRIEND, ETHER)]
 
 
+@pytest.mark.parametrize("approve", [True, False])
+def test_decision_follows_a_request_whose_named_nonce_another_payment_has_used(scene: Scene, approve: bool) -> None:
+    limit(scene, approve_above=ETHER // 2)
+    scene.pay(**NAMED)
+    decide_waiting_call(approve)
+    scene.pay(to=OTHER, value="0x1")
+    scene.pay(**NAMED | {"nonce": "0x1"})
+    assert (scene.paid()[1:], Decision.objects.count()) == ([(1, FRIEND, ETHER)] if approve else [], 1)
+
+
+def test_approval_passes_no_other_named_nonce_while_its_own_is_free(scene: Scene) -> None:
+    limit(scene, approve_above=0)
+    scene.pay(**NAMED)
+    decide_waiting_call(approve=True)
+    assert scene.pay(**NAMED | {"nonce": "0x1"}) == REFUSED
+    assert scene.pay(**NAMED) == scene.mined[0].hash
+
+
+def test_payment_on_a_reset_chain_makes_the_earlier_ones_due(scene: Scene) -> None:
+    scene.pay()
+    Payment.objects.update(due_at=Now() + HOUR)
+    scene.mined.clear()
+    scene.pay()
+    assert Payment.objects.get(due_at__lte=Now()).nonce == 0
+
+
 def test_fee_above_the_approved_one_needs_a_new_approval(scene: Scene) -> None:
     limit(scene, approve_above=0)
     scene.pay()

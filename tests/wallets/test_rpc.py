@@ -8,6 +8,7 @@ import pytest
 from audit.models import Decision
 from tests.api import Api, admin, alice, error_of, new_user
 from tests.keys.policed import bind, decide_waiting_call, rule
+from tests.vertex.nasty import BODIES, VALUES, with_field
 from tests.wallets.scene import ETHER, FRIEND, GWEI, PAYMENT, SENDER, SILENCE, URL, Scene, refusing, scene
 from transactions.ethereum import keccak256, recover_address, text_message, typed_data_message
 from vertex.rates import Rate
@@ -72,7 +73,7 @@ def test_fault_after_authentication_is_http_200(alice: Api, case: str) -> None:
 def test_refusal_of_a_whole_array_answers_each_id(alice: Api, admin: Api, settings) -> None:
     array, settings.VERTEX_MAX_BATCH = [CHAIN_ID | {"id": each} for each in (0, "b")], 2
     answers = {
-        "bad_request_params": admin.call(URL, array),
+        "access_denied": admin.call(URL, array),
         "batch_too_large": alice.call(URL, [*array, CHAIN_ID]),
     }
     assert "decimal" in alice.call("POST /wallets/ethereum/0x1", CHAIN_ID).json()["error"]["message"]
@@ -130,6 +131,19 @@ def test_malformed_transaction_is_refused_by_name(scene: Scene) -> None:
             error = scene.rpc(method, WHOLE | changed)["error"]
             assert (error["code"], words in error["message"]) == (code, True), error
     assert (scene.signed, Payment.objects.count()) == ([], 0)
+
+
+def test_no_value_in_a_call_causes_an_internal_error(scene: Scene) -> None:
+    calls = [with_field(CHAIN_ID, name, value) for name in ("id", "method", "params") for value in VALUES]
+    for value in VALUES:
+        for method in ("personal_sign", "eth_signTypedData_v4"):
+            calls.append(with_field(CHAIN_ID | {"method": method}, "params", f'["{SENDER}", {value}]'))
+        for name in ("from", "to", "value", "data", "type", "accessList", "blobVersionedHashes"):
+            params = f"[{with_field(WHOLE | {'from': FRIEND}, name, value).decode()}]"
+            calls.append(with_field(CHAIN_ID | {"method": "eth_signTransaction"}, "params", params))
+    for raw in (*BODIES, *calls):
+        answer = scene.api.call(URL, raw=raw)
+        assert (answer.status_code in (200, 413), b"internal_problem" in answer.content) == (True, False), raw[:300]
 
 
 LEGACY = {"maxFeePerGas": None, "maxPriorityFeePerGas": None, "gasPrice": "0x9"}

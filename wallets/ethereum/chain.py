@@ -69,7 +69,7 @@ def reason_of(error: NodeError) -> str:
     """Return a node's failure as a clause. The node's own words stand in quotes."""
     if isinstance(error, NodeRefused):
         return f'the node refused ("{error.message}")'
-    return f"the node failed ({error})"
+    return str(error) if str(error).startswith("the node") else f"the node failed ({error})"
 
 
 class NodeFailed(ApiError):

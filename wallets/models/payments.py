@@ -40,7 +40,7 @@ class Payment(models.Model):
     approval_fee = models.DecimalField(max_digits=160, decimal_places=0, default=0)  # the highest fee, in wei
     decisions = models.JSONField(default=dict)  # the ids of decisions about it, by peer, and "" for this vertex
 
-    nonce = models.BigIntegerField(null=True)
+    nonce = models.BigIntegerField(null=True)  # a named one is set from the start
     message = models.BinaryField(null=True)  # the unsigned transaction
     block = models.BigIntegerField(default=0)  # the latest block before it was signed
     operation = models.UUIDField(null=True)  # the call that is signing it

@@ -53,7 +53,7 @@ MISTAKES: list[tuple[Fields, str, str]] = [
     ({"recipients": f"{OTHER[:-1]}5"}, "recipients", "checksum"),
     ({"calls": f"1 {OTHER}"}, "calls", "and a selector"),
     ({"calls": f"1 {OTHER} 0x12"}, "calls", "“0x12”"),
-    ({"calls": f"1 {USDC} 0x12345678"}, "calls", "could evade the limits"),
+    ({"calls": f"1 {USDC} 0x39509351"}, "calls", "could evade the limits"),
     ({"typed_data": "Mail domain=A chain=1"}, "typed_data", "in this order"),
     ({"deploys": "0x12"}, "deploys", "“0x12”"),
     ({"new_asset": KEY}, "new_asset", "has this asset already"),

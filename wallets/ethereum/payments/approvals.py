@@ -1,9 +1,12 @@
 """The approvals of a payment. They bind its id and its highest fee, and no nonce."""
 
+from dataclasses import replace
+
 from django.db import transaction
 
 from peers.signing.requests import withdraw_decisions
 from vertex.errors import ApiError
+from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.requests import round_fee
 from wallets.models import Payment
 
@@ -28,6 +31,23 @@ def withdraw(payment: Payment) -> None:
     """End the payment's open decisions and unused approvals, at all vertices. The caller stores or deletes the row."""
     withdraw_decisions(payment.decisions, asked_by=f"user:{payment.user_id}")
     payment.decisions = {}
+
+
+@transaction.atomic
+def inherit(payment: Payment, request: TransactionRequest, *, used_below: int) -> None:
+    """Give a new payment the decisions about an equal one that was never signed, and whose named nonce is used now.
+
+    cast names the next nonce each time. So its repetition has another one if the account has paid meanwhile.
+    """
+    unsigned = Payment.objects.filter(user=payment.user_id, sender=payment.sender, message=None, due_at=None)
+    overtaken = unsigned.filter(nonce__lt=used_below, idempotency_key=None).exclude(decisions={}).order_by("created_at")
+    for earlier in overtaken.select_for_update(skip_locked=True):
+        if bytes(earlier.fingerprint) == replace(request, nonce=earlier.nonce).fingerprint:
+            fields = {name: getattr(earlier, name) for name in ("approval_id", "approval_fee", "decisions")}
+            if Payment.objects.filter(id=payment.id, approval_fee=0).update(**fields):
+                earlier.delete()
+                payment.refresh_from_db(fields=list(fields))
+            return
 
 
 def cover_fee(payment: Payment, fee: int) -> None:

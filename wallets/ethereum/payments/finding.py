@@ -140,9 +140,9 @@ class Payer:
     def _create(self, request: TransactionRequest, position: int, **fields: Any) -> Payment:
         account = {"user": self._asker.user, "token": self._asker.token, "chain": request.chain}
         marks = {"fingerprint": request.fingerprint, "idempotency_key": self._key, "position": position}
-        named = request.nonce is not None
+        named = {"nonce": request.nonce, "names_nonce": request.nonce is not None}
         try:
-            return Payment.objects.create(**account, **marks, **fields, sender=request.sender, names_nonce=named)
+            return Payment.objects.create(**account, **marks, **fields, **named, sender=request.sender)
         except IntegrityError as error:  # a request of another account has the same key
             raise _key_is_taken() from error
 

@@ -18,6 +18,7 @@ from django.db.models.functions import Now
 from keys import clock
 from keys.calls import queries as calls
 from keys.models import Operation
+from transactions.chains import amount
 from transactions.ethereum import Unsigned
 from vertex.errors import ApiError
 from wallets.ethereum.payments import approvals, queries
@@ -100,6 +101,15 @@ def take_nonce(payment: Payment, proposal: Proposal, operation: Operation) -> Pa
         return stored
 
 
+def hurry_earlier(payment: Payment, *, node_lacks_from: int) -> None:
+    """Have a worker soon send the signed payments before this one that the node lacks, as after a chain's reset."""
+    if (payment.nonce or 0) > node_lacks_from:
+        earlier = holders(payment.chain, payment.sender).filter(nonce__range=(node_lacks_from, payment.nonce))
+        late = earlier.filter(signed__isnull=False, due_at__gt=Now() + 2 * SOON)
+        with transaction.atomic():
+            Payment.objects.filter(id__in=late.select_for_update(skip_locked=True).values("id")).update(due_at=Now())
+
+
 def sign_again(payment: Payment, operation: Operation) -> Payment:
     """Store a further call for a payment whose signature is missing, unless one runs. Return the present row."""
     with locked(payment) as stored:
@@ -131,7 +141,8 @@ def _check_funds(given: Unsigned, earlier: list[bytes], balance: int) -> None:
     unmined = list(map(Unsigned.decode, earlier))
     if (cost := sum(each.value + each.max_fee for each in (given, *unmined))) > balance:
         others = f" with {len(unmined)} earlier payments" if unmined else ""
-        text = f"value and fee can be {cost:,} wei{others}, and the account has {balance:,}"
+        needed, there = (amount(wei, [given.chain_id]) for wei in (cost, balance))
+        text = f"value and fee can be {needed}{others}, and the account has {there}"
         raise ApiError("executor_result", f"nothing was signed: insufficient funds: {text}")
 
 
@@ -178,7 +189,7 @@ def _record_failure(stored: Payment, error: ApiError) -> None:
     if not stored.fills_gap:
         if _leaves_gap(stored):
             add_gap(stored)
-        stored.nonce = stored.due_at = None
+        stored.nonce, stored.due_at = stored.nonce if stored.names_nonce else None, None
     stored.message = None
 
 

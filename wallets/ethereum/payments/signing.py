@@ -30,6 +30,8 @@ def sign_new(chain: Chain, payment: Payment, request: TransactionRequest) -> Ste
     """
     asker, signer = chain.asker, signer_of(chain.asker.user, payment.sender)
     proposal = yield from proposals.to_send(chain, request)
+    if payment.names_nonce and not payment.approval_fee:
+        approvals.inherit(payment, request, used_below=proposal.mined)
     if request.price is None:
         proposal = proposal.within(int(payment.approval_fee))
     approvals.cover_fee(payment, proposal.transaction.max_fee)
@@ -39,7 +41,9 @@ def sign_new(chain: Chain, payment: Payment, request: TransactionRequest) -> Ste
         approvals.record_decisions(payment, error)
         raise
     operation = asker.new_operation("ecdsa.sign")
-    return (yield from _sign(asker, signer, nonces.take_nonce(payment, proposal, operation), operation))
+    payment = nonces.take_nonce(payment, proposal, operation)
+    nonces.hurry_earlier(payment, node_lacks_from=proposal.transaction.nonce)
+    return (yield from _sign(asker, signer, payment, operation))
 
 
 def sign_again(asker: Asker, payment: Payment) -> Steps[Payment]:

@@ -69,7 +69,7 @@ def _advance(payment: Payment, count: int | None, now: datetime) -> Steps[None]:
     """Take a payment one step further. `count` is the number of its account's mined transactions, if that is known."""
     chain = _chain_for(payment, now)
     payment = yield from signing.continue_earlier(chain.asker, payment)
-    if payment.operation is not None or payment.nonce is None:
+    if payment.operation is not None or payment.due_at is None or payment.nonce is None:
         return
     if count is None:
         raise NodeUnavailable("the node doesn't report the account's nonce")
