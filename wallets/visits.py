@@ -99,6 +99,10 @@ class Visit:
         except redis.RedisError:
             log.warning("visit_not_ended")  # its number expires
 
+    def forget_proofs(self) -> None:
+        """Let `presence_of` accept only proofs that a client was waiting after this call."""
+        self._first_seen.clear()
+
     def presence_of(self, others: Collection[UUID]) -> dict[UUID, Presence]:
         """Return for each visit whether its client has gone, or was still waiting after this visit had begun."""
         numbers = redis_commands.send(("MGET", *map(_name, others)))[0] if others else []

@@ -4,14 +4,19 @@ import asyncio
 import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from types import SimpleNamespace
+from uuid import UUID, uuid4
 
 import pytest
 
 from tests.api import alice, new_user
 from tests.wallets.scene import ETHER, FRIEND, PAYMENT, Scene, scene
-from vertex import asgi
+from vertex import asgi, redis_commands
 from wallets import visits
+from wallets.ethereum.payments import finding
 from wallets.ethereum.payments.finding import Payer
+from wallets.models import Payment
 
 __all__ = ["alice", "new_user", "scene"]
 ONCE, TWICE = [(0, FRIEND, ETHER)], [(0, FRIEND, ETHER), (1, FRIEND, ETHER)]
@@ -119,3 +124,32 @@ def test_request_whose_client_has_gone_before_it_was_stored_signs_nothing(scene:
     first.has_left.set()
     asyncio.run(first.pay())
     assert scene.signed == []
+
+
+@pytest.mark.parametrize("taken", ["still held", "closed meanwhile"])
+def test_repetition_whose_payment_another_has_taken_continues_the_other_one(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch, taken: str
+) -> None:
+    """Two callers have equal payments. One is seen waiting, gets an error, repeats, and takes the second caller's."""
+    with monkeypatch.context() as patch:
+        patch.setattr(Payer, "leave", lambda payer: visits._beats._links.clear())
+        scene.pay(key="first")
+        scene.pay()
+    own, others = (Payment.objects.filter(nonce=nonce) for nonce in (0, 1))
+    answered, waiting, repeating = uuid4(), uuid4(), uuid4()
+    own.update(visit=answered, idempotency_key=None, is_closed=False)
+    others.update(visit=waiting)
+
+    def beat(visit: UUID, number: int) -> None:
+        redis_commands.send(("SET", visits._name(visit), number, "PX", 60_000))
+
+    def other_caller_repeats() -> None:
+        own.update(**{"visit": repeating} if taken == "still held" else {"visit": None, "is_closed": True})
+        beat(repeating, 3)
+
+    beat(answered, 0)
+    beat(waiting, 0)
+    steps = [partial(beat, waiting, 2), other_caller_repeats, partial(beat, repeating, 5)]
+    steps += [partial(others.update, visit=None)]
+    monkeypatch.setattr(finding, "time", SimpleNamespace(sleep=lambda _: steps.pop(0)()))
+    assert (scene.pay(), scene.paid()) == (scene.mined[1].hash, TWICE)

@@ -119,16 +119,22 @@ class Payer:
         Those with a nonce come first, because they are made even without a repetition.
         """
         unclosed = self._equal(request).filter(is_closed=False, idempotency_key=None).exclude(id__in=self._attended)
+        unproven: dict[UUID, UUID | None] = {}
         while True:
             visits = dict(unclosed.order_by(F("nonce").asc(nulls_last=True), "created_at").values_list("id", "visit"))
-            unclosed = unclosed.filter(id__in=visits)  # this request can't be the repetition of a later one
-            presence = self._visit.presence_of(list({visit for visit in visits.values() if visit is not None}))
-            opened = [each for each, visit in visits.items() if visit is None or presence[visit] == "gone"]
-            for each in opened:
-                if self._continue(unclosed.filter(id=each, visit=visits[each]), visit=self._visit.id):
-                    return Payment.objects.get(id=each)
-            if not opened and "unknown" not in presence.values():
+            # All must be proven for one moment. A client that was waiting earlier may since have got an error, repeated
+            # its request, and taken this caller's payment instead of its own.
+            if not unproven or not unproven.items() <= visits.items():
+                unproven = visits
+                self._visit.forget_proofs()
+            presence = self._visit.presence_of(list({visit for visit in unproven.values() if visit is not None}))
+            unproven = {each: at for each, at in unproven.items() if at is None or presence[at] != "waiting"}
+            if not unproven:
                 return None
+            for each, visit in unproven.items():
+                is_open = visit is None or presence[visit] == "gone"
+                if is_open and self._continue(unclosed.filter(id=each, visit=visit), visit=self._visit.id):
+                    return Payment.objects.get(id=each)
             if self._asker.left < 2 * BEAT:
                 raise ApiError("not_ready", "nothing was signed, because an equal request goes on: repeat this one")
             connection.close()
