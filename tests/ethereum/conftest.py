@@ -1,7 +1,9 @@
 """One anvil and five vertices for all tests of this folder. Each test makes its own keys and recipients."""
 
 import os
+import secrets
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -15,7 +17,9 @@ from cluster.process import StartError
 from tests.cluster.conftest import pytest_runtest_makereport  # noqa: F401
 from tests.ethereum.accounts import Account, dollars, ether
 from tests.ethereum.chain import CHAIN_ID, DOLLAR, Chain, anvil
+from tests.ethereum.payer import Payer, ProxiedCluster
 from tests.ethereum.programs import Installed, Project, install
+from tests.ethereum.proxies import RpcProxy, rpc_proxy
 from tests.servers import EMBEDDED_FLAG
 
 NewAccount = Callable[..., Account]
@@ -48,9 +52,16 @@ def token(programs: Installed, chain: Chain) -> str:
 
 
 @pytest.fixture(scope="package")
-def node_url(chain: Chain) -> str:
+def node(chain: Chain) -> Iterator[RpcProxy]:
+    """The proxy through which the vertices reach the chain."""
+    with rpc_proxy(chain.url) as proxy:
+        yield proxy
+
+
+@pytest.fixture(scope="package")
+def node_url(node: RpcProxy) -> str:
     """The URL of the vertices' Ethereum node."""
-    return chain.url
+    return node.url
 
 
 @pytest.fixture(scope="package")
@@ -59,7 +70,7 @@ def cluster(node_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator
     settings = {"VERTEX_ETHEREUM_NODES": f"{CHAIN_ID}={node_url}"}
     with closing(EmbeddedServers(tmpfs=True) if EMBEDDED_FLAG in os.environ else open_servers(os.environ)) as servers:
         run_dir = tmp_path_factory.mktemp("ethereum")
-        with Cluster(5, run_dir, servers=servers, settings=settings, say=print) as started:
+        with ProxiedCluster(5, run_dir, servers=servers, settings=settings, say=print) as started:
             introduce(started)
             yield started
 
@@ -79,3 +90,23 @@ def new_account(cluster: Cluster, chain: Chain, token: str) -> NewAccount:
         return account
 
     return made
+
+
+@pytest.fixture(scope="package")
+def payers_key(cluster: Cluster) -> Account:
+    return Account.generate(cluster)
+
+
+@pytest.fixture
+def payer(payers_key: Account, cluster: ProxiedCluster, chain: Chain, node: RpcProxy, token: str) -> Iterator[Payer]:
+    """A new account with 100 ETH, below a key that all payers share. Its rules have no limits."""
+    path = [secrets.randbelow(2**31) for _ in range(2)]
+    sender = payers_key.ask(f"POST /keys/{payers_key.shares['a'].key_id}/accounts", {"derivation_path": path})[
+        "address"
+    ]
+    chain.fund(sender)
+    with ThreadPoolExecutor(8) as threads:
+        made = Payer(payers_key, cluster, chain, node, token, sender, threads)
+        made.limit()
+        yield made
+        made.heal()

@@ -19,7 +19,8 @@ class Asked:
 
     def send(self, body: bytes, status: int = 200, **headers: str) -> None:
         """Answer with this body, in which `$ID` stands for the request's id."""
-        body = body.replace(b"$ID", str(self.call["id"]).encode())
+        if b"$ID" in body:
+            body = body.replace(b"$ID", str(self.call["id"]).encode())
         lines = "".join(f"{name}: {value}\r\n" for name, value in {"Content-Length": len(body), **headers}.items())
         self.handler.wfile.write(f"HTTP/1.1 {status} X\r\n{lines}\r\n".encode() + body)
 
@@ -58,6 +59,7 @@ class ScriptedNode(ThreadingHTTPServer):
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     server: ScriptedNode
+    disable_nagle_algorithm = True
 
     def handle(self) -> None:
         with suppress(OSError):  # the client has given up

@@ -1,0 +1,121 @@
+"""Tests of repeated, equal, approved and replaced payments on real vertices. The chain's balances are the judge."""
+
+import httpx
+import pytest
+
+from tests.cluster.outside import PATIENCE, until
+from tests.ethereum.payer import AMOUNT, SEND, Payer
+from tests.ethereum.proxies import lose_request
+
+GWEI = 10**9
+REFUSED = "policy_validation_failed"
+
+
+def fees(gwei: int) -> dict[str, int]:
+    return {"gas": 21_000, "maxFeePerGas": gwei * GWEI, "maxPriorityFeePerGas": gwei * GWEI // 10}
+
+
+def test_two_equal_payments_in_a_row_are_both_made(payer: Payer) -> None:
+    assert payer.pay() != payer.pay()
+    assert payer.verdict() == (2, 2)
+
+
+def test_two_equal_payments_at_once_are_both_made(payer: Payer) -> None:
+    gate, first = payer.hold_at("signed but not sent"), payer.begin()
+    assert gate.reached.wait(PATIENCE)
+    payer.node.heal()
+    second = payer.attempt()
+    payer.heal()
+    assert payer.pay(after=second) != payer.pay(after=first.result())
+    assert payer.verdict() == (2, 2)
+
+
+def test_equal_payments_in_one_array_are_all_made(payer: Payer) -> None:
+    calls = [
+        {"jsonrpc": "2.0", "id": n, "method": "eth_sendTransaction", "params": [payer.request()]} for n in range(3)
+    ]
+    answers = httpx.post(payer.account.url, json=calls, timeout=PATIENCE, trust_env=False).json()
+    assert len({payer.pay(after=each.get("result") or each["error"]["data"]) for each in answers}) == 3
+    assert payer.verdict() == (3, 3)
+
+
+def test_idempotency_key_names_one_payment_also_after_its_answer(payer: Payer) -> None:
+    [first] = set(payer.threads.map(payer.pay, ["invoice 1"] * 3))
+    assert payer.pay("invoice 1") == first
+    payer.other().fail("bad_request_params", "Idempotency-Key", "invoice 1")
+    assert payer.verdict() == (1, 1)
+    assert payer.pay("invoice 2") != first
+    assert payer.verdict() == (2, 2)
+
+
+@pytest.mark.parametrize("approvers", ["a", "bc"], ids=["at the initiator", "at the peers only"])
+def test_late_approval_blocks_no_other_payment_and_passes_once(payer: Payer, approvers: str) -> None:
+    payer.limit(approvers, approve_above=AMOUNT // 2)
+    payer.fail(REFUSED, "approv")
+    between = payer.other()
+    for _ in range(2):
+        between.pay()
+    assert between.verdict() == (2, 2)
+    refusal = payer.fail(REFUSED, "approv")
+    assert [payer.decisions(name) for name in approvers] == [["proposed"]] * len(approvers)
+    assert payer.account.decide(refusal) == approvers
+    between.pay()
+    assert payer.verdict() == (0, 3)
+    payer.pay()
+    assert payer.verdict() == (1, 4)
+    payer.fail(REFUSED, "approv")  # no approval is left, also at the peer that has not signed
+    assert payer.verdict() == (1, 4)
+
+
+def test_named_nonce_with_higher_fees_replaces_a_payment_and_counts_once(payer: Payer) -> None:
+    payer.limit(max_per_day=AMOUNT * 3 // 2)
+    with payer.unmined():
+        first = payer.pay(nonce=0, **fees(10))
+        assert payer.pay(nonce=0, **fees(10)) == first
+        second = payer.pay(nonce=0, **fees(20))
+    assert payer.verdict() == (1, 1)
+    assert payer.chain.call("eth_getTransactionReceipt", first) is None
+    assert payer.pay(nonce=0, **fees(30)) == payer.chain.receipt(second)["transactionHash"]
+    payer.fail(REFUSED)
+    assert payer.verdict() == (1, 1)
+
+
+def test_replaced_payment_gets_no_second_nonce(payer: Payer) -> None:
+    instead = payer.other()
+    with payer.unmined():
+        payer.pay("invoice", **fees(10))
+        instead.pay(nonce=0, **fees(20))
+    payer.fail("may_be_signed", "never gets a second nonce", "invoice", **fees(10))
+    assert (payer.verdict(), instead.verdict()) == ((0, 1), (1, 1))
+
+
+def test_payment_that_peers_refuse_holds_up_no_later_one(payer: Payer) -> None:
+    payer.limit("bc", max_amount=AMOUNT // 2)
+    later = payer.other()
+    with payer.cluster.frozen("a", "worker"):
+        refused = payer.begin()
+        until(lambda: refused.done() or payer.held_nonces() == [0], True)
+        waiting = later.begin()
+        until(lambda: refused.done() or payer.held_nonces() == [0, 1], True)
+    assert isinstance(refused.result(), dict)
+    mined = payer.chain.receipt(later.pay(after=waiting.result()))["transactionHash"]
+    nonce = int(payer.chain.call("eth_getTransactionByHash", mined)["nonce"], 16)  # 0 if both calls ran out of time
+    assert (payer.verdict(), later.verdict()) == ((0, nonce + 1), (1, nonce + 1))
+
+
+def test_stopped_vertex_sends_nothing_until_it_is_started(payer: Payer) -> None:
+    def wait_for_checks(number: int) -> None:
+        before = len(payer.node.calls("eth_getTransactionCount", payer.sender))
+        until(lambda: len(payer.node.calls("eth_getTransactionCount", payer.sender)) >= before + number, True)
+
+    payer.node.on(SEND, lose_request, payer.recipient)
+    signed = payer.fail("may_be_signed", "is signed")["transaction_hash"]
+    with payer.cluster.stopped("a"):
+        wait_for_checks(1)  # so a worker that was sending has ended
+        payer.heal()
+        payer.fail("vertex_stopped")
+        wait_for_checks(2)
+        assert payer.chain.nonce(payer.sender) == 0
+    assert payer.verdict() == (1, 1)
+    assert payer.pay() == signed
+    assert payer.verdict() == (1, 1)

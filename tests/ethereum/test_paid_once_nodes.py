@@ -1,0 +1,121 @@
+"""Tests of payments through a node that fails or lies. The chain's balances are the judge."""
+
+import pytest
+
+from tests.ethereum.chain import ETHER
+from tests.ethereum.payer import SEND, Payer
+from tests.ethereum.proxies import Fault, change, honest, lose_answer, lose_request, refuse, unavailable
+
+NOT_TAKEN = {
+    "nonce too low": refuse("nonce too low"),
+    "already known": refuse("already known"),
+    "lost request": lose_request,
+    "invented hash": lambda call: call.lie(result="0x" + "ab" * 32),
+}
+TAKEN = {
+    "nonce too low": refuse("nonce too low", passes_on=True),
+    "already known": refuse("already known", passes_on=True),
+    "lost answer": lose_answer,
+    "HTTP 503": unavailable,
+}
+PROPOSALS = {
+    "huge price": ("eth_gasPrice", change(lambda _: hex(ETHER)), "executor_result", "VERTEX_ETHEREUM_MAX_FEE"),
+    "huge base fee": (
+        "eth_getBlockByNumber",
+        change(lambda block: block | {"baseFeePerGas": hex(ETHER)}),
+        "executor_result",
+        "VERTEX_ETHEREUM_MAX_FEE",
+    ),
+    "huge gas": ("eth_estimateGas", change(lambda _: hex(2**60)), "executor_result", "VERTEX_ETHEREUM_MAX_FEE"),
+    "another chain": ("eth_chainId", change(lambda _: "0x1"), "not_ready", "serves chain 1"),
+    "impossible nonce": ("eth_getTransactionCount", change(lambda _: hex(2**64)), "not_ready", "impossible nonce"),
+}
+
+
+@pytest.mark.parametrize("fault", NOT_TAKEN.values(), ids=NOT_TAKEN)
+def test_transaction_that_the_node_has_not_taken_is_sent_again_unchanged(payer: Payer, fault: Fault) -> None:
+    payer.node.on(SEND, fault, payer.recipient)
+    [signed] = {payer.fail("may_be_signed", "is signed")["transaction_hash"] for _ in range(2)}
+    assert payer.chain.nonce(payer.sender) == 0
+    payer.heal()
+    assert payer.pay() == signed
+    assert (payer.verdict(), len(payer.sent())) == ((1, 1), 1)
+
+
+@pytest.mark.parametrize("fault", TAKEN.values(), ids=TAKEN)
+def test_transaction_that_the_node_has_taken_and_denies_is_paid_once(payer: Payer, fault: Fault) -> None:
+    payer.node.on(SEND, fault, payer.recipient)
+    payer.node.on("eth_getTransactionByHash", change(lambda _: None))
+    [signed] = {payer.fail("may_be_signed", "is signed")["transaction_hash"] for _ in range(2)}
+    payer.node.on("eth_getTransactionByHash", honest)
+    assert payer.pay() == signed
+    assert (payer.verdict(), len(payer.sent())) == ((1, 1), 1)
+
+
+def test_payment_whose_nonce_is_really_used_gets_no_second_one(payer: Payer) -> None:
+    payer.node.on(SEND, lose_request, payer.recipient)
+    payer.fail("may_be_signed", "is signed")
+    payer.chain.call("anvil_setNonce", payer.sender, "0x1")
+    payer.heal()
+    payer.fail("may_be_signed", "never gets a second nonce")
+    assert (payer.verdict(), len(payer.sent())) == ((0, 1), 1)
+    payer.pay("anew")
+    assert payer.verdict() == (1, 2)
+
+
+@pytest.mark.parametrize(("method", "fault", "err_type", "words"), PROPOSALS.values(), ids=PROPOSALS)
+def test_nothing_is_signed_on_a_wild_proposal(
+    payer: Payer, method: str, fault: Fault, err_type: str, words: str
+) -> None:
+    payer.node.on(method, fault)
+    payer.fail(err_type, words)
+    assert (payer.held_nonces(), payer.sent()) == ([], set())
+    payer.heal()
+    payer.pay()
+    assert payer.verdict() == (1, 1)
+
+
+def test_silent_node_is_named_and_the_repetition_pays_once(payer: Payer) -> None:
+    payer.node.on("*", payer.gate().before(honest))
+    payer.fail("not_ready", "did not answer in time")
+    payer.heal()
+    payer.pay()
+    assert payer.verdict() == (1, 1)
+
+
+def test_vertex_sends_a_signed_payment_without_a_repetition(payer: Payer) -> None:
+    payer.node.on(SEND, lose_request, payer.recipient)
+    signed = payer.fail("may_be_signed", "is signed")["transaction_hash"]
+    payer.heal()
+    assert payer.verdict() == (1, 1)
+    assert payer.pay() == signed
+    assert payer.verdict() == (1, 1)
+
+
+def test_node_that_lags_behind_makes_no_two_payments_share_a_nonce(payer: Payer) -> None:
+    payer.node.on("eth_getTransactionCount", change(lambda _: "0x0"), payer.sender)
+    assert len({payer.pay() for _ in range(3)}) == 3
+    assert payer.verdict() == (3, 3)
+
+
+def test_payment_with_a_nonce_that_was_reported_too_high_is_made_once(payer: Payer) -> None:
+    payer.node.on("eth_getTransactionCount", change(lambda _: "0x2"), payer.sender)
+    payer.node.on(SEND, refuse("nonce too high"), payer.recipient)
+    signed = payer.fail("may_be_signed", "is signed")["transaction_hash"]
+    payer.heal()
+    assert payer.pay() == signed
+    later = payer.other()
+    for _ in range(3):
+        later.pay()
+    (paid, _), (paid_later, _) = payer.verdict(), later.verdict()
+    assert (paid, paid_later, len(payer.sent())) == (1, 3, 1)
+
+
+def test_node_that_reports_an_unused_nonce_as_used_loses_no_payment(payer: Payer) -> None:
+    payer.node.on(SEND, refuse("nonce too low"), payer.recipient)
+    signed = payer.fail("may_be_signed", "is signed")["transaction_hash"]
+    payer.node.on("eth_getTransactionCount", change(lambda _: "0x1"), payer.sender)
+    payer.fail("may_be_signed", "never gets a second nonce")
+    payer.heal()
+    assert payer.pay() == signed
+    assert (payer.verdict(), len(payer.sent())) == ((1, 1), 1)
