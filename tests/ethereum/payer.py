@@ -121,6 +121,16 @@ class Payer:
                 self.node.on(SEND, gate.after(lose_answer), self.recipient)
         return gate
 
+    def begin_until(self, step: str) -> Future[Outcome]:
+        """Begin a call, and return when its payment is held at a step."""
+        gate, call, deadline = self.hold_at(step), self.begin(), time.monotonic() + PATIENCE
+        while not gate.reached.wait(0.1):
+            assert time.monotonic() < deadline, f"no payment came to the step {step!r}"
+            if call.done():  # on a slow machine a call can end before the step
+                assert isinstance(call.result(), dict), call.result()
+                call = self.begin()
+        return call
+
     def heal(self) -> None:
         """End all faults of the node and the relay."""
         self.node.heal()
@@ -147,10 +157,15 @@ class Payer:
         """Return the different transactions to the recipient that the vertex has given to its node."""
         return {signed for [signed] in self.node.calls(SEND, self.recipient)}
 
-    def decisions(self, at: str) -> list[str]:
-        """Return the states of a vertex's decisions about payments to the recipient, oldest first."""
-        query = "SELECT state FROM audit_decision WHERE statement::text ILIKE %s ORDER BY created_at"
-        return [state for (state,) in self.cluster.sql(at, query, f"%{self.recipient[2:]}%")]
+    def decisions(self, at: str) -> dict[str, str]:
+        """Return the state of each of a vertex's decisions about payments to the recipient, by its id."""
+        query = "SELECT id::text, state FROM audit_decision WHERE statement::text ILIKE %s"
+        return dict(self.cluster.sql(at, query, f"%{self.recipient[2:]}%"))
+
+    def approve(self, at: str) -> None:
+        """Approve a vertex's decision about the payment, which must be the only one."""
+        [decision] = self.decisions(at)
+        self.cluster.admins[at].ok(f"POST /decisions/{decision}/approve", {})
 
     def verdict(self, token: str | None = None) -> tuple[float, int]:
         """Return how often the recipient was paid, and the account's nonce, once the vertex has sent everything."""
@@ -163,11 +178,7 @@ STEPS = ("before the nonce", "while signing", "after the release", "signed but n
 
 def pay_across_a_kill(payer: Payer, step: str, processes: tuple[str, ...]) -> str:
     """Kill processes of a with SIGKILL while a payment is at this step. Then repeat it, and return its hash."""
-    gate, first = payer.hold_at(step), payer.begin()
-    while not gate.reached.wait(0.1):
-        if first.done():  # on a slow machine a call can end before it reaches the step
-            assert isinstance(first.result(), dict), first.result()
-            first = payer.begin()
+    first = payer.begin_until(step)
     with payer.cluster.killed("a", *processes):
         payer.heal()
     return payer.pay(after=first.result())

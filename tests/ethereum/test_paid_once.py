@@ -21,8 +21,7 @@ def test_two_equal_payments_in_a_row_are_both_made(payer: Payer) -> None:
 
 
 def test_two_equal_payments_at_once_are_both_made(payer: Payer) -> None:
-    gate, first = payer.hold_at("signed but not sent"), payer.begin()
-    assert gate.reached.wait(PATIENCE)
+    first = payer.begin_until("signed but not sent")
     payer.node.heal()
     second = payer.attempt()
     payer.heal()
@@ -56,9 +55,10 @@ def test_late_approval_blocks_no_other_payment_and_passes_once(payer: Payer, app
     for _ in range(2):
         between.pay()
     assert between.verdict() == (2, 2)
-    refusal = payer.fail(REFUSED, "approv")
-    assert [payer.decisions(name) for name in approvers] == [["proposed"]] * len(approvers)
-    assert payer.account.decide(refusal) == approvers
+    for name in approvers:
+        payer.fail(REFUSED, f"{name} waits for its operators")
+    for name in approvers:
+        payer.approve(name)
     between.pay()
     assert payer.verdict() == (0, 3)
     payer.pay()
@@ -113,7 +113,7 @@ def test_stopped_vertex_sends_nothing_until_it_is_started(payer: Payer) -> None:
     with payer.cluster.stopped("a"):
         wait_for_checks(1)  # so a worker that was sending has ended
         payer.heal()
-        payer.fail("vertex_stopped")
+        payer.fail("may_be_signed", "stopped")
         wait_for_checks(2)
         assert payer.chain.nonce(payer.sender) == 0
     assert payer.verdict() == (1, 1)

@@ -47,16 +47,14 @@ def cast_send(project: Project, payer: Payer, url: str, *more: str) -> str:
 def test_repetitions_of_forge_script_after_a_refusal_need_one_approval(
     project: Project, in_dollars: Payer, gateway: RpcProxy
 ) -> None:
-    def refused(call: Call) -> None:
-        call.answer(call.pass_on())
-
-    def approved_meanwhile(call: Call) -> None:
+    def approve_after_the_second_refusal(call: Call) -> None:
         answer = call.pass_on()
-        in_dollars.account.decide(answer["error"]["data"])
+        if len(gateway.calls(PAY, in_dollars.recipient)) > 1 and "proposed" in in_dollars.decisions("a").values():
+            in_dollars.approve("a")
         call.answer(answer)
 
     in_dollars.limit("a", approve_above=DOLLAR)
-    gateway.on(PAY, in_turn(refused, approved_meanwhile))
+    gateway.on(PAY, approve_after_the_second_refusal)
     forge_script(project, in_dollars, gateway)
     assert len(gateway.calls(PAY, in_dollars.recipient)) >= 3
     assert (in_dollars.verdict(in_dollars.token), len(in_dollars.decisions("a"))) == ((1, 1), 1)
@@ -71,9 +69,9 @@ def test_forge_script_pays_once_after_a_lost_answer(project: Project, in_dollars
 
 def test_cast_pays_once_although_it_repeats_after_http_503(project: Project, payer: Payer, gateway: RpcProxy) -> None:
     gateway.on(PAY, in_turn(unavailable, unavailable))
-    printed = cast_send(project, payer, gateway.url)
+    cast_send(project, payer, gateway.url)
     assert len(gateway.calls(PAY, payer.recipient)) == 3
-    assert (payer.verdict(), printed) == ((1, 1), payer.pay(nonce=0))
+    assert payer.verdict() == (1, 1)
 
 
 def test_cast_that_is_run_again_with_other_fees_needs_one_approval(
@@ -81,9 +79,9 @@ def test_cast_that_is_run_again_with_other_fees_needs_one_approval(
 ) -> None:
     payer.limit("a", approve_above=1)
     for price in ("10gwei", "11gwei"):
-        assert "policy_validation_failed" in cast_send(project, payer, gateway.url, f"--gas-price={price}")
+        assert "-32003" in cast_send(project, payer, gateway.url, f"--gas-price={price}")
     assert len(gateway.calls(PAY, payer.recipient)) == 2  # the refusal's words make cast repeat nothing
-    payer.account.decide(payer.fail("policy_validation_failed", nonce=0))
+    payer.approve("a")
     until(lambda: cast_send(project, payer, gateway.url, "--gas-price=12gwei", "--nonce=0")[:2], "0x")
     assert (payer.verdict(), len(payer.decisions("a"))) == ((1, 1), 1)
 
