@@ -46,9 +46,17 @@ def test_transaction_that_the_node_has_not_taken_is_sent_again_unchanged(payer: 
 def test_transaction_that_the_node_has_taken_and_denies_is_paid_once(payer: Payer, fault: Fault) -> None:
     payer.node.on(SEND, fault, payer.recipient)
     payer.node.on("eth_getTransactionByHash", change(lambda _: None))
-    [signed] = {payer.fail("may_be_signed", "is signed")["transaction_hash"] for _ in range(2)}
-    payer.node.on("eth_getTransactionByHash", honest)
-    assert payer.pay() == signed
+    with payer.unmined():
+        [signed] = {payer.fail("may_be_signed", "is signed")["transaction_hash"] for _ in range(2)}
+    assert payer.pay() == signed  # the block shows it
+    assert (payer.verdict(), len(payer.sent())) == ((1, 1), 1)
+
+
+def test_transaction_that_is_really_known_already_gets_its_hash(payer: Payer) -> None:
+    with payer.unmined():
+        payer.node.on(SEND, lambda call: (call.pass_on(), honest(call)), payer.recipient)
+        signed = payer.pay()
+    payer.chain.receipt(signed)
     assert (payer.verdict(), len(payer.sent())) == ((1, 1), 1)
 
 
