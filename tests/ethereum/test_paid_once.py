@@ -85,7 +85,7 @@ def test_replaced_payment_gets_no_second_nonce(payer: Payer) -> None:
     with payer.unmined():
         payer.pay("invoice", **fees(10))
         instead.pay(nonce=0, **fees(20))
-    payer.fail("may_be_signed", "never gets a second nonce", "invoice", **fees(10))
+    payer.fail("may_be_signed", "gets no second nonce", "invoice", **fees(10))
     assert (payer.verdict(), instead.verdict()) == ((0, 1), (1, 1))
 
 

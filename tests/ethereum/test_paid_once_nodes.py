@@ -1,8 +1,11 @@
 """Tests of payments through a node that fails or lies. The chain's balances are the judge."""
 
+from contextlib import suppress
+
 import pytest
 
-from tests.ethereum.chain import ETHER
+from tests.cluster.outside import until
+from tests.ethereum.chain import ETHER, RpcError
 from tests.ethereum.payer import SEND, Payer
 from tests.ethereum.proxies import Fault, change, honest, lose_answer, lose_request, refuse, unavailable
 
@@ -60,12 +63,33 @@ def test_transaction_that_is_really_known_already_gets_its_hash(payer: Payer) ->
     assert (payer.verdict(), len(payer.sent())) == ((1, 1), 1)
 
 
+def use_the_first_nonce_elsewhere(payer: Payer) -> None:
+    signed = []
+
+    def is_signed() -> bool:
+        with suppress(RpcError):  # on a slow machine the call can run out of time
+            signed.append(payer.account.rpc.call("eth_signTransaction", payer.other().request(nonce=0)))
+        return bool(signed)
+
+    until(is_signed, True)
+    payer.chain.receipt(payer.chain.call(SEND, *signed))
+
+
+def test_payment_with_a_nonce_that_was_reported_too_low_gets_no_second_one(payer: Payer) -> None:
+    use_the_first_nonce_elsewhere(payer)
+    payer.node.on("eth_getTransactionCount", change(lambda _: "0x0"), payer.sender)
+    signed = payer.fail("may_be_signed", "is signed")["transaction_hash"]
+    payer.heal()
+    assert payer.fail("may_be_signed")["transaction_hash"] == signed
+    assert (payer.verdict(), len(payer.sent())) == ((0, 1), 1)
+
+
 def test_payment_whose_nonce_is_really_used_gets_no_second_one(payer: Payer) -> None:
     payer.node.on(SEND, lose_request, payer.recipient)
     payer.fail("may_be_signed", "is signed")
-    payer.chain.call("anvil_setNonce", payer.sender, "0x1")
+    use_the_first_nonce_elsewhere(payer)
     payer.heal()
-    payer.fail("may_be_signed", "never gets a second nonce")
+    payer.fail("may_be_signed", "gets no second nonce")
     assert (payer.verdict(), len(payer.sent())) == ((0, 1), 1)
     payer.pay("anew")
     assert payer.verdict() == (1, 2)
@@ -123,7 +147,7 @@ def test_node_that_reports_an_unused_nonce_as_used_loses_no_payment(payer: Payer
     payer.node.on(SEND, refuse("nonce too low"), payer.recipient)
     signed = payer.fail("may_be_signed", "is signed")["transaction_hash"]
     payer.node.on("eth_getTransactionCount", change(lambda _: "0x1"), payer.sender)
-    payer.fail("may_be_signed", "never gets a second nonce")
+    payer.fail("may_be_signed", "nonce too low")
     payer.heal()
     assert payer.pay() == signed
     assert (payer.verdict(), len(payer.sent())) == ((1, 1), 1)
