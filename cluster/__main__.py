@@ -10,7 +10,7 @@ from pathlib import Path
 from types import FrameType
 
 from cluster.bench.client import Refused
-from cluster.cluster import MAX_PARTIES, Cluster
+from cluster.cluster import MAX_PARTIES, Cluster, check_settings
 from cluster.example import ETHEREUM_NODES, HOLDERS, make_example, signing_command, wallet_variables
 from cluster.peers import introduce
 from cluster.process import StartError
@@ -65,6 +65,14 @@ def _prepare(cluster: Cluster) -> dict[str, str] | None:
         raise StartError(f"peers and example keys can't be made: {error}. The logs are in {cluster.run_dir}") from error
 
 
+def _announce_consoles(cluster: Cluster) -> None:
+    for vertex in cluster.vertices:
+        _say(f"console of {vertex.name}: {vertex.url}/console/")
+    first = cluster.vertices[0]
+    logins = f"{first.admin_user} (admin_password) or {first.approver_user} (approver_password)"
+    _say(f"sign in as {logins}, with each vertex's passwords in {cluster.run_dir / 'cluster.json'}")
+
+
 def _watch(cluster: Cluster) -> None:
     reported: set[int] = set()
     while True:
@@ -102,10 +110,12 @@ def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, p
             signal.signal(number, _interrupt)
         try:
             (run_dir / "cluster.json").unlink(missing_ok=True)
-            settings = {"VERTEX_ETHEREUM_NODES": ETHEREUM_NODES}
-            settings |= {name: os.environ[name] for name in TUNABLE if name in os.environ}
+            if given := {name: os.environ[name] for name in TUNABLE if name in os.environ}:
+                check_settings(given, run_dir)
+            settings = {"VERTEX_ETHEREUM_NODES": ETHEREUM_NODES} | given
             with Cluster(options.parties, run_dir, settings=settings, say=_say) as cluster:
                 example = _prepare(cluster)
+                _announce_consoles(cluster)
                 _say(f"described in {cluster.write_description(example)}; Ctrl-C stops it")
                 if example:
                     _say(f"to sign: {signing_command(run_dir)}")

@@ -14,7 +14,7 @@ import redis
 
 from cluster.database import Databases
 from cluster.embedded import EmbeddedServers, ExistingServers, Servers, open_servers
-from cluster.process import Child, StartError, base_env, manage, run
+from cluster.process import Child, StartError, base_env, manage, python, run
 from cluster.relay import Relay
 from cluster.vertex import Vertex
 
@@ -25,6 +25,20 @@ MIGRATE_TIMEOUT = 120.0
 MAX_PARTIES = 32
 # Database connections of all vertices together. PostgreSQL allows 200, but tests and migrations need some too.
 CONNECTIONS = 160
+
+
+def check_settings(settings: Mapping[str, str], run_dir: Path) -> None:
+    """Raise StartError if a vertex would refuse these settings. No server is needed or contacted."""
+    placeholders = {
+        "DATABASE_URL": "postgresql://check@%2Fnonexistent/check",
+        "REDIS_URL": "unix:///nonexistent",
+        "VERTEX_SECRET_KEY": "this-key-only-lets-the-settings-load",
+        "VERTEX_INSECURE_HTTP": "1",
+    }
+    log = run_dir / "settings.log"
+    log.unlink(missing_ok=True)
+    env = base_env() | placeholders | dict(settings)
+    run("the check of the settings", python("-c", "import vertex.settings"), timeout=60, log=log, env=env, cwd=CHECKOUT)
 
 
 class Cluster:

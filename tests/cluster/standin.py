@@ -33,6 +33,7 @@ elif command == "listen":
 """,
     **{f"server/{path.name}": path.read_text() for path in SERVER.glob("*.py")},
     "vertex/__init__.py": "",
+    "vertex/settings.py": "",
     "vertex/asgi.py": """
 import os
 

@@ -188,6 +188,9 @@ def test_command_runs_until_interrupted_and_stops_in_order(
     assert command.returncode == 0
     assert standin.notes(notes, "listen")["a"]["VERTEX_ETHEREUM_NODES"] == nodes
     assert "1 vertices are ready" in output
+    assert f"console of a: {vertex['url']}/console/" in output
+    assert "operator (admin_password) or approver (approver_password)" in output
+    assert [name for name in ("admin_password", "approver_password") if vertex[name] in output] == []
     assert output.endswith("stopped\n")
     assert standin.notes(notes, "stopped") == {"a": [True, []]}
     assert not any(alive(pid) for pid in vertex["pids"].values())
@@ -197,6 +200,21 @@ def test_command_runs_until_interrupted_and_stops_in_order(
 
 ROOT = Path(__file__).parents[2]
 ETHER = 10**18
+
+
+def test_malformed_setting_is_reported_before_any_server_starts(tmp_path: Path) -> None:
+    command = "import sys, pathlib, cluster.__main__ as m; sys.exit(m.main(pathlib.Path(sys.argv[1]), []))"
+    ended = subprocess.run(
+        [sys.executable, "-c", command, str(tmp_path)],
+        env=os.environ | {"VERTEX_ETHEREUM_NODES": "http://127.0.0.1:8545"},
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+    assert (ended.returncode, "VERTEX_ETHEREUM_NODES must have the form" in ended.stderr) == (1, True), ended.stderr
+    assert [text for text in ("servers and relay are up", "Traceback") if text in ended.stderr] == []
 
 
 @dataclass(frozen=True)
