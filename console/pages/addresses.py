@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from django import forms
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
@@ -21,6 +22,11 @@ from keys.models import NamedAddress
 from transactions.chains import chain_name
 from vertex.errors import ApiError
 
+_OF_TOKENS = {
+    "chain": "Write the id of the token's chain.",
+    "decimals": "Write the token's decimals. A block explorer shows them.",
+}
+
 
 class _OptionalNumber(Text):
     def clean(self, value: Any) -> int | None:
@@ -30,12 +36,29 @@ class _OptionalNumber(Text):
 class AddressForm(ServiceForm):
     """A new entry of the address book."""
 
+    kind = forms.ChoiceField(
+        label="The address is",
+        choices=[("recipient", "A recipient"), ("token", "A token's contract")],
+        widget=forms.RadioSelect,
+        error_messages={"required": "Choose what the address is."},
+    )
     name = Text(label="Name", help_text="For a token its symbol, such as USDC.")
     address = Text(label="Address", help_text="0x and 40 digits. Copy it from a source that you trust.")
     chain = _OptionalNumber(
         label="Chain id", required=False, help_text="1 is Ethereum. If it is empty, the name holds on all chains."
     )
     decimals = _OptionalNumber(label="Decimals", required=False, help_text="Only for a token, which needs a chain too.")
+
+    def clean(self) -> dict[str, Any]:
+        """Return the arguments of `address_add`, which tells a token from a recipient by its decimals."""
+        given = self.cleaned_data
+        kind = given.pop("kind", None)
+        for name, advice in _OF_TOKENS.items():
+            if kind == "token" and name in given and given[name] is None:
+                self.add_error(name, advice)
+        if kind == "recipient" and given.get("decimals") is not None:
+            self.add_error("decimals", "A recipient has no decimals. Delete them, or choose “A token's contract”.")
+        return given
 
 
 @admin.register(NamedAddress)

@@ -52,7 +52,9 @@ class Asset:
     @property
     def units(self) -> dict[str, int]:
         """The decimals of each unit that a person may type after an amount."""
-        return {self.unit: self.decimals} | ({} if self.contract else WEI_UNITS)
+        if self.contract:
+            return {self.unit: self.decimals}
+        return dict.fromkeys((self.unit, self.unit.removeprefix("test ")), self.decimals) | WEI_UNITS
 
     def amount(self, units: int) -> str:
         """Return an amount as text. Without a symbol the decimals are unchecked, so add the smallest units."""

@@ -14,10 +14,14 @@ from console.toolkit.rule_form_base import RuleForm
 from console.toolkit.typed_fields import Amount, Text, Tick
 from keys.address_book.book import Book
 from keys.models import NamedAddress
+from transactions.amounts import number
 from transactions.chains import chain_name
+from vertex_input.amounts import WEI_UNITS
 
 _BY_ADDRESS = {"new_chain": typed.chain_id, "new_contract": typed.address, "new_decimals": typed.decimals}
 _NEW = ("new_asset", *_BY_ADDRESS)
+_LEAST_GAS = 21_000  # of a plain transfer
+_LOW_PRICE = 10**8  # wei for one gas. Rollups can be cheaper, so a fee below it gets only a warning.
 # For each limit of an asset: its label, and that of its tick.
 _LIMITS = {
     "max_amount": ("Most for one payment", "No limit for one payment"),
@@ -75,6 +79,18 @@ class AssetsForm(RuleForm):
         for group in (*self.limits, *self.fees):
             pairs = ((name, f"no_{name}") for name in group.names.values())
             yield group, [[self[name] for name in pair if name in self.fields] for pair in pairs]
+
+    def fee_warnings(self) -> Iterator[str]:
+        """Yield a warning for each highest fee that is so low that it is probably a price of gas."""
+        for group in self.fees:
+            if 0 < (fee := int(self.cleaned_data.get(group.names["max_fee"]) or 0)) < _LEAST_GAS * _LOW_PRICE:
+                typed_fee, price = (number(wei, WEI_UNITS["gwei"]) for wei in (fee, fee // _LEAST_GAS))
+                yield (
+                    f"{group.title}: a transaction needs at least {_LEAST_GAS:,} gas, so none passes while gas costs "
+                    f"more than {price} gwei. Only the cheapest chains ask so little. If {typed_fee} gwei is the price "
+                    f"of gas, write the whole fee: {group.asset.amount(fee * _LEAST_GAS)} for a plain transfer, "
+                    "and several times as much for tokens."
+                )
 
     def full_clean(self) -> None:
         super().full_clean()

@@ -96,6 +96,9 @@ class Amount(Text):
         except amounts.Ambiguous as error:
             ways = ", or ".join(f"{each} for {in_words(each)}" for each in error.readings)
             raise ValidationError(f"“{text}” can be read in two ways. Write {ways}.") from error
+        except amounts.Misspelt as error:
+            advice = f"Write {error.reading} if you mean {in_words(error.reading)}."
+            raise ValidationError(f"“{text}” has a mark that this form doesn't read. {advice}") from error
         except InputError as error:
             raise ValidationError(f"The amount {error}.") from error
         if not asset.contract and found >= _MOST_COINS * 10**asset.decimals:

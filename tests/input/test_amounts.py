@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from vertex_input.amounts import MAX_AMOUNT, WEI_UNITS, Ambiguous, amount, written
+from vertex_input.amounts import MAX_AMOUNT, WEI_UNITS, Ambiguous, Misspelt, amount, written
 from vertex_input.errors import InputError
 
 USDC = {"USDC": 6}
@@ -30,14 +30,17 @@ UNDERSTOOD = {
 READINGS = {
     "12.500": ("12.5", "12500"),
     "1.234 USDC": ("1.2340", "1234"),
-    "1,5": ("1.5", "15"),
-    "0,500": ("0.5", "500"),
     "1234,567": ("1234.567", "1234567"),
-    "12 500,50": ("12500.5", "1250050"),
-    "1.250,50": ("1250.5", "1.2505"),
     "1,25,000": ("125000", "1250000"),
     "12 50": ("1250", "12500"),
-    "1.250.000": ("1250", "1250000"),
+}
+MISSPELT = {
+    "12,5": "12.5",
+    "0,001": "0.001",
+    "0,500": "0.5",
+    "12 500,50": "12500.5",
+    "1.250,50": "1250.5",
+    "1.250.000": "1250000",
 }
 REFUSED = {
     **dict.fromkeys(("12k", "1e6", "-5", "+5", "−5", "$5", "05", "5.", "", "USDC", "NaN", "0x10"), "only the digits"),
@@ -60,6 +63,13 @@ def test_ambiguous_amount_is_refused_with_two_readings_that_are_accepted(text: s
         amount(text, 6, USDC, grouped=True)
     assert refused.value.readings == READINGS[text]
     assert len({amount(each, 6, USDC) for each in refused.value.readings}) == 2
+
+
+@pytest.mark.parametrize("text", MISSPELT)
+def test_amount_in_another_notation_is_refused_with_its_only_reading(text: str) -> None:
+    with pytest.raises(Misspelt) as refused:
+        amount(text, 6, USDC, grouped=True)
+    assert refused.value.reading == MISSPELT[text]
 
 
 @pytest.mark.parametrize("text", REFUSED, ids=lambda text: ascii(text[:12]))

@@ -14,6 +14,11 @@ _PLAIN = re.compile(r"(?:0|[1-9][0-9]*)(?:\.[0-9]+)?|\.[0-9]+")
 _GROUPED = re.compile(r"[1-9][0-9]{0,2}([, ])[0-9]{3}(?:\1[0-9]{3})*(?:\.[0-9]+)?")
 _THOUSANDS = re.compile(r"[1-9][0-9]{0,2}\.[0-9]{3}")  # in many countries `12.500` is 12500
 _MARKED = re.compile(r"[0-9]+(?:[,. ][0-9]+)+")
+_SURE_THOUSANDS = re.compile(r"[1-9][0-9]{0,2}([,. ])[0-9]{3}(?:\1[0-9]{3})+")
+# The last mark can't separate thousands: it follows 0 or other marks, or has no three digits after it.
+_SURE_DECIMALS = re.compile(
+    r"(?:0|[1-9][0-9]{0,2}([,. ])[0-9]{3}(?:\1[0-9]{3})*(?!\1)|[1-9][0-9]*(?!.[0-9]{3}$))(?P<mark>[,.])[0-9]+"
+)
 _WITH_WORD = re.compile(r"[0-9,. ]*[0-9] *[^\W\d]{2}.*")
 
 
@@ -25,12 +30,20 @@ class Ambiguous(InputError):
         self.readings = readings
 
 
+class Misspelt(InputError):
+    """The error for an amount in another notation, such as `12,5`. `reading` is the spelling that is accepted."""
+
+    def __init__(self, reading: str) -> None:
+        super().__init__("must have a point before its decimals and no other marks, such as 12.5 or 12500")
+        self.reading = reading
+
+
 def amount(text: str, decimals: int, units: Mapping[str, int], *, grouped: bool = False) -> int:
     """Return the exact number of smallest units in a text such as `0.05`, `1500 USDC` or `30 gwei`.
 
     `decimals` applies to a number without a unit. `units` has the decimals of each unit that may follow the number.
     `grouped` also accepts `12,500` and `12 500`. Pass it only if a person then sees the result before it takes effect.
-    Raise InputError for any other text, and Ambiguous if it has two readings.
+    Raise InputError for any other text: Ambiguous if it has two readings, and Misspelt if it has one.
     """
     if len(text) > _MAX_LENGTH:
         raise InputError("is too long")
@@ -71,10 +84,19 @@ def _refusal(number: str, units: Mapping[str, int]) -> InputError:
     if _MARKED.fullmatch(number):
         first, second = _readings(number)
         if first != second:
-            return Ambiguous((first, second))
+            only = _only_reading(number)
+            return Misspelt(only) if only else Ambiguous((first, second))
     if _WITH_WORD.fullmatch(number):
         return InputError(f"must have no other unit than {' or '.join(units)}" if units else "must have no unit")
     return InputError("must have only the digits 0 to 9 and at most one point, such as 0.66 or 1500")
+
+
+def _only_reading(number: str) -> str | None:
+    """Return the number that digits with marks between them mean in every notation that has them, or None."""
+    if _SURE_THOUSANDS.fullmatch(number):
+        return re.sub("[,. ]", "", number)
+    found = _SURE_DECIMALS.fullmatch(number)
+    return _split_at(number, found.start("mark")) if found else None
 
 
 def _readings(number: str) -> tuple[str, str]:

@@ -115,9 +115,16 @@ def test_only_operators_see_names_and_only_their_group_changes_them(
 def test_console_adds_finds_and_removes_names() -> None:
     fill_book()
     operator, approver, form = client_of("operator"), client_of("approver"), url(NamedAddress, "add")
-    typed = {"name": "Rent", "address": SAFE, "chain": "", "decimals": ""}
+    typed = {"kind": "recipient", "name": "Rent", "address": SAFE, "chain": "", "decimals": ""}
     assert approver.post(form, typed).status_code == 403
-    for changed, error in (({"name": "5 ETH"}, "like an amount"), ({"address": PAYROLL}, "remove that first")):
+    for changed, error in (
+        ({"name": "5 ETH"}, "like an amount"),
+        ({"address": PAYROLL}, "remove that first"),
+        ({"kind": ""}, "Choose what the address is"),
+        ({"kind": "token", "chain": "1"}, "Write the token's decimals"),
+        ({"kind": "token", "decimals": "18"}, "Write the id of the token's chain"),
+        ({"chain": "1", "decimals": "18"}, "A recipient has no decimals"),
+    ):
         assert error in visible(operator.post(form, typed | changed))
     assert f"Rent {SAFE} recipient all operator" in visible(operator.post(form, typed, follow=True))
     for text in ("payr", PAYROLL.lower()):
@@ -131,3 +138,10 @@ def test_console_adds_finds_and_removes_names() -> None:
     assert NamedAddress.objects.count() == 2
     log = visible(approver.get("/console/audit/event/", {"q": SAFE}))
     assert f"operator removed the name “Rent” of the address {SAFE}" in log
+
+
+@pytest.mark.usefixtures("operators")
+def test_console_adds_a_token_without_digits_after_the_point() -> None:
+    typed = {"kind": "token", "name": "DAI", "address": SAFE, "chain": "1", "decimals": "0"}
+    page = client_of("operator").post(url(NamedAddress, "add"), typed, follow=True)
+    assert f"DAI {SAFE} token, 0 decimals" in visible(page)

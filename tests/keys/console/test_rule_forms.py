@@ -62,7 +62,8 @@ MISTAKES: list[tuple[str, Fields, str, str]] = [
         ("ethereum", {"max_value": text}, "max_value", "at most one point")
         for text in ("1e3", "-1", "05", "1 000", ".", "NaN", "١")
     ),
-    *(("ethereum", {"max_value": text}, "max_value", "in two ways") for text in ("1,000", "0,5", "1.2.3", "1.500")),
+    *(("ethereum", {"max_value": text}, "max_value", "in two ways") for text in ("1,000", "1.2.3", "1.500")),
+    ("ethereum", {"max_value": "0,5"}, "max_value", "Write 0.5 if you mean"),
     ("ethereum", {"max_value": "5 gwei"}, "max_value", "no other unit than ETH"),
     ("ethereum", {"max_value": str(10**18)}, "max_value", "looks like wei"),
     ("ethereum", {"max_value": f"0.{'1' * 19}"}, "max_value", "at most 18 digits"),

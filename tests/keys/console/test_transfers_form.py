@@ -9,8 +9,10 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
+from console.toolkit.assets import Asset
 from console.toolkit.transfer_fields import MAX_ASSETS
 from console.toolkit.transfers_form import OFFERED
+from console.toolkit.typed_fields import Amount
 from keys.models import NamedAddress, Policy, Rule
 from tests.audit.console import client_of
 from tests.keys.console.pages import visible
@@ -36,6 +38,7 @@ TYPED = {
 # What differs from `TYPED`, the only field with an error, and a part of that error.
 MISTAKES: list[tuple[Fields, str, str]] = [
     ({ONCE: "12.500"}, ONCE, "Write 12.5 for twelve point five, or 12500 for twelve thousand five hundred."),
+    ({ONCE: "12,5"}, ONCE, "Write 12.5 if you mean twelve point five."),
     ({ONCE: "5 ETH"}, ONCE, "no other unit than USDC"),
     ({ONCE: "0.0000001"}, ONCE, "at most 6 digits"),
     ({DAILY: ""}, DAILY, "or tick “No limit for a day”"),
@@ -124,6 +127,19 @@ def test_operator_sees_what_the_amounts_mean_and_then_stores_the_rule() -> None:
     assert not Rule.objects.exists()
     assert "at most 12,500 USDC a payment" in visible(page.client.get(page.store().answer.url))
     assert policy.rules.get().parameters == validated_parameters("transfers", PAYOUTS)
+
+
+@pytest.mark.parametrize(("fee", "is_warned"), [("30 gwei", True), ("2100 gwei", False), ("0", False)])
+def test_preview_warns_of_a_fee_that_looks_like_a_gas_price(fee: str, is_warned: bool) -> None:
+    page = with_usdc().send(TYPED | {"max_fee_1": fee})
+    warning = "If 30 gwei is the price of gas, write the whole fee: 0.00063 ETH"
+    assert [text in visible(page.answer) for text in ("21,000 gas", warning)] == [is_warned] * 2
+    assert page.digest  # a cheap chain may need no more
+
+
+@pytest.mark.parametrize("fee", ["0.1 ETH", "0.1 test ETH"])
+def test_coin_of_a_test_chain_may_be_written_as_eth(fee: str) -> None:
+    assert Amount("Fee", asset=Asset.coin(31337)).clean(fee) == str(10**17)
 
 
 def test_every_parameter_can_be_written() -> None:
