@@ -11,6 +11,7 @@ from transactions.effects import Effect, Reading, Unreadable
 from transactions.ethereum import read
 
 _MAX_LABEL = 100  # stored characters of a text that the caller has chosen, so that all effects fit into an event
+_UNLIMITED = (2**256 - 1, 2**160 - 1)  # the largest allowances of ERC-20 and of Permit2
 _UNSTORABLE = re.compile(r"[\0\ud800-\udfff]")
 
 
@@ -23,6 +24,11 @@ def reading_of(request: Mapping[str, Any]) -> Reading | None:
         return None
     message = bytes.fromhex(request["msg"]) if isinstance(request["msg"], str) else request["msg"]
     return read(message, None if request.get("document") is None else request["document"].encode())
+
+
+def is_unlimited(effect: Effect) -> bool:
+    """Return whether an effect lets a spender take any amount."""
+    return effect.kind == "approval" and effect.amount in _UNLIMITED
 
 
 def stored_effects(effects: Iterable[Effect]) -> list[dict[str, Any]]:

@@ -11,6 +11,7 @@ class Count:
 
     The sum of all amounts in a period must not exceed ``limit``. A period begins when the Unix time is a multiple of
     ``seconds``. ``limit_text`` is the limit as people read it, if that is not its number and ``unit``.
+    A refusal ends with the ``note`` in brackets.
 
     A rule with several counts names each by a ``subject`` (at most 80 characters). By default the call's key is the
     subject. Of all calls with one subject and one ``slot``, only one can take effect, so the largest amount counts.
@@ -23,6 +24,7 @@ class Count:
     limit_text: str = ""
     subject: str = ""
     slot: bytes = b""
+    note: str = ""
 
 
 @dataclass(frozen=True)

@@ -97,7 +97,8 @@ class LimitExceeded(Exception):
         period = "a day" if claim.seconds == DAY else f"in {claim.seconds} seconds"
         ends = datetime.fromtimestamp((usage.now // claim.seconds + 1) * claim.seconds, UTC)
         again = f"the count begins again at {ends:%Y-%m-%d %H:%M:%S} UTC"
-        super().__init__(f"this call would exceed the limit of {limit} {period}; {again}")
+        note = f" ({claim.note})" if claim.note else ""
+        super().__init__(f"this call would exceed the limit of {limit} {period}; {again}{note}")
         self.usage = usage
 
 

@@ -8,6 +8,7 @@ from keys.policies.fields import MAX_LIST, AddressField, WeiField
 from keys.policies.request import GuardedCall
 from keys.policies.rule_kind import BuiltIn, RuleParameters
 from keys.request_fields import StrictBooleanField, StrictIntegerField, StrictListField
+from transactions.chains import CHAINS, amount
 from transactions.ethereum import NotATransaction, Transaction, Unsupported, parse_transaction
 
 
@@ -49,7 +50,9 @@ class Ethereum(BuiltIn):
         limit = parameters.get("max_value_per_day")
         if call.action != "sign" or limit is None:
             return []
-        return [Count(DAY, parse_transaction(call.message or b"").cost, int(limit), "wei")]
+        transaction = parse_transaction(call.message or b"")
+        note = f"the limit is {amount(int(limit), [transaction.chain_id])}" if transaction.chain_id in CHAINS else ""
+        return [Count(DAY, transaction.cost, int(limit), "wei", note=note)]
 
     def judges_content(self, parameters: dict[str, Any]) -> bool:
         return True
@@ -67,6 +70,13 @@ def _against(transaction: Transaction, parameters: dict[str, Any]) -> Any:
     if transaction.data and transaction.to is not None and not parameters["calldata"]:
         yield "the transaction carries data"
     if "max_value" in parameters and transaction.cost > int(parameters["max_value"]):
-        yield f"value and highest fee together are {transaction.cost} wei, which is above the limit"
+        above = _above(transaction.cost, int(parameters["max_value"]), transaction.chain_id)
+        yield f"value and highest fee together are {above}"
     if "max_fee" in parameters and transaction.max_fee > int(parameters["max_fee"]):
-        yield f"the fee may be {transaction.max_fee} wei, which is above the limit"
+        yield f"the fee may be {_above(transaction.max_fee, int(parameters['max_fee']), transaction.chain_id)}"
+
+
+def _above(wei: int, limit: int, chain: int | None) -> str:
+    """Return the words for an amount above a limit. Programs read the wei, and people the coins that follow."""
+    coins = f" ({amount(wei, [chain])} is more than {amount(limit, [chain])})" if chain in CHAINS else ""
+    return f"{wei} wei, which is above the limit{coins}"

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from keys.effects import is_unlimited
 from keys.policies.request import GuardedCall
 from keys.policies.transfers.allowed import Allowed, Asset
 from transactions.chains import chain_name
@@ -46,7 +47,9 @@ class Judgement:
             yield from self._of_effect(effect)
         for asset, amount in self.amounts(fees=False).items():
             if asset.max_amount is not None and amount > asset.max_amount:
-                yield f"the amount is {asset.text(amount)}, which is above `max_amount`, {asset.text(asset.max_amount)}"
+                is_endless = any(is_unlimited(each) and self._asset(each) == asset for each in self.reading.effects)
+                text = "unlimited" if is_endless else asset.text(amount)
+                yield f"the amount is {text}, which is above `max_amount`, {asset.text(asset.max_amount)}"
 
     def amounts(self, *, fees: bool) -> Counter[Asset]:
         """Return the most that the message can take of each listed asset, with or without the fees in a chain's coin.

@@ -104,6 +104,8 @@ def test_refusal_by_a_limit_names_the_unit_and_the_next_period(key: KeyShare) ->
         assert (
             str(refused.value) == f"this call would exceed the limit of {limit}; the count begins again at {time} UTC"
         )
+    with pytest.raises(counts.LimitExceeded, match=r"5 wei a day; the count begins .* UTC \(a note\)$"):
+        counts.use_up([counts.Usage(call, rate, Count(86_400, 6, 5, "wei", note="a note"), now=90_001)])
 
 
 def test_parallel_calls_do_not_exceed_a_limit(vertex: Vertex) -> None:

@@ -191,7 +191,7 @@ def test_ethereum_rule_refuses_other_hashes_than_keccak256(hash_algo: str | None
 def test_value_and_highest_fee_are_counted_per_day() -> None:
     # The limit includes the fee, because a thief could also produce the block and get the fee.
     claims = KINDS["ethereum"].claims(signing_call(dynamic()), rule_parameters(max_value_per_day=str(2 * ETHER)))
-    assert claims == [Count(86_400, ETHER + FEE, 2 * ETHER, "wei")]
+    assert claims == [Count(86_400, ETHER + FEE, 2 * ETHER, "wei", note="the limit is 2 ETH")]
     assert KINDS["ethereum"].claims(signing_call(dynamic()), rule_parameters()) == []
 
 
@@ -211,3 +211,16 @@ def test_value_and_highest_fee_are_counted_per_day() -> None:
 )
 def test_invalid_parameters_are_refused(wrong: dict[str, Any]) -> None:
     assert not KINDS["ethereum"].Parameters(data={"chain_ids": [1], **wrong}).is_valid()
+
+
+@pytest.mark.parametrize(
+    ("limit", "chain", "end"),
+    [
+        ("max_fee", 1, f"the fee may be {FEE} wei, which is above the limit (0.000042 ETH is more than 0.00001 ETH)"),
+        ("max_value", 137, "wei, which is above the limit (1.000042 POL is more than 0.00001 POL)"),
+        ("max_fee", 777, f"the fee may be {FEE} wei, which is above the limit"),
+    ],
+)
+def test_refusal_adds_the_amounts_in_a_known_coin(limit: str, chain: int, end: str) -> None:
+    parameters = rule_parameters(chain_ids=[chain], **{limit: str(10**13)})
+    assert (KINDS["ethereum"].refusal(signing_call(dynamic(chain=chain)), parameters, NOON) or "").endswith(end)
