@@ -254,13 +254,16 @@ class DecisionAdmin(ReadOnlyAdmin):
 
 
 def _notes(page: DecisionPage | None, decision: Decision | None) -> dict[str, Any]:
-    """Return the template's variables about the state of a move or a new key. Other kinds of decisions have none."""
+    """Return the template's variables about the state of a move or a new key. Other kinds have none until they end."""
     if page is not None and page.decision_kind.name in KINDS_OF_REQUESTS:
         if page.question is not None:
             return notes_while_open(page.subject)
         return notes_when_closed(page.subject, decision) if page.proposal is None else {"meaning": ""}
-    if decision is None or decision.kind not in KINDS_OF_REQUESTS:
+    if decision is None:
         return {}
+    if decision.kind not in KINDS_OF_REQUESTS:
+        has_ended = decision.state not in (State.PROPOSED, State.TAKEN) and (page is None or page.question is None)
+        return {"meaning": ""} if has_ended else {}
     if current_question(DECISION_KINDS[decision.kind], decision.subject, {})[0] is not None:
         return {"meaning": "", "newer_url": decision_url(decision.kind, decision.subject)}
     return notes_when_closed(decision.subject, decision)

@@ -1,43 +1,25 @@
-"""The facts about money on a key's page: its Ethereum address, its daily limit and its last payments."""
+"""The facts about money on a key's page: its Ethereum address and its daily limit."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import partial, reduce
-from operator import or_
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
-from django.db.models import Q
 from django.utils.html import format_html
-from django.utils.safestring import SafeString
 
-from audit.models import Decision, Event
-from audit.names import uuids_in
-from console.pages.payments import effects_of
 from console.toolkit.labels import Text
 from console.toolkit.phrases import html
 from keys.address_book.book import Book
 from keys.address_book.phrases import capitalized
-from keys.address_book.vocabulary import Vocabulary, vocabularies
+from keys.address_book.vocabulary import Vocabulary
 from keys.address_book.wording import Wording
-from keys.effects import effects_in
-from keys.message_digest import digest_of
-from keys.models import KeyShare, ProtocolSession, Rule, Scheme
-from keys.sessions.signing_requests import items_of
+from keys.models import ApiUser, KeyShare, Rule, Scheme
 from keys.shares import addresses
 from transactions.chains import ETHEREUM, amount, chain_name
 from transactions.effects import Effect
 from transactions.ethereum import checksum_address
+from wallets.models import Account
 
 _DIGITS = 5
-_RELEASE_DISTANCE = 5_000  # number of events before a signature in which the page looks for its release
-_APPROVALS = 50  # number of a key's latest approved calls in which the page looks for a signature's transaction
-
-
-class Signed(NamedTuple):
-    """The event of a signature, the sentence for its effects, and the peer that asked. Unknown texts are empty."""
-
-    event: Event
-    payment: SafeString | str
-    peer: str
+_NEWEST_KEYS = 500  # number of keys whose own address a search computes
 
 
 def ethereum_address(share: KeyShare) -> str:
@@ -48,6 +30,19 @@ def ethereum_address(share: KeyShare) -> str:
         return addresses.ethereum_address(bytes(share.public_key), b"", ())
     except ValueError:  # the page of a damaged row must still open
         return ""
+
+
+def public_keys_of(address: bytes) -> set[bytes]:
+    """Return the public keys that have an Ethereum address.
+
+    Only the addresses that wallets have used are stored. Others are found if they are those of the newest keys.
+    """
+    text = checksum_address(address)
+    used = Account.objects.filter(user__in=ApiUser.objects.all(), address=text)  # its index begins with the user
+    if found := {bytes(each) for each in used.values_list("public_key", flat=True)}:
+        return found
+    newest = KeyShare.objects.order_by("-created_at").only("scheme", "public_key")[:_NEWEST_KEYS]
+    return {bytes(share.public_key or b"") for share in newest if ethereum_address(share) == text}
 
 
 def daily_limits(share: KeyShare) -> list[Text]:
@@ -117,60 +112,3 @@ def _divided(wei: int, by: int) -> int:
         return wei // by
     step: int = 10 ** max(len(str(wei // by)) - _DIGITS, 0)
     return (wei // (by * step) + 1) * step
-
-
-def with_payments(events: Sequence[Event]) -> list[Signed]:
-    """Return each event of a signature with its effects and the peer that asked. The number of queries is fixed."""
-    ids = uuids_in([event.data.get("session", "") for event in events])
-    sessions = ProtocolSession.objects.filter(pk__in=ids).only("params", "peer")
-    peers = {str(session.pk): session.peer for session in sessions}
-    items = [item for session in sessions for item in items_of(session) if "digest" in item]
-    known = {item["digest"]: found for item in items if (found := effects_in(item) or _outlined(item.get("payment")))}
-    for find in (_released, _approved):
-        if unknown := [event for event in events if event.data.get("digest") not in known]:
-            known = find(unknown) | known
-    signed = [(event.subject, known.get(event.data.get("digest"), ())) for event in events]
-    words = vocabularies(signed)
-    return [
-        Signed(
-            event,
-            html(capitalized(Wording(effects, words[key_id]).phrase())) if effects else "",
-            event.data.get("peer") or peers.get(event.data.get("session"), ""),
-        )
-        for event, (key_id, effects) in zip(events, signed, strict=True)
-    ]
-
-
-def _outlined(payment: Mapping[str, Any] | None) -> Sequence[Effect]:
-    """Return the effects for the entry `payment`, which a session of an older release has instead of `effects`."""
-    if payment is None:
-        return ()
-    chain = int(payment["chain"]) if payment["chain"] is not None else None
-    to = checksum_address(bytes.fromhex(payment["to"])) if payment["to"] is not None else ""
-    transfer = Effect(kind="transfer", chain=chain, amount=int(payment["value"]), to=to)
-    if to and not payment["bytes_of_data"]:
-        return [transfer]
-    deed = Effect(kind="other" if to else "deploy", chain=chain, contract=to)
-    return [deed, transfer] if transfer.amount else [deed]
-
-
-def _released(events: Sequence[Event]) -> dict[str, Sequence[Effect]]:
-    """Return the effects that the releases of these signatures have recorded, by their digests in hex."""
-    near = reduce(
-        or_, (Q(subject=each.subject, seq__range=(each.seq - _RELEASE_DISTANCE, each.seq)) for each in events)
-    )
-    digests = [event.data.get("digest", "") for event in events]
-    found = Event.objects.filter(near, action="sign.released", data__digest__in=digests, data__has_key="effects")
-    return {data["digest"]: effects_in(data) for data in found.values_list("data", flat=True)}
-
-
-def _approved(events: Sequence[Event]) -> dict[str, Sequence[Effect]]:
-    """Return the effects that operators have approved for the keys of these events, by their digests in hex."""
-    key_ids = {event.subject for event in events}
-    used = Decision.objects.filter(kind="call", state=Decision.State.USED, statement__key_id__in=key_ids)
-    statements = used.order_by("-created_at").values_list("statement", flat=True)[:_APPROVALS]
-    return {
-        digest_of(bytes.fromhex(statement["request"]["msg"]), "keccak256").hex(): effects
-        for statement in statements
-        if "msg" in statement.get("request", {}) and (effects := effects_of(statement))
-    }

@@ -195,6 +195,8 @@ SENTENCES: dict[str, str] = {
     "webhook.retried": "{actor} sent a webhook's message again",
 }
 _DENIED_BY_NO_RULE = "This vertex refused {actor} a call ({action}) with {subject}: {reason}"
+_WAITS = "The rule “{rule}” asked for an approval of a call ({action}) of {actor} with {subject}"
+_WAITS_BY_NO_RULE = "This vertex asked for an approval of a call ({action}) of {actor} with {subject}"
 
 
 def ids_of(event: Event) -> set[str]:
@@ -210,7 +212,9 @@ def names_for(events: Iterable[Event]) -> dict[str, str]:
 
 def vocabularies_for(events: Iterable[Event]) -> Mapping[str, Vocabulary]:
     """Return the vocabulary for the effects in these events, by the events' subjects."""
-    return vocabularies((event.subject, effects_in(event.data)) for event in events)
+    listed = list(events)
+    senders = [(event.subject, sender) for event in listed if (sender := _sender(event))]
+    return vocabularies(((event.subject, effects_in(event.data)) for event in listed), senders)
 
 
 def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabulary] | None = None) -> SafeString:
@@ -218,6 +222,8 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     text = SENTENCES.get(event.action, f"{{actor}}: {event.action.replace('_', ' ')}, {{subject}}")
     if event.action == "policy.denied" and event.data.get("rule") is None:
         text = _DENIED_BY_NO_RULE
+    if event.action == "policy.denied" and event.data.get("waits"):
+        text = _WAITS if event.data.get("rule") is not None else _WAITS_BY_NO_RULE
     values: dict[str, Any] = {**event.data, "subject": event.subject}
     fields = {field for _, field, _, _ in Formatter().parse(text) if field}
     peers = _peers_in(event, names)
@@ -230,10 +236,15 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     others = ", ".join(sorted({name for party, name in peers.items() if party not in in_sentence}))
     shown["whole_subject"] = whole(event.subject)
     if effects := effects_in(event.data):
-        vocabulary = (known or vocabularies_for([event]))[event.subject]
-        text, shown["effects"] = f"{text}. The request: {{effects}}", html(Wording(effects, vocabulary).phrase())
+        wording = Wording(effects, (known or vocabularies_for([event]))[event.subject], sender=_sender(event))
+        text, shown["effects"] = f"{text}. The request: {{effects}}", html(wording.phrase())
     text = f'<span class="vx-sentence">{text}{" (concerns {other_peers})" if others else ""}</span>'
     return format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
+
+
+def _sender(event: Event) -> str:
+    """Return the address that would sign an event's effects, or empty text."""
+    return str(event.data.get("sender", "")) if event.data.get("effects") else ""
 
 
 def _peers_in(event: Event, names: Mapping[str, str]) -> dict[str, str]:

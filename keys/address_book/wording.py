@@ -9,30 +9,31 @@ from django.utils import timezone
 
 from keys.address_book.phrases import Address, InBrackets, Name, Phrase, capitalized, joined, plain, quoted
 from keys.address_book.vocabulary import Vocabulary
+from keys.effects import is_unlimited
 from keys.models import NamedAddress
 from transactions.amounts import number, smallest_units
 from transactions.chains import CHAINS, amount
 from transactions.effects import Effect
 
 RECENT = timedelta(days=7)  # an approver is warned of a younger name
-_UNLIMITED = (2**256 - 1, 2**160 - 1)  # the largest allowances of ERC-20 and of Permit2
 
 
 @dataclass(frozen=True)
 class Wording:
-    """The words for the effects of one signature. `text` is the signed text, if it is known."""
+    """The words for the effects of one signature. `text` is the signed text and `sender` its signer, if known."""
 
     effects: Sequence[Effect]
     vocabulary: Vocabulary = field(default_factory=Vocabulary)
     text: str | None = None
+    sender: str = ""
 
     def phrase(self) -> Phrase:
-        """Return the effects as one phrase that begins with a verb: "pay 1 ETH to 0x… on Ethereum, fee at most …"."""
+        """Return the effects as one phrase such as "pay 1 ETH to 0x… on Ethereum, fee at most …"."""
         deeds = [self._deed(each) for each in self.effects if each.kind != "fee"]
         chains = dict.fromkeys(each.chain for each in self.effects if not _is_message(each))
         where = "".join(f" on {CHAINS[each].name if each in CHAINS else _unknown_chain(each)}" for each in chains)
         fees = [self._fee(each) for each in self.effects if each.kind == "fee"]
-        first = (*(joined(deeds, ", and ") or ("sign a message",)), where)
+        first = (*self._from_sender(), *(joined(deeds, ", and ") or ("sign a message",)), where)
         tokens = joined(list(dict.fromkeys(self._about_tokens())), "; ")
         return (*joined([first, *fees], ", "), *((" (", *tokens, ")") if tokens else ()))
 
@@ -61,11 +62,18 @@ class Wording:
             return (amount(effect.amount, [effect.chain]),)
         decimals, symbol = self._decimals(effect), self._symbol(effect)
         token = (Name(symbol),) if symbol else ("the token ", *self.party(effect.asset, effect.chain))
-        if _is_unlimited(effect):
+        if is_unlimited(effect):
             return ("an unlimited amount of ", *token)
         if decimals is None:
             return (f"{smallest_units(effect.amount)} of ", *token)
         return (f"{number(effect.amount, decimals)} {'' if symbol else 'of '}", *token)
+
+    def _from_sender(self) -> Phrase:
+        """Return the words for a sender that is not the key's own address."""
+        if self.sender in ("", self.vocabulary.own_address):
+            return ()
+        account = "from the derived account " if self.vocabulary.own_address else "from the account "
+        return (account, *self.party(self.sender, self.effects[-1].chain), ", ")
 
     def _deed(self, effect: Effect) -> Phrase:
         to, source = self.party(effect.to, effect.chain) if effect.to else ("the new contract",), self._source(effect)
@@ -131,7 +139,7 @@ class Wording:
             yield ("No rule of this key lists ", *token, ". If it is no ERC-20, the call can do something else.")
         elif effect.asset and self._decimals(effect) is None:
             yield ("This key's rules or the address book disagree about the decimals of ", *token, ".")
-        if _is_unlimited(effect):
+        if is_unlimited(effect):
             yield ("The spender can take all of ", *token, ", now and later, without another signature.")
         if effect.kind == "transfer" and effect.asset and effect.to == effect.asset:
             yield ("The recipient is the token's own contract, where tokens are usually lost.",)
@@ -162,10 +170,6 @@ def _addresses(effect: Effect) -> tuple[str, ...]:
 def _is_message(effect: Effect) -> bool:
     """Return whether an effect is that of an EIP-191 message, which belongs to no chain."""
     return effect.kind == "text" or effect == Effect(kind="other", type="eip191")
-
-
-def _is_unlimited(effect: Effect) -> bool:
-    return effect.kind == "approval" and effect.amount in _UNLIMITED
 
 
 def _unknown_chain(chain: int | None) -> str:

@@ -91,6 +91,7 @@ class Denied(ApiError):
                 "rule_id": str(rule.id) if rule is not None else None,
                 "action": self._call.action,
                 "reason": self.reason,
+                **({"waits": True} if self.waits else {}),
                 **refused_effects(self._call.key, self._call.request),
             },
         )

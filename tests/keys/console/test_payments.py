@@ -8,6 +8,7 @@ from uuid import uuid4
 import pytest
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision, Refusal
@@ -17,6 +18,7 @@ from keys.models import ApiUser, KeyShare, Policy, ProtocolSession
 from keys.policies.check import policy_check
 from keys.services.signing import signed_data
 from keys.sessions.signing_requests import params_without_messages
+from keys.shares.addresses import ethereum_address
 from tests.audit.console import client_of
 from tests.keys.address_book.messages import (
     GENERATOR,
@@ -32,8 +34,9 @@ from tests.keys.address_book.messages import (
 from tests.keys.console.pages import visible
 from tests.keys.policies.test_ethereum import dynamic, legacy, rlp
 from tests.keys.test_console import SEALED, share, url
-from transactions.ethereum import text_message
+from transactions.ethereum import keccak256, text_message
 from vertex.errors import ApiError
+from wallets.models import Account, Payment
 
 pytestmark = pytest.mark.usefixtures("operators")
 SHOWN = "0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045"
@@ -206,6 +209,84 @@ def test_page_of_a_key_shows_the_payments_that_it_signed(key: KeyShare) -> None:
     texts = [f"Pay 1 ETH {to}", f"Pay 2 ETH {to} {FEE} asked by the peer bank", f"Pay 3 ETH {to}", f"Pay {PAID}"]
     assert [text for text in texts if text not in page] == []
     assert f"The request: pay {PAID}" in visible(client.get("/console/audit/event/"))
+
+
+def derived(key: KeyShare, *path: int) -> str:
+    key.chain_code = bytes(32)
+    key.save()
+    return ethereum_address(GENERATOR, bytes(32), path)
+
+
+def signed_lately(key: KeyShare) -> str:
+    page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+    return page.partition("Signed lately")[2].partition("Its policies")[0]
+
+
+def test_only_a_derived_account_is_named_as_the_sender(key: KeyShare) -> None:
+    message, first, second = dynamic(**PAY), derived(key, 1), derived(key, 2)
+    effects = effect_params(signing(message))
+    for path, sender in (([], SENDER), ([1], first)):
+        record_signature(key, message, effects | {"path": path}, **effects, sender=sender)
+    record_signature(key, message, **effects, sender=second)  # its session is deleted
+    for page in (signed_lately(key), visible(client_of("viewer").get("/console/audit/event/"))):
+        assert [page.count(f"rom the derived account {each}, pay 0.3 ETH") for each in (first, second)] == [1, 1]
+        assert (page.count("ay 0.3 ETH"), SENDER in page) == (3, False)
+
+
+@pytest.mark.parametrize(("requests", "more"), [(1, ""), (3, " and 2 more in its batch")])
+def test_failed_signature_shows_its_payment(key: KeyShare, requests: int, more: str) -> None:
+    item = signed_data("ecdsa", signing(dynamic(**PAY)))
+    place = {"room": "r", "relay": "http://relay", "deadline": "2030-01-01T00:00Z"}
+    params = {"items": [item] * requests} if more else item
+    session = ProtocolSession.objects.create(kind="sign", share=key, params=params, **place)
+    with transaction.atomic():
+        audit.record(action="sign.failed", actor="system", subject=str(key.id), data={"session": str(session.id)})
+    assert signed_lately(key).strip().endswith(f"failed Pay 0.3 ETH to {SHOWN} {FEE}{more}")
+
+
+def test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments(key: KeyShare) -> None:
+    now = "2030-01-01T00:00Z"
+    states: dict[str, dict[str, Any]] = {
+        "not yet at the node": {},
+        "sent": {"is_accepted": True},
+        "nonce used": {"is_accepted": True, "used_at": now},
+        "of another account": {"sender": SHOWN},
+    }
+    for nonce, (state, fields) in enumerate(states.items()):
+        message = dynamic(**PAY, nonce=nonce)
+        record_signature(key, message, signed_data("ecdsa", signing(message)))
+        stored = {"chain": 1, "sender": SENDER, "nonce": nonce, "message": message, "signed": state.encode()}
+        Payment.objects.create(user=key.user, fingerprint=b"", due_at=now, **stored | fields)
+    page = signed_lately(key)
+    lines = [f"{state} nonce {nonce}, hash 0x{keccak256(state.encode()).hex()}" for nonce, state in enumerate(states)]
+    assert [line in page for line in lines] == [True, True, True, False]
+    assert page.count("hash") == 3
+
+
+def test_key_is_found_by_its_ethereum_addresses(key: KeyShare) -> None:
+    client, used = client_of("viewer"), derived(key, 1)
+    Account.objects.create(user=key.user, address=used, public_key=GENERATOR, path=[1])
+    for text, is_found in ((SENDER, True), (SENDER.lower(), True), (used.lower(), True), (SHOWN, False)):
+        assert ("Hot wallet" in visible(client.get(url(KeyShare), {"q": text}))) == is_found, text
+
+
+def test_log_tells_a_call_that_waits_from_a_refused_one(key: KeyShare) -> None:
+    client, decision = client_of("viewer"), held(key, dynamic(**PAY))
+    page = visible(client.get("/console/audit/event/"))
+    assert "The rule “by hand” asked for an approval of a call (sign) of treasury" in page
+    assert "“by hand” refused" not in page
+    Decision.objects.filter(pk=decision.pk).update(state="rejected", decided_by="admin", decided_at=timezone.now())
+    Refusal.objects.all().delete()
+    held(key, dynamic(**PAY))
+    assert "“by hand” refused" in visible(client.get("/console/audit/event/"))
+
+
+@pytest.mark.parametrize(("state", "can_pass"), [("taken", True), ("used", False), ("rejected", False)])
+def test_only_a_decision_that_can_pass_a_call_speaks_of_repeating_it(key: KeyShare, state: str, can_pass: bool) -> None:
+    decision = held(key, dynamic(**PAY), payment={"id": str(uuid4()), "max_fee": str(10**16)})
+    Decision.objects.filter(pk=decision.pk).update(state=state, decided_by="admin", decided_at=timezone.now())
+    page = visible(client_of("approver").get(page_of(decision), follow=True))
+    assert ("can then repeat the call" in page) == can_pass
 
 
 def test_queries_of_pages_with_effects_do_not_grow_with_their_rows(key: KeyShare) -> None:
