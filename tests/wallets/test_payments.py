@@ -113,6 +113,16 @@ def test_lagging_node_causes_no_second_use_of_a_nonce(scene: Scene) -> None:
     assert scene.paid() == TWICE
 
 
+def test_caller_learns_that_an_older_transaction_has_the_nonce(scene: Scene) -> None:
+    for _ in range(3):
+        scene.pay(to=OTHER)
+    Payment.objects.all().delete()
+    scene.lies[COUNT] = lambda truth: "0x0"
+    scene.pay()
+    scene.lies = {}
+    assert (scene.pay(), "gets no second nonce" in scene.error["message"]) == (UNSURE, True)
+
+
 def test_too_high_count_makes_no_gaps_to_fill_and_blocks_nothing(scene: Scene) -> None:
     scene.lies[COUNT] = lambda truth: "0x2"
     scene.pay(to=OTHER)

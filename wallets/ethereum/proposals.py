@@ -24,7 +24,6 @@ _PART = 0.6  # of the time that is left, so that a slow node is named before the
 class Block:
     """The facts about the chain's latest block. `base_fee` is None on a chain without EIP-1559."""
 
-    number: int
     base_fee: int | None
     gas_limit: int
 
@@ -143,7 +142,7 @@ def _block(answer: Any) -> Block:
     fields = answer if isinstance(answer, dict) else {}
     try:
         base_fee = quantity("", fields["baseFeePerGas"]) if fields.get("baseFeePerGas") is not None else None
-        return Block(min(quantity("", fields["number"]), MAX_NONCE), base_fee, quantity("", fields["gasLimit"]))
+        return Block(base_fee, quantity("", fields["gasLimit"]))
     except (KeyError, BadParams) as error:
         raise NodeUnavailable("its latest block is malformed") from error
 

@@ -50,7 +50,6 @@ class Migration(migrations.Migration):
                 ('decisions', models.JSONField(default=dict)),
                 ('nonce', models.BigIntegerField(null=True)),
                 ('message', models.BinaryField(null=True)),
-                ('block', models.BigIntegerField(default=0)),
                 ('operation', models.UUIDField(null=True)),
                 ('error', models.JSONField(null=True)),
                 ('is_released', models.BooleanField(default=False)),

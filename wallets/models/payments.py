@@ -32,7 +32,7 @@ class Payment(models.Model):
     names_nonce = models.BooleanField(default=False)  # whether the caller has chosen the nonce
     fills_gap = models.BooleanField(default=False)
 
-    visit = models.UUIDField(null=True)  # the HTTP request that waits for it, if it has neither key nor named nonce
+    visit = models.UUIDField(null=True)  # the HTTP request that waits for it or has closed it; see `wallets.visits`
     asked_at = models.DateTimeField(db_default=Now())  # the time of the latest request
     is_closed = models.BooleanField(default=False)  # whether an equal request is a new payment
 
@@ -42,7 +42,6 @@ class Payment(models.Model):
 
     nonce = models.BigIntegerField(null=True)  # a named one is set from the start
     message = models.BinaryField(null=True)  # the unsigned transaction
-    block = models.BigIntegerField(default=0)  # the latest block before it was signed
     operation = models.UUIDField(null=True)  # the call that is signing it
     error = models.JSONField(null=True)  # that of the last such call
     is_released = models.BooleanField(default=False)  # whether a failed call may have given a peer a signature

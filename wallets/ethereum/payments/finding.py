@@ -6,7 +6,7 @@ from uuid import UUID
 
 import structlog
 from django.db import IntegrityError, connection, transaction
-from django.db.models import F, Q, QuerySet
+from django.db.models import F, QuerySet
 from django.db.models.functions import Now
 
 from keys.calls.operations import check_idempotency_key
@@ -79,9 +79,9 @@ class Payer:
         """Close payments only after the answer was sent, so that a death in between leaves them open."""
         closed = self._answered if self._visit.link.state is LinkState.ANSWERED else []
         own = Payment.objects.filter(id__in=self._attended, visit=self._visit.id)
-        is_closed = (Q(id__in=closed) | Q(is_closed=True)) if closed else F("is_closed")
         try:
-            with_new_connection_if_broken(lambda: own.update(visit=None, is_closed=is_closed))
+            with_new_connection_if_broken(lambda: own.filter(id__in=closed).update(is_closed=True))
+            own.filter(id__in=set(self._attended) - set(closed)).update(visit=None)
         except Exception as error:
             log.exception("payments_left_open", payments=list(map(str, closed)), error=type(error).__name__)
         finally:
@@ -122,6 +122,10 @@ class Payer:
         unproven: dict[UUID, UUID | None] = {}
         while True:
             visits = dict(unclosed.order_by(F("nonce").asc(nulls_last=True), "created_at").values_list("id", "visit"))
+            ended = Payment.objects.filter(id__in=unproven.keys() - visits.keys(), is_closed=True)
+            answered = set(ended.values_list("id", "visit"))  # their clients have waited until the end
+            if unproven and not (unproven := {each: at for each, at in unproven.items() if (each, at) not in answered}):
+                return None
             # All must be proven for one moment. A client that was waiting earlier may since have got an error, repeated
             # its request, and taken this caller's payment instead of its own.
             if not unproven or not unproven.items() <= visits.items():

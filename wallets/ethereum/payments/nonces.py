@@ -95,9 +95,8 @@ def take_nonce(payment: Payment, proposal: Proposal, operation: Operation) -> Pa
         ]
         for gap in Payment.objects.filter(id__in=gaps) if gaps else ():
             delete_gap(gap)
-        stored.nonce, stored.message, stored.block = given.nonce, given.encode(), proposal.block.number
-        stored.began_at = clock.now()
-        _begin_call(stored, operation, "nonce", "message", "block", "began_at")
+        stored.nonce, stored.message, stored.began_at = given.nonce, given.encode(), clock.now()
+        _begin_call(stored, operation, "nonce", "message", "began_at")
         return stored
 
 

@@ -99,7 +99,7 @@ def find_mined(chain: Chain, versions: Sequence[Payment]) -> Steps[Payment | Non
     for each in versions:
         if each.signed is not None and (yield from _is_known(chain, each)):
             return each
-    mined = yield from _mined_with_nonce(chain, min(versions, key=lambda each: each.block))
+    mined = yield from _mined_with_nonce(chain, versions[0])
     try:
         r, s, v = (quantity(name, mined.get(name)) for name in "rsv")
         parity = v if v < 2 else (v + 1) % 2
@@ -130,7 +130,7 @@ def _mined_with_nonce(chain: Chain, payment: Payment) -> Steps[dict[str, Any]]:
     latest = chain.begin("eth_blockNumber")
     yield from pause()
     # Steps back from the latest block double, because many nodes keep only the state of recent blocks.
-    low, high, step = payment.block + 1, latest.number(), 1
+    low, high, step = 1, latest.number(), 1
     while low < high and chain.asker.left:
         probe = max(high - step, (low + high) // 2)
         if (yield from chain.count(payment.sender, hex(probe))) > (payment.nonce or 0):
