@@ -1,5 +1,6 @@
 """Many payments of one account at the same moment."""
 
+import random
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
@@ -7,11 +8,11 @@ from threading import Barrier
 
 from httpx import HTTPStatusError
 
-from cluster.peers import PATIENCE
 from tests.ethereum.accounts import Account
 from tests.ethereum.chain import Chain, RpcError, new_address
 
 PAYMENTS = 100
+PATIENCE = 300.0  # seconds for which a caller repeats
 VALUES = [1 + number % 25 for number in range(PAYMENTS)]  # in wei. Four payments each are equal to the byte
 
 
@@ -31,6 +32,7 @@ def pay_at_once(account: Account, chain: Chain) -> Paid:
 
     def pay(value: int) -> str:
         start.wait()
+        longest_pause = 2.0
         while True:
             try:
                 return str(rpc.call("eth_sendTransaction", payment | {"value": hex(value)}))
@@ -38,7 +40,8 @@ def pay_at_once(account: Account, chain: Chain) -> Paid:
                 paid.errors.append(str(error))
                 if time.monotonic() > deadline:
                     raise
-                time.sleep(0.5)
+                time.sleep(random.uniform(0, longest_pause))  # at once, the repetitions would overload it again
+                longest_pause = min(4 * longest_pause, 30)
 
     with ThreadPoolExecutor(PAYMENTS) as threads:
         hashes = list(threads.map(pay, VALUES))
