@@ -132,8 +132,8 @@ def _filled(chain: Chain, request: TransactionRequest, questions: dict[str, Ques
         filled = replace(filled, nonce=count_in(questions["count"]))
     transaction = _unsigned(filled)
     if None in (request.gas, request.price) and transaction.max_fee > settings.VERTEX_ETHEREUM_MAX_FEE:
-        fee, most = (amount(wei, [chain.id]) for wei in (transaction.max_fee, settings.VERTEX_ETHEREUM_MAX_FEE))
-        text = f"the node proposes a fee of up to {fee}, and VERTEX_ETHEREUM_MAX_FEE allows {most}"
+        fee, ceiling = (amount(wei, [chain.id]) for wei in (transaction.max_fee, settings.VERTEX_ETHEREUM_MAX_FEE))
+        text = f"the node proposes a fee of up to {fee}, and VERTEX_ETHEREUM_MAX_FEE allows {ceiling}"
         raise ApiError("executor_result", f"nothing was signed: {text}. Name gas and fees yourself, or try later")
     return transaction, block
 
