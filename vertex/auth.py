@@ -62,7 +62,7 @@ class IsUser(IsAuthenticated):
         if not super().has_permission(request, view):
             return False
         if principal_of(request).kind != "user":
-            raise ApiError("bad_request_params", "use the API key of a user, who will own what this route creates")
+            raise ApiError("bad_request_params", "use the API key of a user, because this route acts for that user")
         return True
 
 

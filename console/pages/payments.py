@@ -20,7 +20,10 @@ from transactions.effects import Effect, Unreadable
 from transactions.ethereum import Unsigned
 
 _LABELS = {"transfer": ("recipient", "amount"), "approval": ("spender", "allowance"), "fee": ("", "highest fee")}
-_REPLACED = ("transaction", "effects", "text_of_the_caller", "data", "approval_covers", "document", "payment")
+_REPLACED = (
+    *("transaction", "effects", "text_of_the_caller", "data", "approval_covers", "document", "payment"),
+    "derived_account",
+)
 
 
 def effects_of(statement: Mapping[str, Any]) -> Sequence[Effect]:
@@ -89,6 +92,8 @@ def _effect_facts(wording: Wording) -> Iterator[Fact]:
 def _message_facts(statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
     """Yield all that the signature covers besides its effects."""
     request = statement["request"]
+    if "derived_account" in statement:
+        yield "from the derived account", whole(statement["derived_account"])
     if wording.text is not None:
         yield "the caller's text", callers_box(wording.text)
     elif "document" in request:

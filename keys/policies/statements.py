@@ -32,6 +32,8 @@ def shown_arguments(call: GuardedCall) -> dict[str, Any]:
     if "payment" in call.request:
         effects = (*effects[:-1], replace(effects[-1], amount=int(call.request["payment"]["max_fee"])))
         more = {"data": f"0x{Unsigned.decode(call.message or b'').data.hex()}", "approval_covers": _COVERS}
+    if call.request.get("derivation_path") and call.sender:
+        more["derived_account"] = call.sender
     return {"shown": {"effects": stored_effects(effects), **more}}
 
 

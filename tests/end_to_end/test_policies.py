@@ -49,7 +49,7 @@ class PolicyWalk(Walk):
             page.get_by_label("Most in a day").fill("50,000 USDC")
             page.get_by_label("An operator approves above").fill("5,000 USDC")
             page.get_by_label("Highest fee").fill("0.002 ETH")
-            page.get_by_label("Payroll").check()
+            page.get_by_label("Salaries").check()
             page.click("text=Preview the rule")
             expect(page.locator(".vx-error")).to_have_count(2)
             self._look(page, "transfers-errors")
@@ -60,7 +60,7 @@ class PolicyWalk(Walk):
             self._look(page, "transfers-preview")
             page.click("text=Store the rule")
             expect(page.locator("main h1")).to_have_text("Salaries")
-            expect(page.locator("main")).to_contain_text(f"Payroll {PAYROLL}")
+            expect(page.locator("main")).to_contain_text(f"Salaries {PAYROLL}")
             self._look(page, "transfers-rule")
 
     def _new_rule(self, page: Page) -> Page:
@@ -104,7 +104,7 @@ def test_operator_writes_a_rule_for_payments_in_a_token(browser: Browser, cluste
     vertex = cluster.vertices[0]
     admin = Caller(vertex.url, vertex.admin_token)
     admin.ok("POST /address-book", {"name": "USDC", "address": USDC, "chain": 1, "decimals": 6})
-    admin.ok("POST /address-book", {"name": "Payroll", "address": PAYROLL})
+    admin.ok("POST /address-book", {"name": "Salaries", "address": PAYROLL})
     walk = PolicyWalk(browser, vertex, Path(kept) if (kept := os.environ.get("VERTEX_PICTURES")) else None)
     walk.write_payments()
     assert walk.problems == []

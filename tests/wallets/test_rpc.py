@@ -73,7 +73,7 @@ def test_fault_after_authentication_is_http_200(alice: Api, case: str) -> None:
 def test_refusal_of_a_whole_array_answers_each_id(alice: Api, admin: Api, settings) -> None:
     array, settings.VERTEX_MAX_BATCH = [CHAIN_ID | {"id": each} for each in (0, "b")], 2
     answers = {
-        "access_denied": admin.call(URL, array),
+        "bad_request_params": admin.call(URL, array),
         "batch_too_large": alice.call(URL, [*array, CHAIN_ID]),
     }
     assert "decimal" in alice.call("POST /wallets/ethereum/0x1", CHAIN_ID).json()["error"]["message"]

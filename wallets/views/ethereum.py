@@ -10,8 +10,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.calls.performing import waiting_places
-from keys.views.authentication import principal_in
-from keys.views.base import ApiView
+from keys.views.authentication import principal_in, user_in
+from keys.views.base import UserView
 from vertex.errors import ApiError
 from vertex.http import parse_strictly
 from vertex.link import LINK, Link
@@ -33,7 +33,7 @@ _described = extend_schema(
 )
 
 
-class Ethereum(ApiView):
+class Ethereum(UserView):
     """POST /wallets/ethereum/{chain_id}"""
 
     authentication_classes = (WalletAuthentication,)
@@ -49,9 +49,8 @@ class Ethereum(ApiView):
             raise ApiError("bad_request_params", "the URL must end with the chain's id in decimal, such as 1 or 8453")
         if isinstance(self._body, Exception):
             raise self._body
-        if (principal := principal_in(request)).user is None:
-            raise ApiError("access_denied", "a wallet needs the API key of the key's user, and no other token")
-        asker = Asker(principal.user, principal.token_id or "", principal.time)
+        principal = principal_in(request)
+        asker = Asker(user_in(request), principal.token_id or "", principal.time)
         payer = Payer(asker, Visit(request.META.get(LINK) or Link()), request.META.get("HTTP_IDEMPOTENCY_KEY"))
         methods = Methods(Chain(int(chain_id), asker), payer, geth=self.geth)
         with waiting_places.take(principal.actor):

@@ -134,6 +134,13 @@ def test_page_of_a_payment_shows_its_highest_fee_and_neither_nonce_nor_message(k
     assert [text for text in ("0.000042", "Nonce", dynamic(**PAY).hex()) if text in page] == []
 
 
+def test_approver_sees_the_address_of_a_derived_account(key: KeyShare) -> None:
+    key.chain_code = bytes(32)
+    key.save()
+    page = visible(client_of("approver").get(page_of(held(key, dynamic(**PAY), derivation_path=(1,))), follow=True))
+    assert f"From the derived account {ethereum_address(GENERATOR, bytes(32), (1,))}" in page
+
+
 def test_texts_of_the_caller_are_marked_escaped_and_shown_whole(key: KeyShare) -> None:
     client, text = client_of("approver"), "<script>" + "word " * 40 + "end"
     for fields, whole in (
