@@ -1,0 +1,39 @@
+"""The values and steps that tests of payments share."""
+
+from datetime import timedelta
+
+import pytest
+
+from tests.keys.policed import bind, rule
+from tests.wallets.scene import (
+    ETHER,
+    FRIEND,
+    GWEI,
+    OTHER,
+    SENDER,
+    Scene,
+)
+from vertex.errors import ApiError
+from wallets import signing
+
+ONCE, TWICE = [(0, FRIEND, ETHER)], [(0, FRIEND, ETHER), (1, FRIEND, ETHER)]
+FILLED = [(0, SENDER.lower(), 0), (1, OTHER, ETHER)]
+SEND, COUNT, LOOK_UP = "eth_sendRawTransaction", "eth_getTransactionCount", "eth_getTransactionByHash"
+REFUSED, UNSURE = "policy_validation_failed", "may_be_signed"
+BY_PEER = ApiError(REFUSED, "beta refused", peers=[{"name": "beta", "outcome": "refused", "err_type": REFUSED}])
+NO_QUORUM = ApiError("executor_result", "no quorum", peers=[{"name": "beta", "outcome": "silent"}])
+HOUR = timedelta(hours=1)
+NAMED = {"nonce": "0x0", "gas": hex(21_000), "maxFeePerGas": hex(20 * GWEI), "maxPriorityFeePerGas": "0x1"}
+
+
+def limit(scene: Scene, **limits: int) -> None:
+    asset = {"chain": 1, "max_fee": str(ETHER)} | {name: str(wei) for name, wei in limits.items()}
+    bind(scene.key, rule("transfers", assets=[asset]))
+
+
+def pay_slowly(scene: Scene, monkeypatch: pytest.MonkeyPatch, **changed: str) -> None:
+    """Ask for a payment whose signing outlasts the request."""
+    scene.mishaps = ["slow"]
+    with monkeypatch.context() as patch:
+        patch.setattr(signing.Asker, "left_to_sign", 0.0)
+        assert scene.pay(**changed) == UNSURE
