@@ -48,6 +48,14 @@ def test_user_registers_and_lists_accounts(key_of: Callable[[str], list[Party]])
     assert party.user.refused("GET /keys/x/accounts") == "key_id_not_exists"
 
 
+def test_operator_names_an_address_and_removes_the_name(key: list[Party]) -> None:
+    admin = key[0].admin
+    entry = admin.ok("POST /address-book", {"name": "Landlord", "address": "0x" + "47" * 20})
+    assert entry in admin.ok("GET /address-book")["results"]
+    admin.ok(f"DELETE /address-book/{entry['address_id']}")
+    assert entry not in admin.ok("GET /address-book")["results"]
+
+
 def test_user_names_and_renames_a_key(key: list[Party]) -> None:
     user = key[0].user
     made = user.ok("GET /ecdsa/create?name=Cold%20wallet")
