@@ -217,7 +217,7 @@ SITES = {
         Site("signature stored", "keys.services.sign_handler:SignHandler.finish", _method),
         Site("view woken", "keys.calls.wakes:wake", _call),
         # Further steps of a signature through one vertex. The label of a session's step is the vertex's role.
-        Site("call stored", "peers.signing.calls:SigningCall._store", _unlabelled),
+        Site("call stored", "peers.signing.calls:SigningCall.store", _unlabelled),
         Site("attempt posted", "peers.signing.inviting:send", _letter),
         Site("letter passed on", "peers.letters.arrivals:Arrivals.pass_on", _unlabelled),
         Site("letter opened", "peers.delivery:open_letter", _unlabelled),
