@@ -7,6 +7,7 @@ import asyncio
 import json
 import os
 import shutil
+import ssl
 import subprocess
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -169,7 +170,9 @@ def _env(*folders: Path) -> dict[str, str]:
 
 def _env_of_npm() -> dict[str, str]:
     """Return the user's environment, which may name a registry or a proxy, with the locked Node first in PATH."""
-    return os.environ | {"PATH": _env(NODE.folder())["PATH"]}
+    # Node trusts only its own list of authorities, but a company's proxy has one of the system's.
+    trusted = {"NODE_EXTRA_CA_CERTS": system} if (system := ssl.get_default_verify_paths().cafile) else {}
+    return trusted | dict(os.environ) | {"PATH": _env(NODE.folder())["PATH"]}
 
 
 def write_locks() -> None:
