@@ -149,8 +149,9 @@ def test_keys_of_all_schemes_move_and_those_that_cannot_stay_where_they_are(user
     assert call.accepted["move_ids"] == [call.id]
     call.decision("b")
     changed.set_rule("b", "message_prefix", prefixes=["aa"])
-    call.decide("abc")
+    call.decide("ac")
     users.accept(call, "d")
+    call.decide("b")  # last, because b then leaves the key out, which replaces the decisions that still wait
 
     result = call.result()
     assert result["moved"] == [key.public_key for key in keys]
