@@ -1,6 +1,6 @@
-"""The process `listen`. It receives news (`node.news`), sweeps (`node.sweep`), and reports that it is alive.
+"""The process `listen`. It receives news (`node.news`), sweeps (`node.sweep`), and feeds the SIEM (`node.siem`).
 
-Only one such process of a vertex is active. The others stand by.
+It also reports that it is alive. Only one such process of a vertex is active. The others stand by.
 """
 
 import time
@@ -17,6 +17,7 @@ from django.db import connections
 from keys.sessions.relays import inbox
 from node.news import follow_relay, keep_letterboxes, relay_urls
 from node.safely import call_safely
+from node.siem import feed_siem
 from node.sweep import clean_once, sweep_once
 from vertex import probe
 from vertex.errors import is_backend_down
@@ -64,6 +65,7 @@ def listen(urls: list[str], address: str, lock: ProcessLock) -> None:
     the lock again before it goes on.
     """
     stop, backlog = Event(), False
+    Thread(target=feed_siem, args=[stop], name="siem", daemon=True).start()
     for url in urls:
         Thread(target=follow_relay, args=[url, address, stop], name="listen", daemon=True).start()
         Thread(target=keep_letterboxes, args=[url, stop], name="letterboxes", daemon=True).start()

@@ -1,6 +1,6 @@
 """The environment variables of a vertex, each with its kind and its default. docs/operators.md describes them."""
 
-from vertex import back_ends, chain_settings
+from vertex import back_ends, chain_settings, siem_settings
 from vertex.rates import Rate, rate
 from vertex_input import addresses, values
 from vertex_input.environment import LITERAL, Setting, one_line, optional
@@ -122,6 +122,9 @@ SETTINGS = {
     # Wallets
     "VERTEX_ETHEREUM_NODES": optional(chain_settings.nodes_by_chain, {}, secret=True),
     "VERTEX_ETHEREUM_MAX_FEE": optional(chain_settings.fee, chain_settings.COIN // 20),
+    # SIEM
+    "VERTEX_SIEM_URL": optional(chain_settings.secret_url, secret=True),
+    "VERTEX_SIEM_HEADER": optional(siem_settings.http_headers, {}, secret=True),
     # Operators
     "VERTEX_PASSWORDS": Setting(switch, True),
     "VERTEX_PASSKEYS": Setting(switch, False),
