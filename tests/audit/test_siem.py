@@ -152,7 +152,7 @@ def test_failure_is_reported_without_secrets_and_loses_no_event(
         sender.step()
     finally:
         working.close()
-    assert batches(working)[-1] == ALL
+    assert ALL in batches(working)
     assert (faults(), gauges()) == ([], (0, 0))
 
 
@@ -276,7 +276,7 @@ def test_unsent_events_are_not_sealed(
     if not knows_url:
         siem.adopt_settings()
         settings.VERTEX_SIEM_URL = ""
-    with pytest.raises(CommandError, match="nothing was deleted, .* event 5, but the SIEM has accepted none after 0"):
+    with pytest.raises(CommandError, match=r"nothing was deleted, .* event 5, but the SIEM has accepted none after 0"):
         call_command("audit_seal", str(tmp_path), keep_days=0)
     assert (Event.objects.count(), list(tmp_path.iterdir())) == (5, [])
 

@@ -23,7 +23,7 @@ SECRET = "the-token-of-the-siem"
 
 
 class Siem(Receiver):
-    """A receiver that closes each connection unread while it is down, and holds its answers while `may_answer` is clear."""
+    """A receiver that closes each connection unread unless `is_up`. Its answers wait for `may_answer`."""
 
     def __post_init__(self) -> None:
         super().__post_init__()
