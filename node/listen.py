@@ -19,7 +19,7 @@ from node.news import follow_relay, keep_letterboxes, relay_urls
 from node.safely import call_safely
 from node.siem import feed_siem
 from node.sweep import clean_once, sweep_once
-from vertex import probe
+from vertex import metrics, probe
 from vertex.errors import is_backend_down
 from vertex.liveness import set_reconciled, start_heartbeat
 from vertex.locks import ProcessLock
@@ -33,6 +33,7 @@ CLEAN_EVERY = 15  # number of sweeps after which old rows are deleted
 def run() -> NoReturn:
     """Stand by until the lock is free, and then listen. Begin again if the lock is lost or a back end is down."""
     has_heartbeat = False
+    metrics.counts.start("listen")
     while True:
         try:
             with closing(ProcessLock(LISTEN_LOCK)) as lock:

@@ -16,8 +16,8 @@ from django.http import HttpRequest, HttpResponse, HttpResponsePermanentRedirect
 from django.middleware.common import CommonMiddleware
 from django.middleware.csrf import CsrfViewMiddleware
 from django.utils.deprecation import MiddlewareMixin
-from prometheus_client import Histogram
 
+from vertex import metrics
 from vertex.errors import CONSOLE, ApiError, json_error
 from vertex.throttles import address_of
 
@@ -28,7 +28,6 @@ CONSOLE_POLICY = (
 )
 PROBES = frozenset({"/health/live", "/health/ready", "/metrics"})
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
-_DURATIONS = Histogram("vertex_request_seconds", "Time in which requests were answered", ["route", "status"])
 log = structlog.get_logger(__name__)
 
 
@@ -69,7 +68,8 @@ def _report(request: HttpRequest, status: int, seconds: float) -> None:
         level = logging.DEBUG  # a proxy probes several times a second
     line = f"{request.method} {request.path}"
     log.log(level, "request_finished", code=status, request=line, user_id=getattr(user, "pk", None))
-    _DURATIONS.labels(f"/{request.resolver_match.route}" if request.resolver_match else "", status).observe(seconds)
+    route = f"/{request.resolver_match.route}" if request.resolver_match else ""
+    metrics.requests.labels(route, status).observe(seconds)
 
 
 def _refused(request: HttpRequest) -> HttpResponse | None:
