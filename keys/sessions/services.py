@@ -38,7 +38,7 @@ from mpc.hello import HELLO_ROUND
 from relay.client import Joined, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, new
-from vertex.requests import bound_request_id
+from vertex.requests import bound_request_id, request_id
 
 log = structlog.get_logger()
 State = ProtocolSession.State
@@ -85,6 +85,8 @@ def session_open(
     if room.size is not None and not min_size <= room.size <= max_size:
         raise RoomRefused("bad_request_params", f"room_size must be {size_range(min_size, max_size)} for this call")
     check_running()
+    if operation is None and request_id():
+        params = params | {"request_id": request_id()}
     try:
         with transaction.atomic():
             if operation is not None:
@@ -292,8 +294,7 @@ def session_fail(
                 raise
     guard = Q(fence=lease.fence) if lease else Q(state__in=UNSTARTED, lease_until=None)
     ended: dict[str, Any] = {"state": State.FAILED, "finished_at": Now(), "lease_until": None, "fence": F("fence") + 1}
-    request = session.operation.request_id if session.operation else ""
-    with bound_request_id(request), transaction.atomic():
+    with bound_request_id(session.request_id), transaction.atomic():
         locked = ProtocolSession.objects.select_for_update().filter(guard, id=session_id, finished_at=None).first()
         if locked is None:
             return False

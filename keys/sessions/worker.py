@@ -65,7 +65,7 @@ def run_next_session(queue: str, session_id: UUID | None = None, *, threads: int
 def _run_claimed(session: ProtocolSession, lease: Lease) -> None:
     crew = (session.params["batch"], session.relay) if session.params.get("batch") else None
     try:
-        with bound_request_id(session.operation.request_id if session.operation else ""), member_of(crew, session.id):
+        with bound_request_id(session.request_id), member_of(crew, session.id):
             while not _run_once(session, lease):
                 session = load_session(session.id)
     except LeaseLost:

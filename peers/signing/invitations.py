@@ -25,6 +25,7 @@ from peers.signing.bodies import body_of, fields_of
 from peers.signing.calls import LONGEST_OPEN
 from peers.signing.unfinished import check_unsigned
 from vertex.errors import ApiError
+from vertex.requests import bound_request_id, common_request_id, valid_request_id
 
 VARIANT = "invited"
 MAX_SESSIONS = 100  # open sessions of one peer
@@ -33,6 +34,15 @@ FILLS_WITHIN = timedelta(seconds=15)  # longer than any initiator waits for its 
 
 def handle_invitation(received: Received, invitation: Invitation) -> None:
     """Join the room with the requests that pass, and answer the others. Without a room, answer all."""
+    with bound_request_id(_request_id_of(invitation)):
+        _handle(received, invitation)
+
+
+def _request_id_of(invitation: Invitation) -> str:
+    return common_request_id(valid_request_id(asked.request_id) for asked in invitation.requests)
+
+
+def _handle(received: Received, invitation: Invitation) -> None:
     try:
         checked = _Checked(received, invitation, _key_of(received, invitation))
         checked.check()
@@ -94,8 +104,10 @@ class _Checked:
         """Check each request, and the limits for all together. Nothing is used up."""
         planned = Planned()
         for asked in self.invitation.requests:
+            call_id = valid_request_id(asked.request_id)
             try:
-                self.items[asked.id] = self._item(asked, planned)
+                with bound_request_id(call_id):
+                    self.items[asked.id] = self._item(asked, planned) | {"request_id": call_id}
             except ApiError as error:
                 self.replies[asked.id] = self._reply(asked, error)
 
@@ -135,10 +147,15 @@ class _Checked:
             for asked in self.invitation.requests
         ]
         params = {"variant": VARIANT, "items": items, "sizes": [len(signers)] * 2, "signers": signers}
+        params["request_id"] = _request_id_of(self.invitation)
         room = Room(
             str(self.invitation.topic), self.received.relay, self.received.now + FILLS_WITHIN, size=len(signers)
         )
-        data = [{name: item[name] for name in ("digest", "path", "operation")} for item in self.items.values()]
+        data = [
+            {name: item[name] for name in ("digest", "path", "operation")}
+            | ({"request_id": item["request_id"]} if item["request_id"] else {})
+            for item in self.items.values()
+        ]
         session_store(new_session("sign", self.key, params, room, peer=peer.name), actor=peer.actor, data=data)
 
     def _operation(self, request_id: UUID) -> UUID:
@@ -152,6 +169,7 @@ class _Checked:
             user=self.key.user,
             idempotency_key=str(request_id),
             digest=call_digest(action, content),
+            request_id=self.items[request_id]["request_id"],
         )
         operation = operations.new_operation(call)
         operation.with_peers = True

@@ -23,7 +23,10 @@ def invitations(
     key: KeyShare, topic: UUID, peers: Mapping[str, str], items: Sequence[dict[str, Any]], *, room: bool
 ) -> dict[str, Content]:
     """Return an invitation for each peer. `peers` has their parties (hex), and `items` the requests' parameters."""
-    asked = [Asked(UUID(item["operation"]), body_of(item), item["not_after"], item["may_wait"]) for item in items]
+    asked = [
+        Asked(UUID(item["operation"]), body_of(item), item["not_after"], item["may_wait"], item["request_id"])
+        for item in items
+    ]
     signers = [bytes(key.identity.public).hex(), *peers.values()]
     gid, membership = bytes(key.gid or b"").hex(), parties.membership(key.identity).hex()
     return {name: Invitation(topic, room, gid, party, signers, membership, asked) for name, party in peers.items()}

@@ -22,6 +22,7 @@ from peers.signing.holders import Holders
 from peers.signing.outcomes import cancelled, no_signature
 from peers.signing.requests import Changes, Request, after_commit, changing
 from vertex.celery import app
+from vertex.requests import common_request_id
 
 ASK_TASK, VARIANT = "peers.ask", "initiator"
 # A share signs in at most MAX_ROOMS rooms at a time. While MAX_YOUNG of them are younger than YOUNG seconds, further
@@ -189,6 +190,7 @@ class _Plan:
             "sizes": [size, size],
             "peers": {name: self._holders.parties[name] for name in peers},
             "checked": is_checked,
+            "request_id": common_request_id(request.row.item["request_id"] for request in requests),
             "wait": max(0.1, min(self._patience, left).total_seconds()),
         }
         room = Room(str(attempt), None, self._now + self._patience + CLAIM_WITHIN, size=size)
