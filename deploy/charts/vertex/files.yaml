@@ -17,8 +17,8 @@ redis_ca: { processes: [web, worker, listen, migrate] }
 relay_allowed: { variable: VERTEX_RELAY_ALLOWED_FILE, processes: [web, worker, listen] }
 ethereum_nodes: { variable: VERTEX_ETHEREUM_NODES_FILE, processes: [web, worker, listen] }
 oidc_secret: { variable: VERTEX_OIDC_SECRET_FILE, processes: [web] }
-siem_url: { variable: VERTEX_SIEM_URL_FILE, processes: [web, worker, listen, migrate] }
-siem_header: { variable: VERTEX_SIEM_HEADER_FILE, processes: [web, worker, listen, migrate] }
+siem_url: { variable: VERTEX_SIEM_URL_FILE, processes: [listen] }
+siem_header: { variable: VERTEX_SIEM_HEADER_FILE, processes: [listen] }
 pkcs11_pin: { variable: VERTEX_PKCS11_PIN_FILE, processes: [worker] }
 vault_token: { variable: VERTEX_VAULT_TOKEN_FILE, processes: [worker] }
 vault_role_id: { variable: VERTEX_VAULT_ROLE_ID_FILE, processes: [worker] }
