@@ -18,7 +18,7 @@ each_set = pytest.mark.parametrize("name", SETS)
 def test_helm_lint_finds_nothing(name):
     done = helm("lint", "--strict", *chart_and_values(name))
     assert done.returncode == 0, done.stdout
-    assert "level=INFO msg=\"funcMap fail\"" not in done.stderr  # lint only logs a refusal
+    assert 'level=INFO msg="funcMap fail"' not in done.stderr  # lint only logs a refusal
 
 
 @pytest.mark.parametrize(

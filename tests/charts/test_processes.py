@@ -16,7 +16,15 @@ from vertex import environment, probe
 from vertex.variables import SETTINGS
 
 # The compose files have no entries for these, or give them to all processes through vertex.env.
-ONLY_IN_CHARTS = {"database_ca", "redis_ca", "relay_allowed", "ethereum_nodes", "oidc_secret", "siem_url", "siem_header"}
+ONLY_IN_CHARTS = {
+    "database_ca",
+    "redis_ca",
+    "relay_allowed",
+    "ethereum_nodes",
+    "oidc_secret",
+    "siem_url",
+    "siem_header",
+}
 VAULT = {"vault_role_id", "vault_secret_id", "vault_ca"}
 
 
