@@ -42,6 +42,8 @@ VERTEX_VAULT_PREFIX: str = env("VERTEX_VAULT_PREFIX") or VERTEX_NAME
 VERTEX_ADMIN_TOKEN: str = env("VERTEX_ADMIN_TOKEN")
 # Token that can only read /metrics. The admin token and operators' tokens can read it too.
 VERTEX_METRICS_TOKEN: str = env("VERTEX_METRICS_TOKEN")
+# PEM file with the certificate that the proxy shows to callers. /metrics reports when it expires.
+VERTEX_CERTIFICATE: str = env("VERTEX_CERTIFICATE")
 
 # --- relay --------------------------------------------------------------------------------------------------------
 VERTEX_RELAY_URL: str = env("VERTEX_RELAY_URL")

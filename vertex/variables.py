@@ -82,6 +82,7 @@ SETTINGS = {
     "VERTEX_VAULT_PREFIX": optional(one_line),
     "VERTEX_ADMIN_TOKEN": _TOKEN,
     "VERTEX_METRICS_TOKEN": _TOKEN,
+    "VERTEX_CERTIFICATE": optional(authority_file),
     # Relay
     "VERTEX_RELAY_URL": Setting(addresses.http_url, "http://127.0.0.1:8900"),
     "VERTEX_RELAY_API_KEY": _CREDENTIAL,
