@@ -11,6 +11,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from typing import cast
 
 import redis
 from prometheus_client import CollectorRegistry, Metric
@@ -71,7 +72,7 @@ class Counts:
     def totals(self) -> list[Metric]:
         """Return the totals of all processes, with this process's latest increases. Raise RedisError."""
         self.share()
-        stored: dict[bytes, bytes] = self._connection().hgetall(self._key("totals"))
+        stored = cast("dict[bytes, bytes]", self._connection().hgetall(self._key("totals")))
         series: dict[str, dict[Labels, Values]] = defaultdict(lambda: defaultdict(dict))
         for (family, labels), values in self._series().items():
             series[family][labels] = dict.fromkeys(values, 0.0)  # Prometheus sees a first increase only after a 0
@@ -82,7 +83,7 @@ class Counts:
 
     def running(self) -> list[str]:
         """Return the name of each process that has called `start` and still runs. Raise RedisError."""
-        members: list[bytes] = self._connection().zrange(self._key("running"), 0, -1)
+        members = cast("list[bytes]", self._connection().zrange(self._key("running"), 0, -1))
         return [member.decode().partition(":")[0] for member in members]
 
     def _key(self, name: str) -> str:
