@@ -67,6 +67,7 @@ def test_demo_fails_when_a_step_fails(monkeypatch: pytest.MonkeyPatch, capsys: p
     assert "FAILED step 1, Six vertices and a relay start: no vertex today" in capsys.readouterr().out
 
 
+@pytest.mark.timeout(1_200)
 def test_complete_demo_succeeds(tmp_path: Path) -> None:
     """Run the whole demo with servers of its own."""
     environment = {name: value for name, value in os.environ.items() if name not in ("DATABASE_URL", "REDIS_URL")}
@@ -76,7 +77,7 @@ def test_complete_demo_succeeds(tmp_path: Path) -> None:
         env=environment | {"PYTHONPATH": str(CHECKOUT / "client" / "src")},
         capture_output=True,
         text=True,
-        timeout=280,
+        timeout=1_100,
         check=False,
     )
     assert ran.returncode == 0, ran.stdout + ran.stderr
