@@ -106,6 +106,13 @@ groups:
         annotations:
           summary: "{{ $labels.vertex }} has answered requests with the status 500."
           description: Find the traceback in the log of web, and report it.
+      - alert: VertexMetricsMissing
+        expr: max by (vertex) (vertex_scrape_errors) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.vertex }} can't read some metrics, so their alerts can't fire."
+          description: The log line metrics_not_read has the reason.
       - alert: VertexQueueLong
         expr: max by (vertex, queue) (vertex_queue_length) > 100
         for: 5m
@@ -113,14 +120,14 @@ groups:
         annotations:
           summary: "Over 100 tasks wait in the queue {{ $labels.queue }} of {{ $labels.vertex }}."
           description: Check that a worker serves this queue. Add cores or workers.
-      # One web process holds 192 waiting calls, unless VERTEX_MAX_WAITERS is set.
+      # One web process holds 192 synchronous calls (VERTEX_MAX_WAITERS). Raise the limit if many calls are asynchronous.
       - alert: VertexManyWaitingCalls
         expr: max by (vertex) (vertex_waiting_calls) / max by (vertex) (vertex_processes{process="web"} > 0) > 150
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Over 150 calls wait for each web process of {{ $labels.vertex }}."
-          description: Look for a late peer or a long queue. Otherwise add web processes.
+          description: Look for waiting approvals, a late peer or a long queue. Otherwise add web processes.
 
   - name: vertex-signatures
     rules:
@@ -153,7 +160,7 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} keeps {{ $labels.vertex }} waiting."
           description: Ask that peer's operators to check their load and their network.
-      - alert: VertexPeerLeavesSignaturesUnfinished
+      - alert: VertexPeerAbandons
         expr: max by (vertex, peer) (vertex_peer_alarms{alarm="unfinished"}) > 0
         labels: { severity: warning }
         annotations:
@@ -220,7 +227,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "The database of {{ $labels.vertex }} has not been copied for two days."
+          summary: "The database of {{ $labels.vertex }} has no copy from the last two days."
           description: Read the log of the service backup, and check its disk.
       - alert: VertexCertificateExpires
         expr: min by (vertex, certificate) (vertex_certificate_expiry_seconds) < 14 * 86400

@@ -21,7 +21,7 @@ scrape_configs:
     tls_config:
       ca_file: vertex_certificate.pem # leave this out if a public authority has signed the certificate
     static_configs:
-      - targets: ["vertex.example:8443"] # the proxy, or each `web`
+      - targets: ["vertex.example"] # the proxy, or each `web`
         labels: { job: vertex, vertex: a }
 
   # Only the relay's operators have its token. Others remove this entry.
@@ -32,4 +32,4 @@ scrape_configs:
     tls_config:
       ca_file: relay_certificate.pem
     static_configs:
-      - targets: ["relay.example:8443"]
+      - targets: ["relay.example"]
