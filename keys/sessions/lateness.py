@@ -95,6 +95,11 @@ def record_missing(party: bytes) -> Named:
     return _record(party, "missing")
 
 
+def record_missing_peer(name: str) -> None:
+    """Do `record_missing` for an accepted peer that was asked outside of a room."""
+    _count(name, "missing", is_peer=True)
+
+
 def recent() -> list[Late]:
     """Return the parties that were late in the last hour, the latest first. Raises RedisError.
 
@@ -115,15 +120,19 @@ def recent() -> list[Late]:
 
 
 def _record(party: bytes, how: How) -> Named:
-    named, now = name_parties([party])[party], time.time()
+    named = name_parties([party])[party]
+    _count(named.name, how, is_peer=named.is_peer)
+    return named
+
+
+def _count(name: str, how: How, *, is_peer: bool) -> None:
     counter = metrics.peer_slow if how == "slow" else metrics.peer_missing
-    counter.labels(named.name if named.is_peer else metrics.OTHER).inc()
-    entry = f"{how}:{'typed' if isinstance(named.name, TypedName) else ''}:{named.name}"
+    counter.labels(name if is_peer else metrics.OTHER).inc()
+    entry, now = f"{how}:{'typed' if isinstance(name, TypedName) else ''}:{name}", time.time()
     try:
         redis_commands.send(("EVAL", _COUNT, 1, _hash(int(now // 60)), entry, now, 2 * MAX_PARTIES, 60 * MINUTES))
     except redis.RedisError:
-        log.warning("late_party_not_stored", party=named.in_logs)
-    return named
+        log.warning("late_party_not_stored", party=name)
 
 
 def _hash(minute: int) -> str:

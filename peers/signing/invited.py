@@ -1,5 +1,6 @@
 """The handler of a session to which a peer has invited this vertex."""
 
+from collections.abc import Collection
 from typing import Any, ClassVar
 from uuid import UUID
 
@@ -31,6 +32,9 @@ class InvitedHandler(SignHandler):
         if replies := {UUID(item["id"]): Reply("refused", item["error"]["err_type"]) for item in refused}:
             send_if_possible(session.peer, Answer(UUID(session.room), replies), relay=session.relay)
         return changed
+
+    def needed_parties(self, session: ProtocolSession) -> Collection[str]:
+        return list(session.params["signers"])
 
     def begin_to_wait(self, session: ProtocolSession) -> None:
         """Inform the initiator that this vertex has joined, so that it knows which peer is silent."""
