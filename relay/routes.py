@@ -197,6 +197,8 @@ _ROUTES: list[tuple[re.Pattern[str], Mapping[str, Handler]]] = [
     (re.compile(r"/relay/letters"), {"POST": letters_post}),
     (re.compile(rf"/relay/inboxes/({INBOX.pattern})/letterboxes"), {"PUT": letterboxes_put}),
 ]
+# The values of the metrics' label `route`. Dashboards use them, so a handler must keep its name.
+ROUTE_NAMES = [handler.__name__ for _, handlers in _ROUTES for handler in handlers.values()]
 
 
 def find(method: str, path: str) -> tuple[Handler, str]:

@@ -30,7 +30,11 @@ def _script(*parts: str) -> tuple[str, str]:
 
 _SCRIPTS = {name: _script("common", "room", name) for name in ("make", "join", "exchange", "refuse", "done", "parties")}
 _SCRIPTS |= {name: _script("common", "letters", name) for name in ("post", "register")}
-_SCRIPTS |= {"inbox": _script("common", "letters", "deliver", "inbox"), "ping": _script("ping")}
+_SCRIPTS |= {
+    "inbox": _script("common", "letters", "deliver", "inbox"),
+    "ping": _script("ping"),
+    "load": _script("load"),
+}
 
 
 def split_refusal(stored: bytes) -> tuple[str | None, str | None]:
