@@ -37,11 +37,12 @@ def compose_services(name):
 def secrets(tmp_path_factory):
     """The contents of all files by chart: those that `vertex init` writes, and examples of the others."""
     folder = tmp_path_factory.mktemp("installations")
-    assert init(["relay", str(folder / "relay"), "--url", "https://relay.test", "--vertex", "alpha"]) == 0
     options = ["--url", "https://alpha.test", "--name", "alpha", "--operator", "ann ben", "--uncopied"]
     with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(folder)
         patch.setattr("django.contrib.auth.hashers.PBKDF2PasswordHasher.iterations", 1)
-        assert init(["vertex", str(folder / "vertex"), *options, "--relay", f"{folder}/relay/vertices/alpha.json"]) == 0
+        assert init(["relay", "relay", "--url", "https://relay.test", "--vertex", "alpha"]) == 0
+        assert init(["vertex", "vertex", *options, "--relay", "relay/vertices/alpha.json"]) == 0
     others = {
         **dict.fromkeys(("private_ca", "database_ca", "redis_ca", "vault_ca"), self_signed("ca.test", 1)[0]),
         **dict.fromkeys(("oidc_secret", "pkcs11_pin", "vault_role_id", "vault_secret_id"), new_secret()),
@@ -109,9 +110,10 @@ def test_processes_get_the_commands_and_the_secrets_of_the_compose_files(name):
             assert ["CMD", *container["livenessProbe"]["exec"]["command"]] == service["healthcheck"]["test"]
 
 
-def test_only_workers_get_the_login_at_vault():
+@pytest.mark.parametrize(("files", "user"), [(VAULT, "worker"), (SIEM, "listen"), ({"oidc_secret"}, "web")])
+def test_login_elsewhere_reaches_only_the_process_that_uses_it(files, user):
     release = render("vault")
-    assert [process for process in release.pods if VAULT & release.files(process).keys()] == ["worker"]
+    assert [process for process in release.pods if files & release.files(process).keys()] == [user]
 
 
 def test_file_can_come_from_another_secret_and_key():
@@ -138,11 +140,12 @@ def test_every_setting_has_its_place_in_a_chart():
         assert files.keys() == values["files"]["properties"].keys()
 
 
-def test_example_of_the_documents_renders(tmp_path):
+def test_example_of_the_documents_renders(tmp_path, monkeypatch):
     page = (CHECKOUT / "docs/kubernetes.md").read_text()
     [values] = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
     (tmp_path / "alpha.yaml").write_text(values)
-    assert init(["charts", str(tmp_path / "charts")]) == 0
+    monkeypatch.chdir(tmp_path)
+    assert init(["charts", "charts"]) == 0
     [arguments] = re.findall(r"^helm install (.*)", page, re.MULTILINE)
     release = Release.of(helm("template", *shlex.split(arguments), cwd=tmp_path))
     created = set(re.findall(r"\w+", re.search(r"--from-file=\S*\{(.*?)\}", page)[1]))
