@@ -12,6 +12,7 @@ from keys.models import KeyShare
 from keys.policies.check import Denied
 from keys.policies.counts import Planned
 from keys.services.batch_signing import MAX_SHARED
+from keys.services.signature_counts import Ending, outcome_of
 from keys.services.signing import check_request
 from keys.sessions.rooms import Room
 from keys.sessions.services import new_session, session_store
@@ -23,6 +24,7 @@ from peers.parties import exchange as parties
 from peers.signing import queries
 from peers.signing.bodies import body_of, fields_of
 from peers.signing.calls import LONGEST_OPEN
+from peers.signing.counting import count_invited
 from peers.signing.unfinished import check_unsigned
 from vertex.errors import ApiError
 from vertex.requests import bound_request_id, common_request_id, valid_request_id
@@ -51,6 +53,7 @@ def _handle(received: Received, invitation: Invitation) -> None:
     except ApiError as error:
         queries.count_asked_later(received.peer.name, refused=len(invitation.requests))
         received.answer(Answer(invitation.topic, others=Reply("refused", error.err_type)))
+        _count(received, invitation, {asked.id: error for asked in invitation.requests}, None)
         return
     except IntegrityError:  # this room was used before: its initiator has lost a worker, and has written again
         return
@@ -58,6 +61,14 @@ def _handle(received: Received, invitation: Invitation) -> None:
         queries.count_asked_later(received.peer.name, refused=refused)
     if checked.replies or not invitation.room:
         received.answer(Answer(invitation.topic, checked.replies, None if invitation.room else Reply("ready")))
+    _count(received, invitation, checked.errors, checked.key.id)
+
+
+def _count(received: Received, invitation: Invitation, errors: dict[UUID, ApiError], key_id: UUID | None) -> None:
+    """Count the requests that no session has got, by their errors."""
+    peer, ids = received.peer.name, {asked.id: valid_request_id(asked.request_id) for asked in invitation.requests}
+    ends = {each: Ending("peers", outcome_of(error), error, key_id, ids[each], peer) for each, error in errors.items()}
+    count_invited(peer, ends)
 
 
 def _key_of(received: Received, invitation: Invitation) -> KeyShare:
@@ -99,6 +110,7 @@ class _Checked:
     key: KeyShare
     items: dict[UUID, Item] = field(default_factory=dict)
     replies: dict[UUID, Reply] = field(default_factory=dict)
+    errors: dict[UUID, ApiError] = field(default_factory=dict)
 
     def check(self) -> None:
         """Check each request, and the limits for all together. Nothing is used up."""
@@ -109,7 +121,7 @@ class _Checked:
                 with bound_request_id(call_id):
                     self.items[asked.id] = self._item(asked, planned) | {"request_id": call_id}
             except ApiError as error:
-                self.replies[asked.id] = self._reply(asked, error)
+                self.replies[asked.id], self.errors[asked.id] = self._reply(asked, error), error
 
     def _left(self, asked: Asked) -> timedelta:
         """Return the time for which a request is open. It is a duration, because the clocks may differ."""
@@ -137,7 +149,7 @@ class _Checked:
             try:
                 self.items[request_id] |= {"id": str(request_id), "operation": str(self._operation(request_id))}
             except ApiError as error:
-                self.replies[request_id] = Reply("refused", error.err_type)
+                self.replies[request_id], self.errors[request_id] = Reply("refused", error.err_type), error
                 del self.items[request_id]
         if not self.items:
             return

@@ -152,9 +152,7 @@ def test_repetition_is_advised_only_if_a_party_did_not_answer(monkeypatch: pytes
 def test_failures_are_printed_as_json(monkeypatch: pytest.MonkeyPatch) -> None:
     error = QuorumError("keys", {"a": VertexError("share_erased", "gone", 400)}, {})
     ran = Ran(monkeypatch, Scripted(keys=error), "--json", "keys")
-    printed = json.loads(ran.err)
-    assert len(printed["failures"]["a"].pop("request_id")) == 32
-    assert printed == {"failures": {"a": {"err_type": "share_erased", "err_msg": "gone", "status": 400}}}
+    assert json.loads(ran.err) == {"failures": {"a": {"err_type": "share_erased", "err_msg": "gone", "status": 400}}}
 
 
 @pytest.mark.parametrize(
