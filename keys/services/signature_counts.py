@@ -45,13 +45,13 @@ _MAX_MESSAGE = 600
 
 
 class Failure(msgspec.Struct, frozen=True):
-    """A request that has failed at `time` (Unix seconds). `caller` is the peer that has asked, or empty."""
+    """A request that has failed at `time` (Unix seconds). `signers` are the asked peers that have failed."""
 
     time: float
     message: str
     request_id: str
-    key_id: UUID | None
     caller: str
+    signers: list[str]
 
 
 @dataclass(frozen=True)
@@ -68,6 +68,11 @@ class Ending:
     request_id: str = field(default_factory=request_id)
     caller: str = ""
     signers: Mapping[str, Outcome] = field(default_factory=dict)
+
+    @property
+    def at_fault(self) -> list[str]:
+        """The asked peers that have failed."""
+        return [peer for peer, outcome in self.signers.items() if outcome == "failed"]
 
 
 def outcome_of(error: ApiError | None) -> Outcome | None:
@@ -144,7 +149,9 @@ def _record(ending: Ending) -> None:
 def _store_failures(failed: list[Ending]) -> None:
     now, key = time.time(), _failures_key()
     failures = [
-        msgspec.json.encode(Failure(now, each.error.message[:_MAX_MESSAGE], each.request_id, each.key_id, each.caller))
+        msgspec.json.encode(
+            Failure(now, each.error.message[:_MAX_MESSAGE], each.request_id, each.caller, each.at_fault)
+        )
         for each in failed
         if each.error is not None
     ]

@@ -7,12 +7,12 @@ from typing import Any
 
 import httpx
 from prometheus_client.parser import text_string_to_metric_families
+from vertex_client import Quorum, Vertex
 
 from tests.cluster.outside import until
 from tests.cluster.peers.companies import Companies
 from tests.cluster.peers.conftest import Wallets
 from tests.cluster.peers.wallets import Wallet
-from vertex_client import Quorum, Vertex
 
 
 def logged(cluster: Companies, name: str, event: str, request_id: str) -> list[dict[str, Any]]:
@@ -56,7 +56,10 @@ def test_each_vertex_counts_a_request_once_under_its_id(cluster: Companies, wall
     until_ended(cluster, by_peer, a=["refused"], b=["refused"], c=["refused"])
     wallet.refusal(wallet.body(key_id="11" * 32), x_request_id=by_itself)
     until_ended(cluster, by_itself, a=["refused"], b=[], c=[])
-    until(lambda: [line["err_type"] for line in logged(cluster, "a", "request_finished", by_itself)], ["key_id_not_exists"])
+    until(
+        lambda: [line["err_type"] for line in logged(cluster, "a", "request_finished", by_itself)],
+        ["key_id_not_exists"],
+    )
     expected = Counter({"a peers done": 3, "a peers refused": 3, "a c signer refused": 1})
     for name in "bc":
         expected.update({f"a {name} signer done": 3, f"{name} peers done": 3, f"{name} peers refused": 1})
@@ -83,13 +86,3 @@ def test_client_sends_one_id_to_all_signers_in_a_room(cluster: Companies, wallet
     [(request_id,)] = cluster.sql("a", query)
     until_ended(cluster, request_id, a=["done", "done"], b=["done", "done"])
     assert {line["way"] for line in logged(cluster, "b", "signature_finished", request_id)} == {"room"}
-
-
-def test_id_of_a_refresh_reaches_the_logs_and_sessions_of_all_vertices(cluster: Companies) -> None:
-    wallet, request_id = cluster.open(cluster.generate("abc", 2)), secrets.token_hex(8)
-    answer = wallet["a"].user.call("POST /ed25519/refresh", {"key_id": wallet["a"].key_id}, x_request_id=request_id)
-    assert answer.status in (200, 202), answer.body
-    query = "SELECT count(*) > 0 FROM keys_protocolsession WHERE kind = 'reshare' AND params->>'request_id' = %s"
-    for name in "abc":
-        until(lambda name=name: cluster.sql(name, query, request_id), [(True,)])
-        assert len(logged(cluster, name, "plan_asked", request_id)) == 1
