@@ -12,7 +12,7 @@ from cluster.bench.client import User
 from cluster.bench.figures import Figure, say
 from cluster.bench.rest import Bench
 from cluster.cluster import Cluster
-from cluster.process import python
+from cluster.process import manage
 from cluster.vertex import PROCESSES, Vertex
 from server.counts import EVERY
 
@@ -46,8 +46,9 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
 
 
 def _record_in_a_loop(vertex: Vertex) -> dict[str, float]:
-    """Return the times that `recording` prints. It counts under another name, so that the vertex's totals stay true."""
-    env = vertex.worker_env | {"VERTEX_NAME": "bench-metrics", "DJANGO_SETTINGS_MODULE": "vertex.settings"}
-    argv = python("-m", "cluster.bench.recording", str(LOOPS))
+    """Return the times of `node.metrics_cost`. It counts under another name, so that the vertex's totals stay true."""
+    env = vertex.worker_env | {"VERTEX_NAME": "bench-metrics"}
+    program = f"import json; from node.metrics_cost import measure; print(json.dumps(measure({LOOPS})))"
+    argv = manage(vertex.checkout, "shell", "--no-imports", "--command", program)
     done = subprocess.run(argv, env=env, cwd=vertex.checkout, stdout=subprocess.PIPE, check=True)
     return dict(json.loads(done.stdout))

@@ -1,25 +1,19 @@
-"""A process with a vertex's settings that records the metrics of signatures in a loop, and prints the times as JSON."""
+"""The loop in which the benchmark records the metrics of signatures. It adds them to the totals of `VERTEX_NAME`."""
 
-import json
 import statistics
-import sys
 import time
-from importlib import import_module
 
-import django
-
+from keys.services.signature_counts import Ending, count_in_metrics
 from vertex import metrics
 
 ROUTES, FLUSHES = 30, 20  # the other series of requests that each flush must read, and the flushes that are timed
 
 
-def main(loops: int) -> None:
-    """Print the CPU seconds of one signature's recording, and the seconds of one flush with Redis's work."""
-    django.setup()
-    counts = import_module("keys.services.signature_counts")  # it needs Django's models
+def measure(loops: int) -> dict[str, float]:
+    """Return the CPU seconds of one signature's recording, and the seconds of one flush with Redis's work."""
 
     def record() -> None:
-        counts.count_in_metrics(counts.Ending("peers", "done", signers={"b": "done"}))
+        count_in_metrics(Ending("peers", "done", signers={"b": "done"}))
         for phase in ("queue", "join", "compute", "wait"):
             metrics.phases.labels("sign", phase).observe(0.02)
         metrics.requests.labels("/ecdsa/sign", 200).observe(0.05)
@@ -36,8 +30,4 @@ def main(loops: int) -> None:
         begun = time.perf_counter()
         metrics.counts.share()
         flushes.append(time.perf_counter() - begun)
-    print(json.dumps({"recording": recording, "flush": statistics.median(flushes)}))
-
-
-if __name__ == "__main__":
-    main(int(sys.argv[1]))
+    return {"recording": recording, "flush": statistics.median(flushes)}
