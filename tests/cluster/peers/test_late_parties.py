@@ -4,7 +4,7 @@ import json
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
+from functools import partial
 
 import httpx
 from prometheus_client.parser import text_string_to_metric_families
@@ -23,24 +23,21 @@ def count(cluster: Companies, metric: str, **labels: str) -> float:
     return sum(sample.value for sample in samples if (sample.name, sample.labels) == (metric, labels))
 
 
-def lines(cluster: Companies, event: str) -> list[dict[str, Any]]:
-    """Return the lines with this event that a's worker and `listen` have logged."""
+def logged(cluster: Companies, how: str) -> int:
+    """Return the number of lines in which a's worker and `listen` name b as `slow` or `missing`."""
+    event = "party_slow" if how == "slow" else "session_failed"
     logs = (cluster.vertex("a").children[process].log.read_text() for process in ("worker", "listen"))
-    return [json.loads(line) for log in logs for line in log.split("\n")[:-1] if f'"event": "{event}"' in line]
+    lines = [json.loads(line) for log in logs for line in log.split("\n")[:-1] if f'"event": "{event}"' in line]
+    return sum("b" in ([line["party"]] if how == "slow" else line["missing"]) for line in lines)
 
 
 @contextmanager
 def b_is_named(cluster: Companies, how: str) -> Iterator[None]:
     """Check that a logs and counts b as `slow` or `missing` because of the block."""
-
-    def evidence() -> tuple[int, float]:
-        event, field, value = ("party_slow", "party", "b") if how == "slow" else ("session_failed", "missing", ["b"])
-        logged = sum(line[field] == value for line in lines(cluster, event))
-        return logged, count(cluster, f"vertex_peer_{how}_total", peer="b")
-
-    before = evidence()
+    metric = partial(count, cluster, f"vertex_peer_{how}_total", peer="b")
+    lines, counted = logged(cluster, how), metric()
     yield
-    until(lambda: [now > then for now, then in zip(evidence(), before, strict=True)], [True, True])
+    until(lambda: (logged(cluster, how) > lines, metric() > counted), (True, True))
 
 
 def until_state(cluster: Companies, call: OpenCall, state: str) -> None:
@@ -88,12 +85,13 @@ def test_peer_is_slow_and_then_missing_through_one_vertex(cluster: Companies, wa
     rooms = "SELECT count(*) > 0 FROM keys_protocolsession WHERE lease_until IS NOT NULL AND kind = 'sign'"
 
     def signs_after_a_delay() -> bool:
-        """Return False if the machine was so slow that a has given up."""
+        """Return False if the machine was so slow that a has given up, or has itself joined late."""
+        before = logged(cluster, "slow")
         with cluster.frozen("b", "worker"):
             call = wallet.begin(wallet.body(signers=["b", "c"]))
             until(lambda: cluster.sql("a", rooms) == [(True,)] or call.operation["state"] != "pending", True)
-            time.sleep(1.5)
-        return call.end() is None
+            time.sleep(1.2)
+        return call.end() is None and logged(cluster, "slow") > before
 
     with b_is_named(cluster, "slow"):
         until(signs_after_a_delay, True)
