@@ -126,7 +126,7 @@ async def _answer_probe(service: Service, scope: Scope, path: str, send: Send) -
         authorise(scope, service.settings.metrics_tokens, "/metrics needs the token in the relay's RELAY_METRICS_TOKEN")
         if scope["method"] != "GET":
             raise Refusal("method_not_allowed")
-        report = await service.metrics.report(ready=await service.ready())
+        report = await service.metrics.report(VERSION, ready=await service.ready())
         await answer_bytes(send, 200, report, CONTENT_TYPE_LATEST.encode())
     elif path == "/version":
         await answer(send, 200, {"version": VERSION, "relay_api_version": RELAY_API_VERSION})

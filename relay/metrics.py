@@ -21,7 +21,6 @@ from relay.scripts import Scripts
 from relay.signatures import Signatures
 from relay.wakes import Wakes
 from server.counts import EVERY, RUNNING_FOR, Counts
-from vertex.version import VERSION
 
 T = TypeVar("T")
 
@@ -90,13 +89,13 @@ class Metrics:
             await asyncio.wait_for(self._share(0), TIMEOUT)
         self._redis.close()
 
-    async def report(self, *, ready: bool) -> bytes:
+    async def report(self, version: str, *, ready: bool) -> bytes:
         """Return all metrics in Prometheus' text format.
 
         Totals that Redis doesn't return are left out, because this process's part would look like a fall.
         """
         info = GaugeMetricFamily("relay_info", "The release of this process", labels=["version"])
-        info.add_metric([VERSION], 1)
+        info.add_metric([version], 1)
         families = _Families([info, GaugeMetricFamily("relay_ready", "1 if this process can use Redis", int(ready))])
         # Each part can fail alone: a full Redis refuses writes, and a provider may forbid INFO.
         for read in (self._memory, self._load, self._totals) if ready else ():

@@ -88,10 +88,9 @@ SETTINGS = {
 def read(variables: Mapping[str, str]) -> Environment:
     """Return the values of SETTINGS, and the problems of each variable and of their combination."""
     env = Environment(SETTINGS, variables)
-    if env.values.get("RELAY_METRICS_TOKEN") in env.values.get("RELAY_API_KEYS", ()):
-        env.problems["RELAY_METRICS_TOKEN"] = (
-            "RELAY_METRICS_TOKEN is one of RELAY_API_KEYS, so it could do more than read metrics: make a new one"
-        )
+    name = "RELAY_METRICS_TOKEN"
+    if env.values.get(name) in env.values.get("RELAY_API_KEYS", ()):
+        env.problems[name] = f"{name} is one of RELAY_API_KEYS, so it could do more than read metrics: make a new one"
     return env
 
 

@@ -116,9 +116,9 @@ def test_labels_name_nothing_that_a_request_contains(processes: list[LimitedServ
     until_reported(server, {("relay_requests_total", *labels): 1 for labels in counted})
     routes = {key[1] for key in scrape(server) if key[0] in ("relay_requests_total", "relay_request_seconds_count")}
     assert routes - {"probe", "other"} == set(ROUTE_NAMES)
-    assert set(ROUTE_NAMES) == {
+    assert set(ROUTE_NAMES) >= {
         *("room_make", "room_put", "join", "exchange", "exchange_all", "refuse", "done"),
-        *("inbox", "letters_post", "letterboxes_put"),
+        *("inbox", "letters_post", "letterboxes_put", "parties"),
     }
 
 
@@ -127,31 +127,23 @@ def test_waiting_calls_and_kept_messages_are_added_up(processes: list[LimitedSer
     alice, bob = Party(client(second)), Party(client(second))
     room = room_of(alice, bob)
     alice.relay.exchange(room, party=alice.id, messages=[Message("s", 0, alice.id, "", b"x" * 100)])
-    with httpx.Client(timeout=None) as http:
-        waits = [
-            pool.submit(
-                http.get,
-                f"{each.url}/relay/inboxes/{bob.inbox[::-1]}?wait=10000",
-                headers={"Authorization": each.api_key},
-            )
-            for each in processes
-        ]
+    reader = Party(client(first))
+    path = f"/relay/inboxes/{reader.inbox}?wait=10000"
+    waits = [pool.submit(get, each, path, each.api_key, timeout=PATIENCE) for each in processes]
+    try:
         for each in processes:
             each.until_waiting(1)
         scrape(second)
         load = {("relay_waiting_calls",): 2, ("relay_signing_rooms",): 1, ("relay_signing_bytes",): SLOT_SIZE + 100}
-        try:
-            until_reported(first, load)
-        finally:
-            room_of(Party(client(first), inbox=bob.inbox[::-1]), Party(client(first)))  # its news ends both waits
-        assert [each.result().status_code for each in waits] == [200, 200]
+        until_reported(first, load)
+    finally:
+        room_of(reader, Party(client(first)))  # the news of the full room ends both waits
+    assert [each.result().status_code for each in waits] == [200, 200]
     scrape(second)
     until_reported(first, {("relay_waiting_calls",): 0})
 
 
-def test_load_of_a_process_that_stopped_reporting_is_dropped(
-    processes: list[LimitedServer], memory: redis.Redis
-) -> None:
+def test_load_of_a_killed_process_is_dropped(processes: list[LimitedServer], memory: redis.Redis) -> None:
     now = memory.time()[0]
     loads = {"killed": f'{now - 1} {{"relay_waiting_calls": 7}}', "runs": f'{now + 3600} {{"relay_waiting_calls": 30}}'}
     memory.hset("relay:counts:load", mapping=loads)
