@@ -277,3 +277,16 @@ groups:
         annotations:
           summary: The relay can't use its Redis.
           description: Start that Redis, or give it more memory.
+      - alert: RelayMemoryLow
+        expr: max by (job) (relay_redis_used_bytes / relay_redis_max_bytes) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The relay's Redis uses over 80 % of its memory.
+          description: Raise its maxmemory, because a full Redis refuses new rooms.
+      - alert: RelayRefusesCalls
+        expr: sum by (job, status) (max by (job, route, status) (increase(relay_requests_total{status=~"429|5.."}[10m]))) > 10
+        labels: { severity: warning }
+        annotations:
+          summary: "The relay has answered over 10 requests with the status {{ $labels.status }}."
+          description: With 429, an API key has reached a limit. Otherwise read the relay's log.

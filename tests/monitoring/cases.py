@@ -21,9 +21,8 @@ class Case:
 
 
 def fires(alert: str, name: str, series: dict[str, str], **labels: str) -> Case:
-    return Case(
-        alert, f"fires {name}", series, ({"job": "relay"} if alert.startswith("Relay") else {"vertex": "a"}) | labels
-    )
+    target = {"job": "relay"} if alert.startswith("Relay") else {"vertex": "a"}
+    return Case(alert, f"fires {name}", series, target | labels)
 
 
 def quiet(alert: str, name: str, series: dict[str, str]) -> Case:
@@ -70,6 +69,8 @@ EMERGENCY, BAD_LOGINS = (f'vertex_console_logins_total{{result="{result}"}}' for
 WAITING, WEBS = "vertex_waiting_calls", 'vertex_processes{process="web"}'
 UNFINISHED = 'vertex_peer_alarms{peer="b", alarm="unfinished"}'
 EXPIRY = 'vertex_certificate_expiry_seconds{certificate="own"}'
+USED, MOST = 'relay_redis_used_bytes{job="relay"}', 'relay_redis_max_bytes{job="relay"}'
+LIMITED = 'relay_requests_total{job="relay", route="join", status="429"}'
 
 CASES = [
     fires("VertexDown", "if no web answers", {"up": "0x30"}),
@@ -124,4 +125,9 @@ CASES = [
     quiet("RelayDown", "while one process answers", {RELAY_ONE: "0x30", RELAY_TWO: "1x30"}),
     quiet("RelayDown", "where another company runs the relay", {"up": "1x30"}),
     *gauge("RelayNotReady", 'relay_ready{job="relay"}', good=1, bad=0),
+    fires("RelayMemoryLow", "at 81 %", {USED: "81x30", MOST: "100x30"}),
+    quiet("RelayMemoryLow", "at 79 %", {USED: "79x30", MOST: "100x30"}),
+    quiet("RelayMemoryLow", "without a limit", {USED: "81x30"}),
+    *counter("RelayRefusesCalls", LIMITED, good=8, bad=11, status="429"),
+    quiet("RelayRefusesCalls", "for answered calls", {LIMITED.replace("429", "200"): "0+99x30"}),
 ]
