@@ -8,28 +8,16 @@ calls are thread-safe.
 from collections.abc import Iterator
 from typing import Protocol
 
-from prometheus_client import Counter
-
-failures = Counter("vertex_keystore_errors", "Errors of a keystore that was closed or unavailable", registry=None)
-
 
 class KeystoreError(Exception):
     """The base class of the keystore's errors."""
 
 
-class _Failure(KeystoreError):
-    """An error of the keystore itself, and not of one record. Counting here covers all keystores and all callers."""
-
-    def __init__(self, *args: object) -> None:
-        super().__init__(*args)
-        failures.inc()
-
-
-class KeystoreClosed(_Failure):
+class KeystoreClosed(KeystoreError):
     """The keystore can't be used by this process: the master key is missing or wrong, or the settings are unsafe."""
 
 
-class KeystoreUnavailable(_Failure):
+class KeystoreUnavailable(KeystoreError):
     """The keystore is full, unreachable or busy, or refuses the call.
 
     After this error, a write may have happened or not, and can be repeated.

@@ -17,8 +17,7 @@ from vertex_client import access as _access
 from vertex_client.answers import PeerOutcome
 from vertex_client.calls import Call
 from vertex_client.decoding import decode
-from vertex_client.errors import UNTRUSTED, BadAnswer, Unreachable, VertexError, request_id_notes
-from vertex_client.request_ids import HEADER
+from vertex_client.errors import UNTRUSTED, BadAnswer, Unreachable, VertexError
 
 T = TypeVar("T")
 Access = _access.Access  # programs import it from here
@@ -48,9 +47,6 @@ def exchange(access: Access, call: Call[T]) -> Exchange[T]:
         return (yield from _attempts(access, call, request))
     except VertexError as error:
         error.idempotency_key = request.headers.get("Idempotency-Key")
-        if not error.request_id:
-            error.request_id = request.headers[HEADER]
-            error.add_note(*request_id_notes([error]))
         raise
 
 
@@ -134,7 +130,7 @@ def _refusal(access: Access, call: Call[Any], response: httpx.Response, data: An
         err_type,
         err_msg,
         response.status_code,
-        request_id=response.headers.get(HEADER),
+        request_id=response.headers.get("X-Request-Id"),
         decision_id=body.get("decision_id"),
         digests=body.get("digests", ()),
         peers=_peers(body),

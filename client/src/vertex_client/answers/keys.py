@@ -193,4 +193,3 @@ class Operation:
     decision_id: str | None = None
     peers: tuple[PeerOutcome, ...] = ()
     move_ids: tuple[str, ...] = ()
-    request_id: str | None = None

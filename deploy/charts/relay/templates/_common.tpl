@@ -1,1 +1,0 @@
-../../vertex/templates/_common.tpl

@@ -1,1 +1,0 @@
-"""Tests of the Helm charts. They render the charts, and contact no Kubernetes cluster."""
