@@ -10,10 +10,14 @@ class AuditConfig(AppConfig):
     verbose_name = "Audit"
 
     def ready(self) -> None:
+        from prometheus_client import REGISTRY
+
         from audit import services
+        from audit.siem_gauges import SiemCollector
 
         post_migrate.connect(grant_app_role, sender=self)
         services.register(services.DeleteShare())
+        REGISTRY.register(SiemCollector())
 
 
 def grant_app_role(**kwargs: Any) -> None:

@@ -217,6 +217,7 @@ class Cluster:
         description = {
             "relay": self.relay.url,
             "relay_api_key": self.relay.api_key,
+            "relay_metrics_token": self.relay.metrics_token,
             "relay_pid": self.relay.child.pid,
             "vertices": [vertex.describe() for vertex in self.vertices],
             **({"example": dict(example)} if example else {}),

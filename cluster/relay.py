@@ -14,10 +14,15 @@ class Relay:
 
     def __init__(self, redis_url: str, log_dir: Path, checkout: Path) -> None:
         self.api_key = secrets.token_hex(24)
+        self.metrics_token = secrets.token_hex(32)
         self.port = 0
         self._log = log_dir / "relay.log"
         self._checkout = checkout
-        self._env = base_env() | {"RELAY_REDIS_URL": redis_url, "RELAY_API_KEYS": self.api_key}
+        self._env = base_env() | {
+            "RELAY_REDIS_URL": redis_url,
+            "RELAY_API_KEYS": self.api_key,
+            "RELAY_METRICS_TOKEN": self.metrics_token,
+        }
         self.child: Child | None = None
 
     @property

@@ -38,6 +38,7 @@ class Vertex:
     approver_password: str = field(default_factory=_secret, repr=False)
     master_key: str = field(default_factory=_secret, repr=False)
     secret_key: str = field(default_factory=_secret, repr=False)
+    metrics_token: str = field(default_factory=_secret, repr=False)
     port: int = 0
     children: dict[str, Child] = field(default_factory=dict, repr=False)
 
@@ -140,6 +141,7 @@ class Vertex:
             "REDIS_URL": self.redis_url,
             "VERTEX_NAME": self.name,
             "VERTEX_ADMIN_TOKEN": self.admin_token,
+            "VERTEX_METRICS_TOKEN": self.metrics_token,
             "VERTEX_SECRET_KEY": self.secret_key,
             "VERTEX_PUBLIC_URL": self.url,
             **self.settings,
@@ -190,6 +192,7 @@ class Vertex:
         """Return the vertex's part of `cluster.json`."""
         people = ("admin_token", "admin_user", "admin_password", "approver_user", "approver_password")
         described = {
-            name: getattr(self, name) for name in ("name", "url", *people, "database_url", "redis_url", "pids")
+            name: getattr(self, name)
+            for name in ("name", "url", *people, "metrics_token", "database_url", "redis_url", "pids")
         }
         return described | {"keystore": str(self.keystore), "log_dir": str(self.log_dir)}

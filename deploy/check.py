@@ -11,7 +11,6 @@ from deploy.compose_files import read_env, read_yaml
 from deploy.first_release import OVERRIDE, PROCESSES, environment_of, load_compose, merge
 from deploy.questions import InvalidAnswer
 from vertex import environment, variables
-from vertex_input.environment import Environment
 from vertex_input.files import read_text
 from vertex_input.kinds import authority_file, certificate_file
 from vertex_input.values import unquoted
@@ -66,7 +65,7 @@ def services(environments: Mapping[str, Mapping[str, str]], mounted: Mapping[str
             elif names_file and unquoted(path) and name.removesuffix("_FILE") in settings:
                 del on_host[name]  # only the container has this file
                 unknown.append(name.removesuffix("_FILE"))
-        env = Environment(settings, on_host) if service == "relay" else environment.read(on_host)
+        env = relay.settings.read(on_host) if service == "relay" else environment.read(on_host)
         certain = [each for each in env.problems.items() if not any(name in each[1] for name in unknown)]
         found.problems += [each for each in certain if each not in found.problems]
         found.warnings += [f"{each}." for each in env.warnings if f"{each}." not in found.warnings]

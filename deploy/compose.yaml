@@ -47,7 +47,8 @@ services:
       <<: *environment
       VERTEX_ADMIN_TOKEN_FILE: /run/secrets/admin_token
       VERTEX_METRICS_TOKEN_FILE: /run/secrets/metrics_token
-    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, admin_token, metrics_token]
+      VERTEX_CERTIFICATE: /run/secrets/certificate # the proxy's, whose expiry /metrics reports
+    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, admin_token, metrics_token, certificate]
     stop_grace_period: 35s # the server waits up to 30 s for running calls
     depends_on: *after-migration
 
@@ -68,8 +69,10 @@ services:
   listen:
     <<: *vertex
     command: [python, manage.py, listen]
-    environment: *environment
-    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca]
+    environment:
+      <<: *environment
+      VERTEX_SIEM_HEADER_FILE: /run/secrets/siem_header # for the VERTEX_SIEM_URL in vertex.env
+    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, siem_header]
     healthcheck: { test: [CMD, python, -m, vertex.probe, listen], interval: 15s, start_period: 60s }
     depends_on: *after-migration
 
@@ -141,6 +144,7 @@ secrets:
   relay_api_key: { file: secrets/relay_api_key }
   relay_certificate: { file: secrets/relay_certificate }
   secret_key: { file: secrets/secret_key }
+  siem_header: { file: secrets/siem_header }
 
 networks:
   default: {}

@@ -42,12 +42,15 @@ SERVERS = ("postgres", "redis")
 # Services that the first release lacked. A service of the operator with such a name is renamed.
 NEW_SERVICES = ("proxy", "backup", "restore")
 # Variables of the servers and the relay that are now in postgres.env, redis.conf or secrets/.
-_IN_FILES = re.compile("POSTGRES_(DB|USER|PASSWORD)|VERTEX_APP_PASSWORD|REDISCLI_AUTH|RELAY_API_KEYS|RELAY_REDIS_URL")
+_IN_FILES = re.compile(
+    "POSTGRES_(DB|USER|PASSWORD)|VERTEX_APP_PASSWORD|REDISCLI_AUTH|RELAY_(API_KEYS|METRICS_TOKEN|REDIS_URL)"
+)
 # Keys of OURS and SERVERS that belong to a release, so that old values would not work.
 RELEASES_KEYS = ("build", "image", "command", "entrypoint", "healthcheck", "depends_on")
 HEADER = """\
 # What this installation has kept from the first release: its relay, its ports and the changes to its compose.yaml.
-# To use the proxy of compose.yaml instead of your own, delete `proxy` here, and set VERTEX_PROXIES='1' in vertex.env.
+# To use the proxy of compose.yaml instead of your own, delete `proxy` and VERTEX_CERTIFICATE here, and set
+# VERTEX_PROXIES='1' in vertex.env.
 """
 
 
@@ -97,6 +100,7 @@ def convert(old: FirstRelease) -> Converted:
         "secrets/owner_database_url": owner_url,
         "secrets/private_ca": "",
         "secrets/relay_certificate": "",
+        "secrets/siem_header": "",
     }
     override = _override(old, rest)
     if "relay" in old.environments:
@@ -212,6 +216,9 @@ def _override(old: FirstRelease, settings: dict[str, dict[str, str]]) -> dict[st
             service["environment"] = environment
         if service or name == "relay":
             services[f"own-{name}" if name in NEW_SERVICES else name] = service
+    # The operator's own proxy has another certificate than secrets/certificate.
+    web = services.setdefault("web", {})
+    web["environment"] = {"VERTEX_CERTIFICATE": ""} | web.get("environment", {})
     postgres = services.get("postgres", {})
     if place_of_data := {key: value for key, value in postgres.items() if key in ("volumes", "environment")}:
         services["restore"] = place_of_data
@@ -221,7 +228,8 @@ def _override(old: FirstRelease, settings: dict[str, dict[str, str]]) -> dict[st
 
 def _keep_relay(environment: dict[str, str], override: dict[str, Any]) -> dict[str, str]:
     """Complete the relay's service in the override, and return its files. It shares the vertex's Redis, as before."""
-    secrets = {"relay_api_keys": "RELAY_API_KEYS", "relay_redis_url": "RELAY_REDIS_URL"}
+    secrets = {name.lower(): name for name in ("RELAY_API_KEYS", "RELAY_METRICS_TOKEN", "RELAY_REDIS_URL")}
+    environment = {"RELAY_METRICS_TOKEN": new_secret()} | environment
     usual = read_yaml((PACKAGES / "relay/compose.yaml").read_text())["services"]["relay"]
     del usual["env_file"]
     changes = override["services"]["relay"]

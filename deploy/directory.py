@@ -35,14 +35,18 @@ def check_format(directory: Path) -> None:
         )
 
 
+def check_is_below(directory: Path) -> None:
+    """Raise InvalidAnswer for a directory outside the working directory, because a container would not keep it."""
+    if not directory.resolve().is_relative_to(Path.cwd()):
+        raise InvalidAnswer(f"{directory} is not in the current directory: go to its parent first")
+
+
 def check_new(directory: Path) -> None:
     """Raise InvalidAnswer if the directory contains files, or if it isn't below the working directory.
 
-    Existing files may contain secrets that are in use. `init` may run in a container, which keeps only files below
-    the working directory.
+    Existing files may contain secrets that are in use.
     """
-    if not directory.resolve().is_relative_to(Path.cwd()):
-        raise InvalidAnswer(f"{directory} is not in the current directory: go to its parent first")
+    check_is_below(directory)
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
         raise InvalidAnswer(f"{directory} exists and is not empty: name a new directory")
 
@@ -140,9 +144,9 @@ def url_of(directory: Path) -> str:
     return f"https://{host}" if port == "443" else f"https://{host}:{port}"
 
 
-def about_certificate(directory: Path) -> list[str]:
+def about_certificate(directory: Path, readers: str = "the proxy") -> list[str]:
     """Return lines that tell the operator how to replace the self-signed certificate."""
     return [
         "Its certificate is self-signed. To use one from a public authority, replace",
-        f"certificate and certificate_key in {directory}/secrets, and restart the proxy.",
+        f"certificate and certificate_key in {directory}/secrets, and restart {readers}.",
     ]

@@ -1,4 +1,4 @@
-"""The command that writes the files with which containers run a vertex or a relay.
+"""The command that writes the files with which containers run a vertex or a relay, and those for monitoring and Helm.
 
 It asks for values that are not given as options. It never changes the secrets of an existing directory. If it is
 interrupted, repeat it.
@@ -8,6 +8,7 @@ import argparse
 import sys
 from pathlib import Path
 
+from deploy.extras import copy_folder
 from deploy.image import about_image
 from deploy.relay import make_relay
 from deploy.update import update
@@ -26,13 +27,13 @@ def main(arguments: list[str], prog: str = "vertex init") -> int:
     except (EOFError, KeyboardInterrupt):
         print("\ninit: stopped before its end: repeat the command", file=sys.stderr)
         return 1
-    print("\n".join([*lines, *about_image()]))
+    print("\n".join(lines if options.make is copy_folder else [*lines, *about_image()]))
     return 0
 
 
 def _parser(prog: str) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog=prog, description=__doc__)
-    kinds = parser.add_subparsers(required=True, metavar="vertex|relay|update")
+    kinds = parser.add_subparsers(required=True, metavar="vertex|relay|update|monitoring|charts")
     common = argparse.ArgumentParser(add_help=False)
     common.add_argument("directory", type=Path, help="a new directory for settings and secrets")
     common.add_argument("--url", help="its public address: https://host or https://host:port")
@@ -57,4 +58,12 @@ def _parser(prog: str) -> argparse.ArgumentParser:
     existing = kinds.add_parser("update", help="update the directory of a vertex or a relay to this release")
     existing.add_argument("directory", type=Path)
     existing.set_defaults(make=update)
+
+    for folder, what, page in (
+        ("monitoring", "alert rules and the dashboard", "docs/monitoring.md"),
+        ("charts", "Helm charts", "docs/kubernetes.md"),
+    ):
+        copy = kinds.add_parser(folder, help=f"write or update a copy of the {what}; files that you changed stay")
+        copy.add_argument("directory", type=Path)
+        copy.set_defaults(make=copy_folder, folder=folder, what=what, page=page)
     return parser

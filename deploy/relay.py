@@ -45,6 +45,7 @@ def make_relay(options: argparse.Namespace) -> list[str]:
         )
         files["relay.env"] = env_file({}, "Set limits of the relay here: docs/relay.md")
         files["secrets/api_keys"] = ",".join(keys.values())
+        files["secrets/metrics_token"] = new_secret()
         files |= _access_files(keys, url, files["secrets/certificate"])
         write(directory, files, COPIES)
         start = "start it there: docker compose up -d"

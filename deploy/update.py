@@ -19,7 +19,7 @@ from cryptography import x509
 from deploy import check, first_release, relay, vertex
 from deploy.compose_files import read_env, read_yaml
 from deploy.conversion import convert
-from deploy.credentials import self_signed
+from deploy.credentials import new_secret, self_signed
 from deploy.directory import (
     FORMAT,
     FORMAT_FILE,
@@ -83,12 +83,12 @@ def _replace_release(directory: Path) -> list[str]:
         raise _not_an_installation(directory)
     files = release_files(vertex.COPIES if is_vertex else relay.COPIES)
     secrets = [each["file"] for each in read_yaml(files["compose.yaml"])["secrets"].values()]
-    added = _added_secrets(directory) if is_vertex else {}
+    added = _added_secrets(directory, is_vertex=is_vertex)
     if missing := [name for name in secrets if name not in added and not (directory / name).exists()]:
         raise InvalidAnswer(f"{directory} lacks {', '.join(missing)}: restore it. Nothing was changed")
+    renewed = _renewed_certificate(directory) if is_vertex else {}
     warnings = check.installation(directory, files["compose.yaml"])
     settings, image = _with_new_image(read_text(directory / ".env"))
-    renewed = _renewed_certificate(directory) if is_vertex else {}
     present = {name: read_text(directory / name) for name in files if (directory / name).exists()}
     previous = {f"{name}.previous": text for name, text in present.items() if text != files[name]}
     put(directory, _recoded(directory) | added)
@@ -101,11 +101,20 @@ def _replace_release(directory: Path) -> list[str]:
     return [*notes, "It has a new self-signed certificate."] if renewed else notes
 
 
-def _added_secrets(directory: Path) -> dict[str, str]:
-    """Return the empty files that the directory of an earlier release lacks. A file that is in use must be restored."""
-    name = "secrets/private_ca"
-    is_new = not (directory / name).exists() and f"/run/{name}" not in read_text(directory / "vertex.env")
-    return {name: ""} if is_new else {}
+def _added_secrets(directory: Path, *, is_vertex: bool) -> dict[str, str]:
+    """Return the files that the directory of an earlier release lacks. A file that is in use must be restored."""
+    # Each file with its first content, and with the file that names it if it is in use.
+    later = (
+        {"secrets/private_ca": ("", "vertex.env"), "secrets/siem_header": ("", "compose.yaml")}
+        if is_vertex
+        else {"secrets/metrics_token": (new_secret(), "compose.yaml")}
+    )
+    return {
+        name: content
+        for name, (content, user) in later.items()
+        if not (directory / name).exists()
+        and not ((directory / user).exists() and f"/run/{name}" in read_text(directory / user))
+    }
 
 
 def _recoded(directory: Path) -> dict[str, str]:
@@ -173,6 +182,11 @@ def _renewed_certificate(directory: Path) -> dict[str, str]:
     A relay's certificate is renewed by hand, because each vertex has a copy of it.
     """
     path = directory / "secrets/certificate"
+    if "PRIVATE KEY-----" in read_text(path):
+        raise InvalidAnswer(
+            f"{path} contains a private key, which `web` must not get: keep it only in certificate_key. "
+            "Nothing was changed"
+        )
     try:
         known = x509.load_pem_x509_certificate(certificates(path).encode())
     except ValueError:

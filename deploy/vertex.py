@@ -68,6 +68,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "secrets/relay_api_key": access.api_key,
         "secrets/relay_certificate": access.certificate,
         "secrets/secret_key": new_secret(),
+        "secrets/siem_header": "",
     }
     files |= server_files(name=name, url=url, redis_password=new_secret())
     write(directory, files, COPIES)
@@ -79,7 +80,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         *(f"  {person}  {password}" for person, password in passwords.items()),
         *([_NO_PASSKEYS] if questions.is_address(host) else []),
         f"Create API users with the token in {directory}/secrets/admin_token.",
-        *about_certificate(directory),
+        *about_certificate(directory, "the proxy and web"),
     ]
 
 

@@ -26,7 +26,10 @@ class KeysConfig(AppConfig):
         from keys.sessions.handler import register
         from keys.shares.bans import LiftBans
         from keys.stopping import Start
+        from keystore.base import failures
+        from vertex.metrics import COUNTED
 
+        COUNTED.register(failures)
         names.register(own.names)
         register(KeygenHandler())
         register(SignHandler())

@@ -8,16 +8,28 @@ calls are thread-safe.
 from collections.abc import Iterator
 from typing import Protocol
 
+from prometheus_client import Counter
+
+failures = Counter("vertex_keystore_errors", "Errors of a keystore that was closed or unavailable", registry=None)
+
 
 class KeystoreError(Exception):
     """The base class of the keystore's errors."""
 
 
-class KeystoreClosed(KeystoreError):
+class _Failure(KeystoreError):
+    """An error of the keystore itself, and not of one record. Counting here covers all keystores and all callers."""
+
+    def __init__(self, *args: object) -> None:
+        super().__init__(*args)
+        failures.inc()
+
+
+class KeystoreClosed(_Failure):
     """The keystore can't be used by this process: the master key is missing or wrong, or the settings are unsafe."""
 
 
-class KeystoreUnavailable(KeystoreError):
+class KeystoreUnavailable(_Failure):
     """The keystore is full, unreachable or busy, or refuses the call.
 
     After this error, a write may have happened or not, and can be repeated.

@@ -9,6 +9,12 @@ REPORT = re.compile(r"copy=(?P<copy>\d{8}T\d{6}Z)? attempt=(?P<attempt>ok|failed
 READ_LOG = "read `docker compose logs backup`"
 
 
+def newest_copy(report: str) -> datetime | None:
+    """Return the time of the newest complete copy, or None if the report names none."""
+    found = REPORT.search(report)
+    return datetime.fromisoformat(found["copy"]) if found and found["copy"] else None
+
+
 def wrong_copies(report: str | None, now: datetime) -> Iterator[tuple[str, str]]:
     """Yield what is wrong with the copies, and its remedy. `report` is None if other means back up the database."""
     if report is None:
@@ -20,7 +26,7 @@ def wrong_copies(report: str | None, now: datetime) -> Iterator[tuple[str, str]]
             "run this release's backup.sh: `vertex init update`, then `docker compose up -d --force-recreate backup`",
         )
         return
-    copied = datetime.fromisoformat(found["copy"]) if found["copy"] else None
+    copied = newest_copy(report)
     newest = f"the newest copy is of {copied:%Y-%m-%d %H:%M} UTC" if copied else "no copy is complete"
     if found["attempt"] == "failed":
         yield (

@@ -26,6 +26,7 @@ from node.certificate_check import refused_certificates
 from node.chain_check import wrong_nodes
 from node.clock_check import read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
+from node.siem_check import siem_faults
 from peers.alarms import UNFINISHED, alarming_peers
 from relay.client import Message, RelayRefused, RelayUnavailable
 from reshare.services.reconcile import NotDurable, check_durability
@@ -187,6 +188,10 @@ def _chains() -> Iterator[Fault]:
     yield from starmap(Fault, wrong_nodes())
 
 
+def _siem() -> Iterator[Fault]:
+    yield from starmap(Fault, siem_faults())
+
+
 def _people() -> Iterator[Fault]:
     approvers = Operator.objects.filter(is_active=True, groups__name="approver").count()
     if settings.VERTEX_TWO_PERSON and approvers < 2:
@@ -226,6 +231,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "address": _address,
     "certificates": _certificates,
     "chains": _chains,
+    "siem": _siem,
     "people": _people,
     "peers": _peers,
 }

@@ -1,6 +1,6 @@
-"""The process `listen`. It receives news (`node.news`), sweeps (`node.sweep`), and reports that it is alive.
+"""The process `listen`. It receives news (`node.news`), sweeps (`node.sweep`), and feeds the SIEM (`node.siem`).
 
-Only one such process of a vertex is active. The others stand by.
+It also reports that it is alive. Only one such process of a vertex is active. The others stand by.
 """
 
 import time
@@ -17,8 +17,9 @@ from django.db import connections
 from keys.sessions.relays import inbox
 from node.news import follow_relay, keep_letterboxes, relay_urls
 from node.safely import call_safely
+from node.siem import feed_siem
 from node.sweep import clean_once, sweep_once
-from vertex import probe
+from vertex import metrics, probe
 from vertex.errors import is_backend_down
 from vertex.liveness import set_reconciled, start_heartbeat
 from vertex.locks import ProcessLock
@@ -32,6 +33,7 @@ CLEAN_EVERY = 15  # number of sweeps after which old rows are deleted
 def run() -> NoReturn:
     """Stand by until the lock is free, and then listen. Begin again if the lock is lost or a back end is down."""
     has_heartbeat = False
+    metrics.counts.start("listen")
     while True:
         try:
             with closing(ProcessLock(LISTEN_LOCK)) as lock:
@@ -64,6 +66,7 @@ def listen(urls: list[str], address: str, lock: ProcessLock) -> None:
     the lock again before it goes on.
     """
     stop, backlog = Event(), False
+    Thread(target=feed_siem, args=[stop], name="siem", daemon=True).start()
     for url in urls:
         Thread(target=follow_relay, args=[url, address, stop], name="listen", daemon=True).start()
         Thread(target=keep_letterboxes, args=[url, stop], name="letterboxes", daemon=True).start()

@@ -10,6 +10,7 @@ from rest_framework.authentication import BaseAuthentication
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from node import gauges
 from vertex.auth import IsAdmin
 
 
@@ -43,5 +44,6 @@ class Metrics(APIView):
 
     @extend_schema(responses={(200, "text/plain"): str})
     def get(self, request: Request) -> HttpResponse:
-        """Return the metrics of this process. They are in Prometheus' text format."""
-        return HttpResponse(prometheus_client.generate_latest(), content_type=prometheus_client.CONTENT_TYPE_LATEST)
+        """Return the metrics of all processes of this vertex. They are in Prometheus' text format."""
+        text = prometheus_client.generate_latest(gauges.Scrape())
+        return HttpResponse(text, content_type=prometheus_client.CONTENT_TYPE_LATEST)

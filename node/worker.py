@@ -12,6 +12,7 @@ from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
 from peers.own_keys import ensure_card
 from server.tuning import tune_process
+from vertex import metrics
 from vertex.liveness import start_heartbeat
 from vertex.postgres.pool import Pool
 
@@ -40,3 +41,4 @@ def _worker_init(**kwargs: Any) -> None:
 @worker_ready.connect
 def _worker_ready(**kwargs: Any) -> None:
     start_heartbeat("worker")
+    metrics.counts.start("worker")

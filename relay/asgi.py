@@ -7,14 +7,17 @@ import signal
 import threading
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
+from time import monotonic
 from types import FrameType
 
+from prometheus_client import CONTENT_TYPE_LATEST
 from redis.asyncio import Redis
 from redis.exceptions import OutOfMemoryError, RedisError
 
 from relay import logs
 from relay.errors import Refusal
-from relay.http import ClientDisconnected, Receive, Scope, Send, answer, answer_refusal, authorise
+from relay.http import ClientDisconnected, Receive, Scope, Send, answer, answer_bytes, answer_refusal, authorise
+from relay.metrics import DISCONNECTED, OTHER, PROBE, Metrics
 from relay.routes import Request, find
 from relay.scripts import Scripts
 from relay.settings import Settings, SettingsError
@@ -23,6 +26,7 @@ from relay.wakes import QUIET, Wakes
 from server.tuning import tune_process
 from vertex.version import RELAY_API_VERSION, VERSION
 
+PROBES = frozenset({"/health/live", "/health/ready", "/version", "/metrics"})
 READY_TIMEOUT = 2.0
 SIGTERM_DELAY = 0.3  # seconds that uvicorn needs to mark its connections as closing
 
@@ -38,16 +42,21 @@ class Service:
         self.subscriber = Redis.from_url(settings.redis_url, socket_timeout=QUIET, socket_keepalive=True)
         self.wakes = Wakes(self.subscriber, settings.max_waiters)
         self.store = Store(self.scripts, settings, self.wakes)
+        self.metrics = Metrics(settings.redis_url, self.scripts, self.wakes, self.store.signatures)
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
         tasks = [asyncio.create_task(self.wakes.run()), asyncio.create_task(self.store.signatures.sweep())]
+        if self.settings.metrics_tokens:
+            tasks.append(asyncio.create_task(self.metrics.share()))
         try:
             yield
         finally:
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
+            if self.settings.metrics_tokens:
+                await self.metrics.close()
             await self.subscriber.aclose()
             await self.scripts.close()
 
@@ -88,41 +97,57 @@ class Application:
         await send({"type": "lifespan.shutdown.complete"})
 
     async def _request(self, scope: Scope, receive: Receive, send: Send) -> None:
-        try:
-            await self._answer(scope, receive, send)
-        except Refusal as refusal:
-            await answer_refusal(send, refusal)
-        except ClientDisconnected:
-            pass
-        except OutOfMemoryError:
-            log.warning("redis has reached maxmemory")
-            await answer_refusal(send, Refusal("relay_full"))
-        except (RedisError, OSError, TimeoutError) as error:
-            log.warning("redis failed: %s", type(error).__name__)
-            await answer_refusal(send, Refusal("not_ready"))
-        except Exception:
-            log.exception("a request crashed")
-            await answer_refusal(send, Refusal("internal_problem"))
-
-    async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
         service = self._service
         if service is None:  # not started yet, or the ASGI server doesn't support lifespan
-            raise Refusal("not_ready", "the relay has not started")
-        path = scope["path"].removesuffix("/")
-        if path == "/health/live":
-            await answer(send, 200, {})
-        elif path == "/health/ready":
-            if not await service.ready():
-                raise Refusal("not_ready")
-            await answer(send, 200, {})
-        elif path == "/version":
-            await answer(send, 200, {"version": VERSION, "relay_api_version": RELAY_API_VERSION})
-        else:
-            api_key = authorise(scope, service.settings.api_keys)
-            handler, name = find(scope["method"], path)
-            request = Request(service.store, service.settings, scope, receive, api_key, name)
-            content, kind = await handler(request)
-            await answer(send, 200, content, kind)
+            await answer_refusal(send, Refusal("not_ready", "the relay has not started"))
+            return
+        begun, route, status = monotonic(), OTHER, 200
+        try:
+            path = scope["path"].removesuffix("/")
+            if path in PROBES:
+                route = PROBE
+                await _answer_probe(service, scope, path, send)
+            else:
+                api_key = authorise(scope, service.settings.api_keys)
+                handler, name = find(scope["method"], path)
+                route = handler.__name__
+                content, kind = await handler(Request(service.store, service.settings, scope, receive, api_key, name))
+                await answer(send, 200, content, kind)
+        except ClientDisconnected:
+            status = DISCONNECTED
+        except Exception as error:
+            status = await answer_refusal(send, _refusal_for(error))
+        service.metrics.count(route, status, monotonic() - begun)
+
+
+async def _answer_probe(service: Service, scope: Scope, path: str, send: Send) -> None:
+    """Answer a request for one of PROBES, which need no API key."""
+    if path == "/metrics":
+        authorise(scope, service.settings.metrics_tokens, "/metrics needs the token in the relay's RELAY_METRICS_TOKEN")
+        if scope["method"] != "GET":
+            raise Refusal("method_not_allowed")
+        report = await service.metrics.report(VERSION, ready=await service.ready())
+        await answer_bytes(send, 200, report, CONTENT_TYPE_LATEST.encode())
+    elif path == "/version":
+        await answer(send, 200, {"version": VERSION, "relay_api_version": RELAY_API_VERSION})
+    elif path == "/health/ready" and not await service.ready():
+        raise Refusal("not_ready")
+    else:
+        await answer(send, 200, {})
+
+
+def _refusal_for(error: Exception) -> Refusal:
+    """Return the answer to a request that has raised this error. Log the error if it is not the client's."""
+    if isinstance(error, Refusal):
+        return error
+    if isinstance(error, OutOfMemoryError):
+        log.warning("redis has reached maxmemory")
+        return Refusal("relay_full")
+    if isinstance(error, RedisError | OSError | TimeoutError):
+        log.warning("redis failed: %s", type(error).__name__)
+        return Refusal("not_ready")
+    log.error("a request crashed", exc_info=error)
+    return Refusal("internal_problem")
 
 
 def _call_after_sigterm(call: Callable[[], None]) -> None:

@@ -7,7 +7,7 @@ until the signatures in it have been checked.
 import logging
 import math
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import cached_property
 from http import HTTPStatus
@@ -45,6 +45,7 @@ from relay.wire import (
     Letter,
     Message,
     News,
+    Parties,
     Room,
     RoomAnswer,
     RoomExchange,
@@ -69,6 +70,7 @@ __all__ = [
     "Letter",
     "Message",
     "News",
+    "Parties",
     "Relay",
     "RelayRefused",
     "RelayUnavailable",
@@ -108,6 +110,7 @@ _ROOM = msgspec.json.Decoder(Room)
 _JOINED = msgspec.json.Decoder(Joined)
 _EXCHANGED = msgspec.msgpack.Decoder(Exchanged)
 _ANSWERS = msgspec.msgpack.Decoder(list[RoomAnswer])
+_PARTIES = msgspec.json.Decoder(Parties)
 _INBOX = msgspec.json.Decoder(Inbox)
 _POSTED = msgspec.msgpack.Decoder(list[ErrType | None])
 _EMPTY = msgspec.json.Decoder(dict[str, Any])
@@ -142,13 +145,21 @@ class Relay:
 
     Parties are named by their identities in hex. All calls except `create_room` and `post_letters` are idempotent, so a
     call with an unknown result can be repeated. ``trust``: the certificates (PEM) of the trusted authorities, by
-    default those of the system.
+    default those of the system. ``on_failure`` is called for each call that raises RelayUnavailable.
     """
 
-    def __init__(self, base_url: str, api_key: str, *, timeout: float = TIMEOUT, trust: str | None = None) -> None:
+    def __init__(
+        self,
+        base_url: str,
+        api_key: str,
+        *,
+        timeout: float = TIMEOUT,
+        trust: str | None = None,
+        on_failure: Callable[[], None] = lambda: None,
+    ) -> None:
         self._url, self._timeout, self._trust = base_url.rstrip("/"), timeout, trust
         self._logged_failure = ""  # the last failure, to log it only once; empty while the relay answers
-        self._api_key = api_key
+        self._api_key, self._on_failure = api_key, on_failure
 
     @cached_property
     def _headers(self) -> list[str]:
@@ -269,6 +280,12 @@ class Relay:
         """Report that this party no longer needs the room. The room ends when all its parties have reported this."""
         self._json("POST", f"{_room(room)}/done", {"party": party}, _EMPTY)
 
+    def parties(self, room: str, *, party: str) -> Parties:
+        """Return the parties of a room that this party has joined. Older relays refuse this with `not_found`.
+
+        The call doesn't wait for a relay that restarts."""
+        return self._call("GET", f"{_room(room)}/parties?party={party}", _PARTIES, repeat=False)
+
     def inbox(self, inbox: str, *, after: str = "", wait: int = 0) -> Inbox:
         """Return the inbox's events that are newer than the cursor `after`.
 
@@ -371,6 +388,7 @@ class Relay:
         try:
             yield
         except RelayUnavailable as error:
+            self._on_failure()
             if str(error) != self._logged_failure:
                 self._logged_failure = str(error)
                 log.warning("%s: %s", self._url, error)

@@ -27,8 +27,9 @@ services:
     command: [python, -m, server, relay, --host, 0.0.0.0, --patience, "5"]
     environment:
       RELAY_API_KEYS_FILE: /run/secrets/api_keys
+      RELAY_METRICS_TOKEN_FILE: /run/secrets/metrics_token
       RELAY_REDIS_URL_FILE: /run/secrets/redis_url
-    secrets: [api_keys, redis_url]
+    secrets: [api_keys, metrics_token, redis_url]
     healthcheck: { test: [CMD, python, -m, vertex.probe, relay], interval: 15s, start_period: 30s }
     depends_on:
       redis: { condition: service_healthy }
@@ -50,4 +51,5 @@ secrets:
   api_keys: { file: secrets/api_keys }
   certificate: { file: secrets/certificate }
   certificate_key: { file: secrets/certificate_key }
+  metrics_token: { file: secrets/metrics_token }
   redis_url: { file: secrets/redis_url }

@@ -34,15 +34,16 @@ def header(scope: Scope, name: bytes) -> bytes | None:
     return values.get(name)
 
 
-def authorise(scope: Scope, api_keys: Iterable[bytes]) -> str:
+def authorise(scope: Scope, api_keys: Iterable[bytes], denial: str | None = None) -> str:
     """Check the request's API key. Return the name under which the relay counts the rooms and bytes of this key.
 
     The comparison always takes the same time, so that its duration reveals nothing about the valid keys.
+    `denial` replaces the usual message of the refusal.
     """
     token = header(scope, b"authorization") or b""
     given = hash_api_key(token[7:] if token[:7].lower() == b"bearer " else token)
     if not sum(hmac.compare_digest(given, key) for key in api_keys):
-        raise Refusal("access_denied")
+        raise Refusal("access_denied", denial)
     return given.hex()[:16]
 
 
@@ -90,6 +91,10 @@ def decode(decoder: msgspec.json.Decoder[T] | msgspec.msgpack.Decoder[T], body: 
 
 async def answer(send: Send, status: int, content: object, kind: bytes = JSON) -> None:
     body = (msgspec.json if kind == JSON else msgspec.msgpack).encode(content)
+    await answer_bytes(send, status, body, kind)
+
+
+async def answer_bytes(send: Send, status: int, body: bytes, kind: bytes) -> None:
     headers = [
         (b"content-type", kind),
         (b"content-length", str(len(body)).encode()),
@@ -100,5 +105,7 @@ async def answer(send: Send, status: int, content: object, kind: bytes = JSON) -
     await send({"type": "http.response.body", "body": body})
 
 
-async def answer_refusal(send: Send, refusal: Refusal) -> None:
+async def answer_refusal(send: Send, refusal: Refusal) -> int:
+    """Send the refusal, and return its status."""
     await answer(send, refusal.status, Error(err_msg=refusal.message, err_type=refusal.err_type))
+    return refusal.status

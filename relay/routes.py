@@ -33,6 +33,7 @@ from relay.wire import (
     JoinQuery,
     Letterboxes,
     Letters,
+    PartiesQuery,
     Refuse,
     Room,
     RoomExchanges,
@@ -156,6 +157,12 @@ async def done(request: Request) -> tuple[object, bytes]:
     return {}, JSON
 
 
+async def parties(request: Request) -> tuple[object, bytes]:
+    query = read_query(request.scope, PartiesQuery)
+    await read_body(request.scope, request.receive, 0)
+    return await request.store.parties(request.api_key, request.name, query.party), JSON
+
+
 async def inbox(request: Request) -> tuple[object, bytes]:
     query = read_query(request.scope, InboxQuery)
     await read_body(request.scope, request.receive, 0)
@@ -185,10 +192,13 @@ _ROUTES: list[tuple[re.Pattern[str], Mapping[str, Handler]]] = [
     (re.compile(rf"/relay/rooms/({ROOM.pattern})/join"), {"POST": join}),
     (re.compile(rf"/relay/rooms/({ROOM.pattern})/refuse"), {"POST": refuse}),
     (re.compile(rf"/relay/rooms/({ROOM.pattern})/done"), {"POST": done}),
+    (re.compile(rf"/relay/rooms/({ROOM.pattern})/parties"), {"GET": parties}),
     (re.compile(rf"/relay/inboxes/({INBOX.pattern})"), {"GET": inbox}),
     (re.compile(r"/relay/letters"), {"POST": letters_post}),
     (re.compile(rf"/relay/inboxes/({INBOX.pattern})/letterboxes"), {"PUT": letterboxes_put}),
 ]
+# The values of the metrics' label `route`. Dashboards use them, so a handler must keep its name.
+ROUTE_NAMES = [handler.__name__ for _, handlers in _ROUTES for handler in handlers.values()]
 
 
 def find(method: str, path: str) -> tuple[Handler, str]:

@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 
 from vertex_input import addresses
-from vertex_input.environment import Environment, Setting
-from vertex_input.kinds import Secrets, Size, Whole
+from vertex_input.environment import Environment, Setting, optional
+from vertex_input.kinds import Secret, Secrets, Size, Whole
 
 MIN_API_KEY = 16  # minimum number of characters in an API key
+MIN_METRICS_TOKEN = 32
 
 UNJOINED_LIFE = 600  # seconds until a room without parties expires
 LONGEST_WAIT = 30 * 86_400  # maximum seconds for all parties to join a room
@@ -45,6 +46,7 @@ class Settings:
 
     redis_url: str = field(repr=False)
     api_keys: tuple[bytes, ...] = field(repr=False)
+    metrics_tokens: tuple[bytes, ...] = field(default=(), repr=False)  # hashed like API keys; at most one
     max_rooms: int = 100_000
     max_bytes: int = 256 << 20
     max_room_size: int = 64
@@ -59,14 +61,16 @@ class Settings:
     @classmethod
     def from_env(cls, variables: Mapping[str, str]) -> "Settings":
         """Read the variables of SETTINGS. Raise SettingsError, which names all that can't be used."""
-        env = Environment(SETTINGS, variables)
+        env = read(variables)
         if env.problems:
             raise SettingsError(env.report())
         for warning in env.warnings:
             logging.getLogger("relay").warning(warning)
+        token = env("RELAY_METRICS_TOKEN")
         return cls(
             redis_url=env("RELAY_REDIS_URL"),
             api_keys=tuple(hash_api_key(key.encode()) for key in env("RELAY_API_KEYS")),
+            metrics_tokens=(hash_api_key(token.encode()),) if token else (),
             **{limit.name: env(name) for name, limit in _LIMITS.items()},
         )
 
@@ -75,9 +79,19 @@ _LIMITS = {f"RELAY_{each.name.upper()}": each for each in fields(Settings) if ea
 _SIZES = ("max_bytes", "max_message", "max_room_bytes", "max_memory", "max_body", "max_answer")
 SETTINGS = {
     "RELAY_API_KEYS": Setting(Secrets(MIN_API_KEY), secret=True),
+    "RELAY_METRICS_TOKEN": optional(Secret(MIN_METRICS_TOKEN), secret=True),
     "RELAY_REDIS_URL": Setting(addresses.redis_url, "redis://127.0.0.1:6379/0", secret=True),
     **{name: Setting(Size() if limit.name in _SIZES else Whole(), limit.default) for name, limit in _LIMITS.items()},
 }
+
+
+def read(variables: Mapping[str, str]) -> Environment:
+    """Return the values of SETTINGS, and the problems of each variable and of their combination."""
+    env = Environment(SETTINGS, variables)
+    name = "RELAY_METRICS_TOKEN"
+    if env.values.get(name) in env.values.get("RELAY_API_KEYS", ()):
+        env.problems[name] = f"{name} is one of RELAY_API_KEYS, so it could do more than read metrics: make a new one"
+    return env
 
 
 def full_life(kind: str) -> int:

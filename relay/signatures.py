@@ -173,6 +173,10 @@ class Signatures:
         if room := self._rooms.pop(uuid, None):
             room.free()
 
+    def count_kept(self) -> tuple[int, int]:
+        """Return the number of rooms, and the bytes of their messages as `max_memory` counts them."""
+        return len(self._rooms), self._used.total()
+
     async def sweep(self) -> None:
         """Delete the rooms that have expired in Redis, until cancelled."""
         while True:

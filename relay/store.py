@@ -33,6 +33,7 @@ from relay.wire import (
     Letter,
     Message,
     News,
+    Parties,
     Refuse,
     RoomAnswer,
     RoomExchange,
@@ -258,6 +259,11 @@ class Store:
         [ended] = await self._run("done", api_key, uuid, party, lives.USED_LIFE)
         if ended:
             self.signatures.forget(uuid)
+
+    async def parties(self, api_key: str, uuid: str, party: str) -> Parties:
+        """Return the room's parties, if the API key acts for `party` in it. This works after the room has ended too."""
+        size, *flat = await self._run("parties", api_key, uuid, party)
+        return Parties(int(size), {each.decode(): int(at) for each, at in zip(flat[::2], flat[1::2], strict=True)})
 
     async def put_letterboxes(self, api_key: str, inbox: str, letterboxes: Sequence[str]) -> None:
         """Replace the inbox's letterboxes. The letters of those that it drops are deleted."""

@@ -119,6 +119,10 @@ class Wakes:
             if not self._waiters[name]:
                 del self._waiters[name]
 
+    def count_waiting(self) -> int:
+        """Return the number of waiting requests. One request may wait in several rooms."""
+        return len({waiter for waiters in self._waiters.values() for waiter in waiters})
+
     def wake(self, name: str, joined: Joined | None = None) -> None:
         for waiter in self._waiters.get(name, ()):
             waiter.joined = joined

@@ -111,6 +111,10 @@ class Done(Struct, frozen=True, forbid_unknown_fields=True):
     party: Identity
 
 
+class PartiesQuery(Struct, frozen=True, forbid_unknown_fields=True):
+    party: Identity
+
+
 class ExchangeQuery(Struct, frozen=True, forbid_unknown_fields=True):
     party: Identity
     after: Cursor = ""
@@ -179,6 +183,13 @@ class Joined(Struct, frozen=True):
     filled: Annotated[int, Meta(ge=0, le=1 << 62)] | None
     exchanged: Exchanged | None = None
     refused_by: Identity | None = None
+
+
+class Parties(Struct, frozen=True):
+    """The parties that have joined a room, each with the time at which it did: Unix milliseconds, or 0 if unknown."""
+
+    room_size: Size
+    joined: Annotated[dict[Identity, Annotated[int, Meta(ge=0, le=1 << 62)]], Meta(max_length=MAX_BATCH)]
 
 
 class News(Struct, frozen=True, omit_defaults=True, kw_only=True):

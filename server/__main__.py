@@ -10,7 +10,7 @@ import uvicorn
 from server.connections import Connection
 
 PROGRAMS: dict[str, dict[str, Any]] = {
-    "web": {"app": "vertex.asgi:application", "port": 8000, "lifespan": "off", "log_config": None},
+    "web": {"app": "vertex.asgi:start", "factory": True, "port": 8000, "lifespan": "off", "log_config": None},
     "relay": {"app": "relay.asgi:application", "port": 8900},
 }
 

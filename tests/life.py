@@ -32,7 +32,7 @@ from keys.shares.identities import identity_create
 from mpc.identity import encode_keygen_id
 from mpc.importing import ImportedKey
 from mpc.secret import Secret
-from relay.client import Exchanged, Joined, Message, RelayRefused
+from relay.client import Exchanged, Joined, Message, Parties, RelayRefused
 from reshare.models import Reshare
 from reshare.tasks import advance_task
 from tests.decided import with_approval
@@ -49,6 +49,7 @@ class Room:
 
     size: int
     joined: list[str] = field(default_factory=list)
+    joined_at: dict[str, int] = field(default_factory=dict)  # Unix milliseconds, by party
     filled: int | None = None
     until: int = 0  # Unix seconds by which all parties must have joined
     group: str | None = None  # set by the first party that joins
@@ -112,6 +113,7 @@ class MemoryRelay:
         found.until = max(found.until, until)
         if party not in found.joined:
             found.joined.append(party)
+            found.joined_at[party] = int(1000 * time.time())
         if len(found.joined) == found.size and found.filled is None:
             self._order += 1
             found.filled = self._order
@@ -141,8 +143,14 @@ class MemoryRelay:
         with self._changed:
             found = self._room(room, room_size or None)
             if found.filled is None or found.group:  # in a full room, a refusal can end only a signature
-                found.refusals[group] = err_type
+                found.refusals.setdefault(group, err_type)
             self._changed.notify_all()
+
+    def parties(self, room: str, *, party: str) -> Parties:
+        found = self._room(room)
+        if party not in found.joined:
+            raise RelayRefused("not_joined", "you have not joined this room")
+        return Parties(found.size, dict(found.joined_at))
 
     def done(self, room: str, *, party: str) -> None:
         self._room(room)

@@ -12,6 +12,7 @@ from wsgiref.util import FileWrapper
 from django.conf import settings
 from django.db import connection
 
+from vertex import metrics
 from vertex.link import LINK, WatchedLink
 from vertex.requests import DROPPED_HEADERS
 from vertex.wsgi import application as django
@@ -23,6 +24,12 @@ Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 PIECE = 65_536  # size in bytes of the pieces in which an answer is sent
 SPARE_THREADS = 16  # threads for requests that don't wait for a worker
 _threads = ThreadPoolExecutor(settings.VERTEX_MAX_WAITERS + SPARE_THREADS, thread_name_prefix="request")
+
+
+def start() -> Callable[[Scope, Receive, Send], Awaitable[None]]:
+    """Begin to share this process's counts with the other processes, and return the application."""
+    metrics.counts.start("web")
+    return application
 
 
 async def application(scope: Scope, receive: Receive, send: Send) -> None:

@@ -1,11 +1,14 @@
 """The Celery application, which the workers run."""
 
+import logging
 import os
 from typing import Any
 
 import kombu
 from celery import Celery
 from celery.app.amqp import AMQP
+from celery.signals import after_setup_logger
+from django.conf import settings
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
 
@@ -26,3 +29,9 @@ class Broker(AMQP):
 app = Celery("vertex", amqp=Broker)
 app.config_from_object("django.conf:settings", namespace="CELERY")
 app.autodiscover_tasks()
+
+
+@after_setup_logger.connect
+def _keep_log_level(logger: logging.Logger, **_: Any) -> None:
+    """Give a worker's log the level of VERTEX_LOG_LEVEL. Celery has just set its own, which is WARNING."""
+    logger.setLevel(settings.LOG_LEVEL)

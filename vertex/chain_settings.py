@@ -23,13 +23,14 @@ def nodes_by_chain(text: str) -> dict[int, str]:
             raise InputError(
                 f"must have the form 1=https://…, 8453=https://… with the chains' ids, but entry {number} has not"
             )
-        url = _node_url(values.unquoted(found[2]), number)
+        url = secret_url(values.unquoted(found[2]), f" in entry {number}")
         if nodes.setdefault(chain, url) != url:
             raise InputError(f"has a second node for chain {chain} in entry {number}: keep one")
     return nodes
 
 
-def _node_url(text: str, number: int) -> str:
+def secret_url(text: str, place: str = "") -> str:
+    """Return a URL that may have a password, or a key in its path or query. `place` is for the error's message."""
     base, mark, query = text.partition("?")
     try:
         # A slash in a password would turn the user's name into the host.
@@ -40,8 +41,7 @@ def _node_url(text: str, number: int) -> str:
     except (InputError, ValueError, httpx.InvalidURL):
         pass
     raise InputError(
-        f"needs a URL such as https://host/path in entry {number}. "
-        "In a password or a key, write / ? # @ , as %2F %3F %23 %40 %2C"
+        f"needs a URL such as https://host/path{place}. In a password or a key, write / ? # @ , as %2F %3F %23 %40 %2C"
     )
 
 

@@ -66,6 +66,12 @@ def _contradictions(env: Environment) -> Iterator[tuple[tuple[str, ...], str]]:
         if is_exposed(address) and not value(insecure):
             yield names, f"{nodes} would reach the node of chain {chain} on another host without TLS: write https://"
 
+    siem, header = "VERTEX_SIEM_URL", "VERTEX_SIEM_HEADER"
+    if value(siem) and is_exposed(env(siem)) and not value(insecure):
+        yield (siem, insecure), f"{siem} would send events to another host without TLS: write https://"
+    if value(header) and not value(siem):
+        yield (siem, header), f"{header} is set, but {siem} is not, so no event would be sent"
+
     for number, name in enumerate(value(LITERAL, ()), 1):
         text = SETTINGS[name].kind if name in SETTINGS else None
         if text not in (one_line, path) and not isinstance(text, Secret):

@@ -24,6 +24,7 @@ from rest_framework import exceptions, status
 from rest_framework.response import Response
 
 M = TypeVar("M", bound=Model)
+R = TypeVar("R", bound=HttpResponse)
 logger = structlog.get_logger(__name__)
 
 _BAD_REQUESTS = (
@@ -148,7 +149,13 @@ def get_or_refuse(rows: QuerySet[M], err_type: str, message: str, **conditions: 
 
 def json_error(error: ApiError) -> HttpResponse:
     """Return an error as a JSON answer, for requests that no view of the API handles."""
-    return JsonResponse(error.body, status=error.status, headers=error.headers)
+    return with_err_type(JsonResponse(error.body, status=error.status, headers=error.headers), error.err_type)
+
+
+def with_err_type(response: R, err_type: str | None) -> R:
+    """Return the answer, marked with the type of its error for the request's log line."""
+    vars(response)["err_type"] = err_type
+    return response
 
 
 def exception_handler(exc: Exception, context: Mapping[str, Any]) -> Response:
@@ -252,6 +259,7 @@ def server_error(request: HttpRequest) -> HttpResponse:
     if not request.path.startswith(CONSOLE):
         return json_error(_backend_down() if away else _internal_problem())
     if not away:
-        return defaults.server_error(request)
+        return with_err_type(defaults.server_error(request), "internal_problem")
     headers = {"Retry-After": str(RETRY_AFTER)}
-    return HttpResponse(_CONSOLE_BACKEND_DOWN, status=status.HTTP_503_SERVICE_UNAVAILABLE, headers=headers)
+    page = HttpResponse(_CONSOLE_BACKEND_DOWN, status=status.HTTP_503_SERVICE_UNAVAILABLE, headers=headers)
+    return with_err_type(page, "not_ready")

@@ -82,6 +82,8 @@ def configure(level: str) -> dict[str, Any]:
             # These loggers would write URLs with queries, which can contain tokens.
             "django.request": {"level": "ERROR"},
             "django.server": {"level": "WARNING"},
+            "celery": {"level": "WARNING"},  # it would write each task's result
+            "kombu": {"level": "WARNING"},
             "httpx": {"level": "WARNING"},
             "httpcore": {"level": "WARNING"},
         },

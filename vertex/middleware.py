@@ -1,7 +1,6 @@
 """Middleware for every request: request ids, limits, the Host check and log lines."""
 
 import logging
-import re
 import secrets
 import time
 from collections.abc import Callable
@@ -16,9 +15,10 @@ from django.http import HttpRequest, HttpResponse, HttpResponsePermanentRedirect
 from django.middleware.common import CommonMiddleware
 from django.middleware.csrf import CsrfViewMiddleware
 from django.utils.deprecation import MiddlewareMixin
-from prometheus_client import Histogram
 
+from vertex import metrics
 from vertex.errors import CONSOLE, ApiError, json_error
+from vertex.requests import valid_request_id
 from vertex.throttles import address_of
 
 # The console's content security policy: no inline script or style, no eval.
@@ -27,8 +27,6 @@ CONSOLE_POLICY = (
     "img-src 'self' data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 )
 PROBES = frozenset({"/health/live", "/health/ready", "/metrics"})
-_REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
-_DURATIONS = Histogram("vertex_request_seconds", "Time in which requests were answered", ["route", "status"])
 log = structlog.get_logger(__name__)
 
 
@@ -41,16 +39,14 @@ class ContractMiddleware:
         self.get_response = get_response
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
-        request_id = request.META.get("HTTP_X_REQUEST_ID", "")
-        if not _REQUEST_ID.fullmatch(request_id):
-            request_id = secrets.token_hex(16)
+        request_id = valid_request_id(request.META.get("HTTP_X_REQUEST_ID", "")) or secrets.token_hex(16)
         if not request.path_info.startswith(CONSOLE):
             request.path_info = request.path_info.rstrip("/") or "/"
         begun = time.monotonic()
         structlog.contextvars.bind_contextvars(request_id=request_id, ip=address_of(request))
         try:
             response = _refused(request) or self.get_response(request)
-            _report(request, response.status_code, time.monotonic() - begun)
+            _report(request, response, time.monotonic() - begun)
         finally:
             structlog.contextvars.clear_contextvars()
         response.headers["Cache-Control"] = "no-store"
@@ -60,16 +56,27 @@ class ContractMiddleware:
         return response
 
 
-def _report(request: HttpRequest, status: int, seconds: float) -> None:
+def _report(request: HttpRequest, response: HttpResponse, seconds: float) -> None:
     """Log and count an answered request. Leave out its query, because clients may put tokens there."""
     # Don't read `request.user` of the console, because that queries the database, which may be down.
     user = vars(request).get("_cached_user" if request.path_info.startswith(CONSOLE) else "user")
+    status = response.status_code
     level = logging.INFO if status < 400 else logging.WARNING if status < 500 else logging.ERROR
     if level == logging.INFO and request.path_info in PROBES:
         level = logging.DEBUG  # a proxy probes several times a second
     line = f"{request.method} {request.path}"
-    log.log(level, "request_finished", code=status, request=line, user_id=getattr(user, "pk", None))
-    _DURATIONS.labels(f"/{request.resolver_match.route}" if request.resolver_match else "", status).observe(seconds)
+    outcome = {"code": status, "err_type": _err_type(response), "seconds": round(seconds, 4)}
+    log.log(level, "request_finished", request=line, user_id=getattr(user, "pk", None), **outcome)
+    route = f"/{request.resolver_match.route}" if request.resolver_match else ""
+    metrics.requests.labels(route, status).observe(seconds)
+
+
+def _err_type(response: HttpResponse) -> str | None:
+    """Return the type of an answer's error. An answer whose `data` doesn't state it has the attribute `err_type`."""
+    data = getattr(response, "data", None)
+    if response.status_code >= 400 and isinstance(data, dict) and "err_type" in data:
+        return str(data["err_type"])
+    return getattr(response, "err_type", None)
 
 
 def _refused(request: HttpRequest) -> HttpResponse | None:

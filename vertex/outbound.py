@@ -84,7 +84,7 @@ def relay_trust() -> ssl.SSLContext:
 
 
 def trust() -> ssl.SSLContext:
-    """Return the shared TLS context for calls to webhook endpoints, rule servers and the chains' nodes."""
+    """Return the shared TLS context for calls to webhook endpoints, rule servers, the chains' nodes and the SIEM."""
     return _shared_trust(settings.VERTEX_PRIVATE_CA)
 
 

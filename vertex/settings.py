@@ -42,6 +42,8 @@ VERTEX_VAULT_PREFIX: str = env("VERTEX_VAULT_PREFIX") or VERTEX_NAME
 VERTEX_ADMIN_TOKEN: str = env("VERTEX_ADMIN_TOKEN")
 # Token that can only read /metrics. The admin token and operators' tokens can read it too.
 VERTEX_METRICS_TOKEN: str = env("VERTEX_METRICS_TOKEN")
+# PEM file with the certificate that the proxy shows to callers. /metrics reports when it expires.
+VERTEX_CERTIFICATE: str = env("VERTEX_CERTIFICATE")
 
 # --- relay --------------------------------------------------------------------------------------------------------
 VERTEX_RELAY_URL: str = env("VERTEX_RELAY_URL")
@@ -81,7 +83,10 @@ VERTEX_RULE_HOSTS: list[str] = env("VERTEX_RULE_HOSTS")
 VERTEX_ETHEREUM_NODES: dict[int, str] = env("VERTEX_ETHEREUM_NODES")
 # The most that one transaction may cost if the node proposes its gas or its price, in wei.
 VERTEX_ETHEREUM_MAX_FEE: int = env("VERTEX_ETHEREUM_MAX_FEE")
-# PEM file with further certificate authorities for webhook endpoints, rule servers, nodes and the OpenID provider.
+# The URL to which `listen` posts all events (empty: none), and further headers of these posts. Both are secrets.
+VERTEX_SIEM_URL: str = env("VERTEX_SIEM_URL")
+VERTEX_SIEM_HEADER: dict[str, str] = env("VERTEX_SIEM_HEADER")
+# PEM file with further certificate authorities for webhook endpoints, rule servers, nodes, SIEM and OpenID provider.
 VERTEX_PRIVATE_CA: str = env("VERTEX_PRIVATE_CA")
 VERTEX_SWEEP: float = env("VERTEX_SWEEP")
 VERTEX_LEASE: float = env("VERTEX_LEASE")

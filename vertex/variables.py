@@ -1,6 +1,6 @@
 """The environment variables of a vertex, each with its kind and its default. docs/operators.md describes them."""
 
-from vertex import back_ends, chain_settings
+from vertex import back_ends, chain_settings, siem_settings
 from vertex.rates import Rate, rate
 from vertex_input import addresses, values
 from vertex_input.environment import LITERAL, Setting, one_line, optional
@@ -82,6 +82,7 @@ SETTINGS = {
     "VERTEX_VAULT_PREFIX": optional(one_line),
     "VERTEX_ADMIN_TOKEN": _TOKEN,
     "VERTEX_METRICS_TOKEN": _TOKEN,
+    "VERTEX_CERTIFICATE": optional(authority_file),
     # Relay
     "VERTEX_RELAY_URL": Setting(addresses.http_url, "http://127.0.0.1:8900"),
     "VERTEX_RELAY_API_KEY": _CREDENTIAL,
@@ -122,6 +123,9 @@ SETTINGS = {
     # Wallets
     "VERTEX_ETHEREUM_NODES": optional(chain_settings.nodes_by_chain, {}, secret=True),
     "VERTEX_ETHEREUM_MAX_FEE": optional(chain_settings.fee, chain_settings.COIN // 20),
+    # SIEM
+    "VERTEX_SIEM_URL": optional(chain_settings.secret_url, secret=True),
+    "VERTEX_SIEM_HEADER": optional(siem_settings.http_headers, {}, secret=True),
     # Operators
     "VERTEX_PASSWORDS": Setting(switch, True),
     "VERTEX_PASSKEYS": Setting(switch, False),

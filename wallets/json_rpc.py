@@ -7,7 +7,7 @@ from typing import Any
 from django.conf import settings
 
 from audit.peer_names import name_peers_in
-from vertex.errors import ApiError, as_api_error
+from vertex.errors import ERROR_STATUS, ApiError, as_api_error
 from wallets.steps import Steps, run_together
 
 PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32003
@@ -55,6 +55,16 @@ def refuse(body: Any, error: Exception) -> Json | list[Json]:
     if isinstance(body, list) and 0 < len(body) <= 10 * settings.VERTEX_MAX_BATCH:
         return [_answer(call, refusal) for call in body]
     return _answer(body, refusal)
+
+
+def first_err_type(answers: Json | list[Json]) -> str | None:
+    """Return the type of an answer's first error, or None. An error of the chain's node has the type `node_error`."""
+    for each in answers if isinstance(answers, list) else [answers]:
+        if "error" in each:
+            data = each["error"].get("data")
+            err_type = str(data.get("err_type")) if isinstance(data, dict) else ""
+            return err_type if err_type in ERROR_STATUS else "node_error"
+    return None
 
 
 def _call(call: Any, handler: Handler) -> Steps[Any]:

@@ -27,13 +27,14 @@ from audit.services.ledger import (
     deletion_reject,
 )
 from audit.services.refusals import record_counted_refusals, record_refusal
-from audit.services.segments import seal
+from audit.services.segments import NotSent, seal
 
 __all__ = [
     "PROPOSAL_LIFE",
     "AliasEvent",
     "DecisionKind",
     "DeleteShare",
+    "NotSent",
     "OperatorAnswer",
     "Question",
     "decide",

@@ -9,7 +9,7 @@ from pathlib import Path
 from django.conf import settings
 from django.db import transaction
 
-from audit import chain, log, selectors
+from audit import chain, log, selectors, siem
 from audit.exported import BEGINNING, Checks, Report, verify_files
 from audit.files import SEGMENT_HEADER
 from audit.heads import PublicKey
@@ -17,7 +17,9 @@ from audit.models import AuditHead, Event, Segment
 from audit.services.events import record
 from vertex.locks import database_lock
 
-_LOCK = 0x7365616C  # number of the advisory lock that lets only one process seal at a time: "seal" in ASCII
+
+class NotSent(Exception):
+    """The error raised if a segment would contain events that the SIEM has not accepted."""
 
 
 def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Collection[str] = ()) -> Segment | None:
@@ -31,8 +33,9 @@ def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Colle
 
     The process must use the database role that owns the tables, because no other role may delete events. Raise Broken
     if the log or a file is damaged, OSError if the file can't be written, and UnreadableInput if it can't be read.
+    Raise NotSent if the SIEM lacks one of the events.
     """
-    with database_lock(_LOCK):
+    with database_lock(siem.SEAL_LOCK):
         last = selectors.last_segment()
         after = chain.Claim(last.last, bytes(last.hash), last.file) if last is not None else BEGINNING
         name = f"audit-{after.seq + 1:012}"
@@ -41,6 +44,7 @@ def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Colle
             head = AuditHead.objects.filter(seq__gt=after.seq, time__lt=before).order_by("-seq").first()
             if head is None:
                 return None
+            _check_sent(head.seq)
             found = directory / f"{name}.part"
             _write(found, head.seq)
         # Don't check the passkeys' signatures here, because a forged decision must not prevent the sealing.
@@ -50,9 +54,15 @@ def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Colle
         if not selectors.log_contains(report.seq, report.hash):
             text = f"is in {found}, but not in the database, which was restored. Keep this file in another directory"
             raise chain.Broken(report.seq, text)
+        _check_sent(report.seq)
         path = found.replace(directory / f"{name}-{report.seq:012}.jsonl")
         _sync(directory)
         return _delete(path, report, still_read)
+
+
+def _check_sent(last: int) -> None:
+    if (sent := siem.sent_until()) is not None and sent < last:
+        raise NotSent(f"the segment would end with event {last}, but the SIEM has accepted none after {sent}")
 
 
 @transaction.atomic

@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from cluster.bench import company, cpu, delay, growth, move, peers, rest, schnorr, service, vault_start, wallet
+from cluster.bench import company, cpu, delay, growth, metrics, move, peers, rest, schnorr, service, vault_start, wallet
 from cluster.bench.figures import say
 from cluster.cluster import Cluster
 
@@ -19,7 +19,7 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=50, help="number of measured runs of each call")
     parser.add_argument("--warm-ups", type=int, default=5, help="number of runs before them that don't count")
     parser.add_argument("--run-dir", type=Path, help="directory for the cluster and its logs (default: temporary)")
-    parts = ("cpu", "rest", "service", "move", "peers", "wallet", *ALONE)
+    parts = ("cpu", "rest", "service", "metrics", "move", "peers", "wallet", *ALONE)
     text = f"run only this part. {', '.join(ALONE)} are not run without this option"
     parser.add_argument("--only", choices=parts, help=text)
     text = "seconds between the signatures beside the move of `company` (default: they follow each other at once)"
@@ -44,6 +44,9 @@ def main() -> int:
                     figure.show()
             if arguments.only in (None, "service"):
                 for figure in service.measure(cluster):
+                    figure.show()
+            if arguments.only in (None, "metrics"):
+                for figure in metrics.measure(cluster):
                     figure.show()
             if arguments.only in (None, "move"):
                 for figure in move.measure(cluster):

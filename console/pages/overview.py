@@ -27,6 +27,7 @@ from console.toolkit.labels import Text
 from console.toolkit.missing import missing, next_step
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, readings_of
+from console.toolkit.trouble import Health, Trouble
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers
@@ -79,21 +80,28 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     if not request.user.has_perm("audit.view_decision"):  # the operator is in no group, so has no rights
         return context | {"title": "Overview", "outsider": True}
     decisions = sorted(_decisions(request), key=lambda item: (not item.mine, item.since))
-    failing = readiness.failing()
+    stop, trouble = Stop.objects.first(), Trouble.read()
     return context | {
         "title": "Overview",
         "decisions": decisions,
         "late": _late(),
         "requests": lines_of(Plan.objects.filter(ended_at=None).order_by("created_at")[:_SHOWN]),
         "reshares": _running(),
-        "stopped": Stop.objects.first(),
+        "stopped": stop,
+        "trouble": trouble,
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
         "outdated": skipped.warnings_of(),
-        "health": [(*PARTS[name], name not in failing) for name in CHECKS],
+        "health": [*trouble.health(stopped=stop is not None), *_own_health()],
         "signed": _signed(),
         "keys": KeyShare.objects.filter(state__in=_IN_USE)[: _COUNTED + 1].count(),
         "counted": _COUNTED,
     }
+
+
+def _own_health() -> list[Health]:
+    """Return the state of each part that this vertex needs."""
+    failing = readiness.failing()
+    return [(*PARTS[name], "bad") if name in failing else (PARTS[name][0], "works", "good") for name in CHECKS]
 
 
 def _decisions(request: HttpRequest) -> Iterator[Item]:

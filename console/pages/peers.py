@@ -26,6 +26,7 @@ from console.toolkit.labels import badge
 from console.toolkit.parties import quorum_text
 from console.toolkit.plan_words import known
 from console.toolkit.sentences import names_for, sentence
+from console.toolkit.trouble import Trouble
 from keys.models import Policy, Scheme
 from keys.policies.callers import effective_callers
 from keys.stopping import MAX_REASON
@@ -165,6 +166,7 @@ class PeerAdmin(ReadOnlyAdmin):
             "activity": peer.activity,
             "state": self.state_badge(peer),
             "alarm": UNFINISHED if peer.activity.leaves_unfinished else "",
+            "trouble": Trouble.read().of_peer(peer.name),
             "card": card,
             "digits": large_digits(card.digits),
             "letters": sorted((why.replace("_", " "), n) for why, n in peer.activity.letters_refused.items()),

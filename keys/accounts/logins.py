@@ -6,15 +6,14 @@ from typing import Any
 import structlog
 from django.db import transaction
 from django.http import HttpRequest
-from prometheus_client import Counter
 
 from audit import services as audit
 from keys.accounts.sessions import session_began
 from keys.models import Operator
+from vertex.metrics import logins
 from vertex.throttles import address_of
 
 logger = structlog.get_logger(__name__)
-logins = Counter("vertex_console_logins", "Attempts to log in to the console", ["result"])
 
 
 def login_record(request: HttpRequest, user: Operator, **kwargs: Any) -> None:

@@ -9,15 +9,14 @@ import structlog
 from django.conf import settings
 from django.db.models import Q
 from django.db.models.functions import Now
-from prometheus_client import Counter
 
 from keys import clock
 from keys.accounts import queries
 from keys.models import ApiKey, ApiUser, Operator
 from vertex.auth import Kind
+from vertex.metrics import access_denied
 
 logger = structlog.get_logger(__name__)
-access_denied = Counter("vertex_access_denied", "Requests with an unknown, revoked or missing token")
 
 MAX_TOKEN = 256
 PUBLIC_ID = 16  # number of hex digits in a token's public part, which ends before the `_`

@@ -122,10 +122,10 @@ def finish(
 
 def finish_each(
     outcomes: Mapping[UUID, dict[str, Any] | ApiError], items: Mapping[UUID, Mapping[str, Any]] | None = None
-) -> None:
+) -> set[UUID]:
     """End pending operations as `finish` does, each with its result or its error, but in one round trip.
 
-    `items` has the argument `item` of `operation_finished` for each operation.
+    `items` has the argument `item` of `operation_finished` for each operation. Return the ids of those that ended.
     """
     ids = sorted(outcomes)  # a fixed order of locks
     ends = queries.end_operations([_outcome(each, outcomes[each]) for each in ids])
@@ -137,6 +137,7 @@ def finish_each(
     last_parts = {batch: each for each, batch in ended.items() if batch is not None}
     for batch in sorted(last_parts):
         _finish_batch(last_parts[batch])
+    return set(ended)
 
 
 def store_outcome(

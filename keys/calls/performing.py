@@ -16,7 +16,7 @@ from keys.calls.answers import Answer, Pending
 from keys.calls.call import Call, Preference
 from keys.calls.sealed_secrets import AnswerKey
 from keys.calls.waiting_places import WaitingPlaces
-from keys.models import Operation
+from keys.models import Operation, ProtocolSession
 from vertex import redis_commands
 from vertex.errors import ApiError, as_api_error, is_backend_down
 
@@ -27,8 +27,15 @@ waiting_places = WaitingPlaces(settings.VERTEX_MAX_WAITERS)
 
 
 def unfinished_error(operation_id: UUID) -> ApiError:
-    """Return the error for a call that still goes on when its caller's wait is over."""
-    return ApiError("executor_result", f"not finished in time; the call may go on: see /operations/{operation_id}")
+    """Return the error for a call that still goes on when its caller's wait is over.
+
+    If its session is parked, the error names the parties for which it waits.
+    """
+    running = ProtocolSession.objects.filter(operation_id=operation_id, state=ProtocolSession.State.RUNNING)
+    present, awaits = running.values_list("round", "params__awaits").first() or (None, None)
+    parties = awaits["parties"] if awaits and awaits["round"] == present else ""
+    text = f"not finished in time{parties}; the call may go on: see /operations/{operation_id}"
+    return ApiError("executor_result", text)
 
 
 def perform(

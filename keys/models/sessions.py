@@ -145,6 +145,11 @@ class ProtocolSession(models.Model):
     def __str__(self) -> str:
         return f"{self.kind} of {self.created_at:%Y-%m-%d %H:%M:%S}"
 
+    @property
+    def request_id(self) -> str:
+        """The X-Request-Id of the call that the session serves, here or at a peer. Empty if it serves several."""
+        return self.operation.request_id if self.operation else str(self.params.get("request_id", ""))
+
 
 class UsedSid(models.Model):
     """The session id (`sid`) of a deleted signing session. The same share must never use it again."""

@@ -11,6 +11,7 @@ from keys.calls.abandoned import require_pending
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.counts import Planned
 from keys.selectors import key_of
+from keys.services.signature_counts import Ending, count, counting_errors, outcome_of
 from keys.services.signing import check_request, sign_request
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import report_refusal, session_open
@@ -63,7 +64,7 @@ def _sign_in_one_room(
     tells them which requests it refuses.
     """
     room = Room.take(dict(requests[0]), deadline)
-    with report_refusal(room, user):
+    with counting_errors("room", len(requests)), report_refusal(room, user):
         key, items, event_data = _check_requests(user, scheme, requests, room)
     if key is None or not event_data:
         with suppress(ApiError), report_refusal(room, user):
@@ -71,17 +72,18 @@ def _sign_in_one_room(
         with transaction.atomic():
             operations.finish(operation_id=operation.id, result=[{"Error": item["error"]} for item in items])
         return
-    session_open(
-        kind="sign",
-        share=key,
-        operation=operation,
-        params={"items": items},
-        room=room,
-        min_size=key.threshold or 0,
-        max_size=min(len(key.parties), 1 + MAX_SHARED // len(requests)),
-        actor=f"user:{user.id}",
-        data=event_data,
-    )
+    with counting_errors("room", len(event_data)):
+        session_open(
+            kind="sign",
+            share=key,
+            operation=operation,
+            params={"items": items},
+            room=room,
+            min_size=key.threshold or 0,
+            max_size=min(len(key.parties), 1 + MAX_SHARED // len(requests)),
+            actor=f"user:{user.id}",
+            data=event_data,
+        )
 
 
 def _check_requests(
@@ -93,6 +95,7 @@ def _check_requests(
     try:
         key = key_of(user=user, key_id=requests[0]["key_id"], scheme=scheme)
     except ApiError as error:
+        count(*[Ending("room", outcome_of(error), error)] * len(requests))
         return None, [{"error": error.body}] * len(requests), event_data
     room.group = group_of(key, room.uuid)
     if len(requests) * ((key.threshold or 1) - 1) > MAX_SHARED:
@@ -100,13 +103,15 @@ def _check_requests(
             "batch_too_large",
             f"in one room, requests times counterparties must be at most {MAX_SHARED}: send several smaller batches",
         )
-    planned = Planned()
+    planned, refused = Planned(), []
     for fields in requests:
         try:
             checked = check_request(key=key, fields=fields | {"key_id": key.id}, planned=planned)
         except ApiError as error:
             items.append({"error": error.body})
+            refused.append(Ending("room", outcome_of(error), error, key.id))
         else:
             items.append(checked.params)
             event_data.append(checked.event_data)
+    count(*refused)
     return key, items, event_data

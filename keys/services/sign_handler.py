@@ -16,10 +16,12 @@ from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, use_permits
 from keys.policies.waiting import end_if_refused
 from keys.services import queries
+from keys.services.signature_counts import Ending, Outcome, count, outcome_of
 from keys.sessions.handler import SessionHandler, handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.services import running_fields
 from keys.sessions.signing_requests import (
+    Item,
     batch_answer,
     batch_of,
     digests_for_log,
@@ -36,7 +38,7 @@ from keys.shares.identities import identity_open
 from keys.shares.permissions import require
 from keys.shares.storage import pairs_open, share_open
 from keys.stopping import check_running
-from mpc.batch import batch_sign
+from mpc.batch import NOT_AGREED, batch_sign
 from mpc.errors import Abort, Blame, CheckFailed
 from mpc.frost.signing import frost_sign
 from mpc.protocol import Checkpoint, Protocol, Release, Rng
@@ -133,6 +135,18 @@ class SignHandler(SessionHandler):
         if session.operation_id:
             answer = batch_answer(session, results) if is_batch(session) else signature_answer(results[0])
             operations.finish(operation_id=session.operation_id, result=answer)
+        count(
+            *(
+                Ending("room", *end_of(item, result), session.share_id, session.request_id)
+                for item, result in zip(items_of(session), results, strict=True)
+                if "digest" in item  # `web` has counted those that it refused
+            )
+        )
+
+    def fail_calls(self, session: ProtocolSession, error: ApiError) -> None:
+        super().fail_calls(session, error)
+        ends = [end_of(item, error) for item in items_of(session) if "digest" in item]
+        count(*(Ending("room", *end, session.share_id, session.request_id) for end in ends))
 
     def guard_callers(self, session: ProtocolSession, checkpoint: Release) -> None:
         """Raise ApiError if a caller may no longer ask. Called in the release, whose next statement may raise it."""
@@ -141,6 +155,18 @@ class SignHandler(SessionHandler):
     def handle_failure(self, session: ProtocolSession) -> bool:
         ProtocolSession.objects.filter(id=session.id).update(params=params_without_messages(session))
         return False
+
+
+def end_of(item: Item, result: Any) -> tuple[Outcome | None, ApiError | None]:
+    """Return the outcome and the error of a session's request. `result` is the protocol's, or the session's error."""
+    if "error" in item:
+        result = ApiError.from_body(item["error"])
+    if isinstance(result, Abort):
+        if result.reason == NOT_AGREED:
+            return "refused", ApiError("executor_result", result.reason)
+        return "failed", ApiError("may_be_signed", result.reason)
+    error = result if isinstance(result, ApiError) else None
+    return outcome_of(error), error
 
 
 def begin(session: ProtocolSession, lease: Lease, sid: bytes) -> None:

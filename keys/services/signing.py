@@ -15,6 +15,7 @@ from keys.policies.request import plain
 from keys.selectors import key_of
 from keys.serializers.ethereum import check_ethereum_fields
 from keys.services.sign_handler import RELEASED
+from keys.services.signature_counts import counting_errors
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import session_cancel, session_open
 from keys.sessions.signing_requests import (
@@ -65,6 +66,7 @@ def signed_data(scheme: str, fields: dict[str, Any]) -> dict[str, Any]:
     return {"digest": hashlib.sha256(message).hexdigest(), "path": path} | asked
 
 
+@counting_errors("room")
 def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room, **fields: Any) -> None:
     """Request a signature, by joining the signers' room. A worker starts when the room is full.
 

@@ -12,6 +12,9 @@
 | `driver` | exchanges messages between the protocol and the relay |
 | `message_log` | stores the messages from which a session is replayed |
 | `crews` | lets the sessions of a move share commits, disk flushes and requests |
+| `attendance` | finds the parties that have answered and those that are missing, and names them in errors |
+| `timing` | measures the phases of a session, and notes slow parties |
+| `lateness` | records the parties that were slow or missing |
 | `sweep` | continues or ends the sessions of workers that have died |
 | `handler` | the interface of the code for one kind of session, such as signing |
 | `receipt_exchange` | exchanges signed receipts with the other parties after the protocol |

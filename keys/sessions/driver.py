@@ -5,22 +5,26 @@ After a crash, it first replays the messages that were stored before.
 
 import time
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Iterable
 from typing import Any
 
 from django.db import connection
 
 from keys import clock
 from keys.models import ProtocolSession
+from keys.sessions.attendance import describe, first_round_attendance, refusal_error
 from keys.sessions.computing import computing
 from keys.sessions.evidence import EVIDENCE, equivocation_blame, judge_evidence, second_hello_abort
 from keys.sessions.failure_notices import Notice, read_notices
+from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, PartyFault
 from keys.sessions.handler import SessionHandler
+from keys.sessions.lateness import SLOW
 from keys.sessions.lease import Lease
 from keys.sessions.message_log import SessionLog
 from keys.sessions.receipt_exchange import RECEIPT
 from keys.sessions.relays import exchange
-from keys.sessions.rooms import JOIN_WAIT, is_unknown_room, join, refused_error, releases_differ, restore_room
+from keys.sessions.rooms import JOIN_WAIT, PartyRefused, is_unknown_room, join, releases_differ, restore_room
+from keys.sessions.timing import Timing
 from mpc.envelope import is_equivocation, open_body, session_of
 from mpc.errors import Abort
 from mpc.hello import HELLO_ROUND
@@ -47,15 +51,8 @@ class NotAllJoined(Exception):
     """The signal that not all parties have joined the room in time. This party has sent nothing yet."""
 
 
-class TimedOut(Exception):
-    """The error for a round in which messages of other parties did not arrive in time.
-
-    `late` are the parties of the key whose messages are missing. In the first round, the room's parties are not known.
-    """
-
-    def __init__(self, round: int, missing: int, late: Collection[bytes] = ()) -> None:
-        super().__init__(f"round {round}: {missing} messages from other parties did not arrive in time")
-        self.late = late
+class TimedOut(PartyFault):
+    """The error for a round that was not complete in time. Its cause is `TOO_LATE` if this party itself was late."""
 
 
 class Refused(Exception):
@@ -64,8 +61,8 @@ class Refused(Exception):
     The reason is unsigned, so it proves nothing about the party.
     """
 
-    def __init__(self, err_type: str, party: str | None = None) -> None:
-        self.error = refused_error(err_type, party)
+    def __init__(self, error: PartyRefused) -> None:
+        self.error = error
         super().__init__(self.error.message)
 
 
@@ -76,8 +73,8 @@ class Driver:
     such a session waits, its worker does other work. Other sessions keep their worker while they wait.
     """
 
-    def __init__(self, session: ProtocolSession, handler: SessionHandler, lease: Lease) -> None:
-        self._session, self._handler, self._lease = session, handler, lease
+    def __init__(self, session: ProtocolSession, handler: SessionHandler, lease: Lease, timing: Timing) -> None:
+        self._session, self._handler, self._lease, self._timing = session, handler, lease, timing
         self._party = bytes(session.share.identity.public)
         self._log = SessionLog(session, lease) if handler.durable else None
         self._computing = computing[handler.queue]
@@ -88,6 +85,11 @@ class Driver:
         self._sid: bytes | None = None  # the protocol run's id, which all messages after round 0 contain
         self._evidence_seen = 0
         self._notices: list[Notice] = []
+        self._others: set[bytes] = set()  # the parties whose hellos have arrived, after the first round
+        self._step: Step  # the present round
+        self._inbound: list[Frame] = []  # the messages that it has collected
+        self._is_new = True  # false while a round is replayed
+        self._is_late = False  # true if a round lacked only this party's messages when another party's notice came
         # If a session can't be replayed, its time limit begins now, because its room has just filled.
         left = session.deadline - clock.now() if handler.durable else handler.time_limit
         self._until = time.monotonic() + left.total_seconds()
@@ -102,7 +104,7 @@ class Driver:
         value: Any = None
         while True:
             try:
-                with self._computing:
+                with self._computing, self._timing.phase("compute"):
                     item = generator.send(value)
             except StopIteration as done:
                 return done.value
@@ -113,36 +115,80 @@ class Driver:
 
     def _round(self, step: Step) -> list[Frame]:
         inbound: list[Frame] = []
+        self._step, self._inbound = step, inbound
+        self._is_new = not (self._log and self._log.has_sent(step.round))
         if self._log:
             self._log.send(step.round, step.frames)
-            inbound = [frame for frame in self._log.inbound(step.round) if step.accept(frame)]
+            inbound += [frame for frame in self._log.inbound(step.round) if step.accept(frame)]
         stored = len(inbound)
-        outgoing = [Message(PROTOCOL_SLOT, f.round, f.sender.hex(), f.receiver.hex(), f.body) for f in step.frames]
-        quiet_until = time.monotonic() + self._patience(step.round)
-        while missing := self._missing(step, inbound):
-            if time.monotonic() > self._until:
-                raise self._timed_out(step, inbound)
-            if not outgoing and time.monotonic() >= quiet_until:
-                self._park_or_time_out(step, inbound)
-                break
-            wait = max(0.0, quiet_until - time.monotonic())
-            self._exchange(outgoing, wait=wait, want=missing)
-            outgoing = []
-        if outgoing:
-            self._exchange(outgoing)
+        self._wait_for_messages(step, inbound)
         if self._log and len(inbound) > stored:
             self._log.receive(step.round, inbound[stored:])
-        if step.round and inbound:
+        if step.round == HELLO_ROUND:
+            self._others = {frame.sender for frame in inbound}
+        elif inbound:
             self._sid = session_of(inbound[0])
         return inbound
+
+    def _wait_for_messages(self, step: Step, inbound: list[Frame]) -> None:
+        """Post this party's messages of a round, and collect those of the other parties in ``inbound``.
+
+        The wait is interrupted once, after `SLOW` seconds, to find the parties whose messages are still missing.
+        """
+        outgoing = [Message(PROTOCOL_SLOT, f.round, f.sender.hex(), f.receiver.hex(), f.body) for f in step.frames]
+        begun, punctual, follows_notice = time.monotonic(), None, False
+        quiet_until = begun + self._patience(step.round)
+        try:
+            while missing := self._missing(step, inbound):
+                now = time.monotonic()
+                if now > self._until:
+                    raise self._past_time_limit(step, inbound, has_sent=not (outgoing and self._is_new))
+                if punctual is None and not outgoing and now >= begun + SLOW:
+                    punctual = len(inbound)
+                if not outgoing and now >= quiet_until:
+                    self._park_or_time_out(step, inbound, waited=now - begun)
+                    break
+                until = min(quiet_until, begun + SLOW) if punctual is None else quiet_until
+                self._exchange(outgoing, wait=max(0.0, until - now), want=missing)
+                follows_notice |= bool(outgoing and self._notices)
+                outgoing = []
+        finally:
+            if punctual is not None and self._is_new:
+                self._timing.note_slow({f.sender for f in inbound[punctual:]}, step.round, time.monotonic() - begun)
+        if outgoing:
+            self._exchange(outgoing)
+        self._is_late |= self._is_new and (follows_notice or bool(outgoing and self._notices))
 
     def _patience(self, round: int) -> float:
         return PARK_AFTER if self._log else self._handler.round_wait(self._session, round) or ROUND_WAIT
 
+    def _attendance(self, step: Step, inbound: list[Frame]) -> Attendance:
+        """Return the parties whose messages of this round have arrived, and those whose messages are missing."""
+        if step.round == HELLO_ROUND and (absent := step.missing(inbound)):
+            return first_round_attendance(self._session, {frame.sender for frame in inbound}, absent)
+        missing = self._awaited(step, inbound, self._others)
+        return Attendance(frozenset(frame.sender for frame in inbound) - missing, missing)
+
+    def _awaited(self, step: Step, inbound: list[Frame], parties: Iterable[bytes]) -> frozenset[bytes]:
+        return frozenset(party for party in parties if step.awaits(party, self._party, inbound))
+
     def _timed_out(self, step: Step, inbound: list[Frame]) -> TimedOut:
+        attendance, count = self._attendance(step, inbound), step.missing(inbound)
+        text = f"round {step.round}: {count} message{'s' * (count != 1)} did not arrive in time{describe(attendance)}"
         others = set(map(bytes.fromhex, self._session.share.parties)) - {self._party}
-        late = [party for party in others if step.awaits(party, self._party, inbound)]
-        return TimedOut(step.round, step.missing(inbound), late)
+        return TimedOut(text, TIMED_OUT, self._awaited(step, inbound, others), attendance)
+
+    def _past_time_limit(self, step: Step, inbound: list[Frame], *, has_sent: bool) -> TimedOut:
+        """Return the error for a session whose time is over. Read the room first, because this party may be behind."""
+        if has_sent:
+            connection.close()
+            answer = exchange(self._session, [], after=self._cursor, wait=0.0, want=1)
+            self._keep_frames(answer.messages)
+            self._collect(step, inbound)
+            if step.missing(inbound):
+                return self._timed_out(step, inbound)
+        text = f"round {step.round}: this party did not answer in time, and the others give up waiting for it"
+        return TimedOut(f"{text}; check this vertex's workers", TOO_LATE)
 
     def _missing(self, step: Step, inbound: list[Frame]) -> int:
         """Collect the round's received messages in ``inbound``. Return the number of those that are still to come.
@@ -150,11 +196,11 @@ class Driver:
         Raises PartyFailed if one of them will never come. The error names the first party that has failed.
         """
         if self._unread:
-            with self._computing:
+            with self._computing, self._timing.phase("compute"):
                 self._collect(step, inbound)
         notices = [notice for notice in self._notices if notice.counts_in(step.round)]
         if any(step.awaits(notice.party, self._party, inbound) for notice in notices):
-            raise notices[0].error()
+            raise notices[0].error(is_late=self._is_late)
         return step.missing(inbound)
 
     def _collect(self, step: Step, inbound: list[Frame]) -> None:
@@ -185,7 +231,7 @@ class Driver:
             self._unread_bytes += size
             self._unread_of[frame.sender] += 1
 
-    def _park_or_time_out(self, step: Step, inbound: list[Frame]) -> None:
+    def _park_or_time_out(self, step: Step, inbound: list[Frame], *, waited: float) -> None:
         """Raise Parked if the session can be replayed, else TimedOut.
 
         Return without an error if the round's last messages have just arrived.
@@ -198,7 +244,17 @@ class Driver:
         self._exchange([])
         if self._missing(step, inbound):
             self._log.receive(step.round, inbound)
+            if waited > SLOW and not self._session.params.get("batch"):
+                self._note_awaited(step, inbound, waited)
             raise Parked
+
+    def _note_awaited(self, step: Step, inbound: list[Frame], waited: float) -> None:
+        """Store the parties for which a parked session waits, for a caller whose own wait ends meanwhile."""
+        attendance = self._attendance(step, inbound)
+        if self._is_new:  # the run that receives their messages will not know how long they took
+            self._timing.note_slow(attendance.missing, step.round, waited)
+        self._session.params["awaits"] = {"round": step.round, "parties": describe(attendance)}
+        self._lease.update(params=self._session.params)
 
     def _restore_room(self, refusal: RelayRefused) -> None:
         """Create the session's room again after the relay has lost it. Always raise Parked.
@@ -220,9 +276,11 @@ class Driver:
         connection.close()  # don't hold a database connection while waiting
         try:
             if self._session.state == ProtocolSession.State.JOINING:
-                answer = self._enter_room(outgoing)
+                with self._timing.phase("join"):
+                    answer = self._enter_room(outgoing)
             else:
-                answer = exchange(self._session, outgoing, after=self._cursor, wait=wait, want=want)
+                with self._timing.phase("wait"):
+                    answer = exchange(self._session, outgoing, after=self._cursor, wait=wait, want=want)
         except RelayUnavailable as error:
             if self._log:
                 raise Parked from error
@@ -236,7 +294,7 @@ class Driver:
                 self._check_evidence(message.body)
             _check_version(message)
         if answer.refused:
-            raise Refused(answer.refused, answer.refused_by)
+            raise self._refused(answer, answer.refused)
         self._notices = [*self._notices, *read_notices(self._session, answer.messages)][:MAX_FRAMES]
         if self._session.cursor == self._cursor and all(
             message.session == PROTOCOL_SLOT for message in answer.messages
@@ -246,9 +304,24 @@ class Driver:
         for message in answer.messages:
             if message.session.startswith(RECEIPT):
                 self._receive_receipt(message.body)
-            elif message.session == PROTOCOL_SLOT:
+        self._keep_frames(answer.messages)
+
+    def _keep_frames(self, messages: Iterable[Message]) -> None:
+        for message in messages:
+            if message.session == PROTOCOL_SLOT:
                 sender, receiver = bytes.fromhex(message.sender), bytes.fromhex(message.receiver)
                 self._keep_unread(Frame(message.round, sender, receiver, message.body))
+
+    def _refused(self, answer: Exchanged, err_type: str) -> Refused:
+        """Return the error for a refusal. If it is about time, find the parties that are missing here."""
+        attendance = None
+        if err_type in (TIMED_OUT, TOO_LATE):
+            self._keep_frames(answer.messages)
+            self._collect(self._step, self._inbound)
+            attendance = self._attendance(self._step, self._inbound)
+            if err_type == TIMED_OUT and answer.refused_by in {party.hex() for party in attendance.missing}:
+                attendance = None  # the sender gave up in an earlier round, so the others are not late in this one
+        return Refused(refusal_error(self._session, err_type, answer.refused_by, attendance))
 
     def _receive_receipt(self, receipt: bytes) -> None:
         """Pass a receipt to the handler. If it ends the protocol, prefer the error of a notice, which has the cause."""
@@ -263,7 +336,7 @@ class Driver:
         """Join the room, and post this party's first messages as soon as all parties have joined."""
         joined = join(self._session, wait=self._handler.join_wait(self._session) or JOIN_WAIT, messages=messages)
         if joined.refused:
-            raise refused_error(joined.refused, joined.refused_by)
+            raise refusal_error(self._session, joined.refused, joined.refused_by)
         if not joined.full:
             raise NotAllJoined
         if joined.exchanged is None:

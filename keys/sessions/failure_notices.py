@@ -14,14 +14,15 @@ from django.db import connection
 
 from keys.models import ProtocolSession
 from keys.sessions import relays
+from keys.sessions.attendance import SOME_PARTY, THIS_PARTY
 from keys.sessions.crews import step_aside
+from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, WaitEnded
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError
 from mpc.hello import HELLO_ROUND
 from mpc.identity import encode_keygen_id, verify
 from relay.client import FAILURE_SLOT, Message, RelayRefused, RelayUnavailable
-from vertex.errors import ApiError
 
 log = structlog.get_logger()
 _TAG = "failure"
@@ -42,14 +43,21 @@ class Notice:
         """Return whether the notice may end this round. An unsigned one may end only the first round."""
         return self.round <= round and (self.signed or round == HELLO_ROUND)
 
-    def error(self, remedy: str = "repeat the call at all parties with a new room") -> "PartyFailed":
-        """Return the error for this party's caller."""
+    def error(
+        self, remedy: str = "repeat the call at all parties with a new room", *, is_late: bool = False
+    ) -> "PartyFailed":
+        """Return the error for this party's caller. `is_late`: the sender lacked a message of this party."""
         proof = "" if self.signed else ", by an unsigned report"
-        text = f"party {encode_keygen_id(self.party)} has failed ({self.cause}){proof}; {remedy}"
-        return PartyFailed("executor_result", text)
+        why = {
+            TIMED_OUT: f": it gave up waiting for {THIS_PARTY if is_late else SOME_PARTY}",
+            TOO_LATE: ": it did not answer in time",
+        }.get(self.cause, "")
+        text = f"party {encode_keygen_id(self.party)} has failed ({self.cause}){proof}{why}; {remedy}"
+        missing = Attendance(missing=frozenset([self.party])) if self.cause == TOO_LATE else None
+        return PartyFailed(text, "another_party_failed", missing)
 
 
-class PartyFailed(ApiError):
+class PartyFailed(WaitEnded):
     """The error for a session that has ended because of another party's notice."""
 
 

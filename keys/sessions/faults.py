@@ -1,17 +1,54 @@
-"""The error of a session that other parties have caused, with the parties that this vertex suspects."""
+"""The errors of a session that other parties have caused, with the parties that this vertex suspects or misses."""
 
 from collections.abc import Collection
+from dataclasses import dataclass
 
 from vertex.errors import ApiError
 
+# The causes that the other parties learn if this party has given up waiting for them, or was late itself.
+TIMED_OUT, TOO_LATE = "timed_out", "too_late"
 
-class PartyFault(ApiError):
-    """The error for a session that has failed because of other parties. `cause` is a code, such as `timed_out`.
+
+@dataclass(frozen=True)
+class Attendance:
+    """The other parties (32 bytes each) that have answered, and those that are missing.
+
+    `unknown` further parties are missing too. They are some of `among`, unless that is empty. `by_relay`: the lists
+    rest on the relay's unsigned report.
+    """
+
+    answered: frozenset[bytes] = frozenset()
+    missing: frozenset[bytes] = frozenset()
+    unknown: int = 0
+    among: frozenset[bytes] = frozenset()
+    by_relay: bool = False
+
+    @property
+    def is_incomplete(self) -> bool:
+        """True if any other party is missing."""
+        return bool(self.missing or self.unknown)
+
+
+class WaitEnded(ApiError):
+    """The error for a session that no longer waits for other parties. `cause` is a code, such as `timed_out`.
+
+    When the session ends, the missing parties of `attendance` are logged and counted.
+    """
+
+    def __init__(self, message: str, cause: str, attendance: Attendance | None = None) -> None:
+        super().__init__("executor_result", message)
+        self.cause, self.attendance = cause, attendance
+
+
+class PartyFault(WaitEnded):
+    """The error for a session that has failed because of other parties.
 
     `suspects` are identities (32 bytes), and may be empty. They are only a hint, because one party can make another
     one seem late, and can send an unsigned refusal in its name.
     """
 
-    def __init__(self, message: str, cause: str, suspects: Collection[bytes] = ()) -> None:
-        super().__init__("executor_result", message)
-        self.cause, self.suspects = cause, frozenset(suspects)
+    def __init__(
+        self, message: str, cause: str, suspects: Collection[bytes] = (), attendance: Attendance | None = None
+    ) -> None:
+        super().__init__(message, cause, attendance)
+        self.suspects = frozenset(suspects)

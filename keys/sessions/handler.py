@@ -1,6 +1,7 @@
 """The interface and the registry of session handlers. Each kind of session, such as signing, has one handler."""
 
 from abc import ABC, abstractmethod
+from collections.abc import Collection
 from datetime import timedelta
 from typing import Any, ClassVar
 
@@ -55,6 +56,10 @@ class SessionHandler(ABC):
     def round_wait(self, session: ProtocolSession, round: int) -> float | None:
         """Return the seconds after which a round of a signature or export times out, or None for the usual time."""
         return None
+
+    def needed_parties(self, session: ProtocolSession) -> Collection[str]:
+        """Return the parties (hex) that must take part. Other parties of the share may fill the room's other places."""
+        return list(session.params.get("parties", ()))
 
     def begin_to_wait(self, session: ProtocolSession) -> None:
         """End the session if it is no longer allowed. Called when not all parties have joined its room in time."""

@@ -59,6 +59,10 @@ class SessionLog:
         """Return the stored messages that other parties sent in this round."""
         return list(self._stored[False][round])
 
+    def has_sent(self, round: int) -> bool:
+        """Return whether this party's messages of this round are stored."""
+        return bool(self._stored[True].get(round))
+
     def send(self, round: int, frames: tuple[Frame, ...]) -> None:
         """Store this party's messages of a round. Call this before the messages are sent.
 

@@ -16,7 +16,7 @@ from relay.client import RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 
 # Errors that can end a protocol without a bug in the code. No stack trace is logged for them.
-EXPECTED = (ProtocolError, TimedOut, Refused, RolledBack, ShareUnusable, RelayRefused, RelayUnavailable, ApiError)
+EXPECTED = (ProtocolError, Refused, RolledBack, ShareUnusable, RelayRefused, RelayUnavailable, ApiError)
 # The names that error messages use for the protocol's parameters.
 PARAMETER_NAMES = {
     "t": "threshold",
@@ -32,7 +32,6 @@ _CAUSES = (
     (PartyFailed, "another_party_failed"),
     (Blame, "blames_a_party"),
     (ProtocolError, "protocol_aborted"),
-    (TimedOut, "timed_out"),
     (RolledBack, "restored_or_upgraded"),
     (KeystoreError | ShareUnusable, "keystore_error"),
     (RelayRefused | RelayUnavailable, "relay_error"),
@@ -54,10 +53,8 @@ def api_error(error: Exception) -> ApiError:
         return PartyFault(f"parameters differ: {field}. Repeat the call with equal ones in a new room", cause_of(error))
     if isinstance(error, Abort):
         return PartyFault(f"aborted, nobody is to blame: {error}", "protocol_aborted")
-    if isinstance(error, TimedOut):
-        return PartyFault(str(error), "timed_out", error.late)
     if isinstance(error, Refused):
-        return PartyFault(str(error), error.error.cause, error.error.suspects)
+        return PartyFault(str(error), error.error.cause, error.error.suspects, error.error.attendance)
     if isinstance(error, RelayUnavailable | RelayRefused):
         return ApiError("executor_result", f"the relay did not deliver the messages of this session: {error}")
     if isinstance(error, EXPECTED):
@@ -73,6 +70,8 @@ def api_error(error: Exception) -> ApiError:
 
 def cause_of(error: Exception) -> str:
     """Return the code that the other parties get. It has no details, because policies are each company's own matter."""
+    if isinstance(error, TimedOut):
+        return error.cause
     if isinstance(error, ParameterMismatch):
         return f"{re.split('[^a-z_]', error.field)[0]}_differs"
     return next((cause for kind, cause in _CAUSES if isinstance(error, kind)), api_error(error).err_type)

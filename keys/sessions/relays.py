@@ -14,6 +14,7 @@ from keys.models.node import new_address
 from keys.sessions.crews import step_aside, together
 from mpc.hashing import TH
 from relay.client import MAX_WAIT, Exchanged, ExchangeQuery, Message, Relay, RoomExchange
+from vertex import metrics
 from vertex.errors import ApiError
 from vertex.outbound import relay_authorities
 
@@ -52,7 +53,8 @@ def relay(url: str) -> Relay:
 
     A relay that the settings no longer name gets no API key, so it refuses every call.
     """
-    return Relay(url, api_keys().get(urlsplit(url).netloc, ""), trust=relay_authorities())
+    api_key = api_keys().get(urlsplit(url).netloc, "")
+    return Relay(url, api_key, trust=relay_authorities(), on_failure=metrics.relay_errors.inc)
 
 
 @lru_cache(maxsize=1)

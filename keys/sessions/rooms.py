@@ -17,13 +17,16 @@ from keys.sessions.faults import PartyFault
 from keys.sessions.relays import inbox, relay
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
-from relay.client import RELEASES_DIFFER, TOO_OLD, Joined, Message, RelayRefused, RelayUnavailable
+from relay.client import RELEASES_DIFFER, TOO_OLD, Joined, Message, Parties, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.version import PROTOCOL_VERSION, VERSION
 
 # Seconds that a worker waits for the other parties to join a room. A call can't be cancelled meanwhile, so this wait
 # must be shorter than the shortest time limit of a call (1 second).
 JOIN_WAIT = 0.7
+# A room that is not full outlasts the call by this time, so that the party can still ask who has joined, and can leave
+# its refusal for those that come later.
+AFTER_DEADLINE = timedelta(seconds=10)
 RESTORED_ROOM_LIFE = timedelta(days=1)  # minimum life of a restored room; when it has expired, it can be restored again
 UNKNOWN_ROOM = ("room_not_found", "not_joined")
 ROOM_REFUSALS = {
@@ -121,7 +124,7 @@ def join(
             party=bytes(session.share.identity.public).hex(),
             inbox=inbox(),
             kind=session.kind,
-            until=_until(session.deadline - (now or session.created_at)),
+            until=_until(session.deadline + AFTER_DEADLINE - (now or session.created_at)),
             min_size=min_size,
             max_size=max_size,
             group=group_of(session.share, session.room) if session.kind == "sign" else "",
@@ -152,6 +155,20 @@ def join(
 def _until(left: timedelta) -> int:
     """Return the end of a wait by this process's clock, which may differ from the database's."""
     return math.ceil(time.time() + max(1.0, left.total_seconds()))
+
+
+def parties_in_room(session: ProtocolSession) -> Parties | None:
+    """Return the relay's unsigned list of the room's parties. It is empty if this party has not joined.
+
+    Return None if the relay doesn't answer, is too old, or has lost the room.
+    """
+    step_aside()
+    try:
+        return relay(session.relay).parties(session.room, party=bytes(session.share.identity.public).hex())
+    except RelayRefused as refusal:
+        return Parties(session.room_size or 1, {}) if refusal.err_type == "not_joined" else None
+    except RelayUnavailable:
+        return None
 
 
 def is_unknown_room(refusal: BaseException | None) -> bool:

@@ -6,6 +6,7 @@ full.
 
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
+from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
@@ -20,16 +21,18 @@ from audit.peer_names import name_peers_in
 from keys import clock
 from keys.calls import abandoned
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
-from keys.sessions import queries
+from keys.sessions import lateness, queries
+from keys.sessions.attendance import missing_parties_error, refusal_error
 from keys.sessions.crews import step_aside
 from keys.sessions.dispatch import dispatch
 from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.failure_notices import send_notice
+from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, WaitEnded
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.refusals import send_refusal
 from keys.sessions.relays import relay, resolve
-from keys.sessions.rooms import ROOM_REFUSALS, Room, RoomRefused, group_of, join, refused_error, size_range
+from keys.sessions.rooms import ROOM_REFUSALS, Room, RoomRefused, group_of, join, size_range
 from keys.shares.session_keys import session_material_destroy
 from keys.stopping import check_running
 from keystore import KeystoreClosed, KeystoreUnavailable
@@ -38,7 +41,7 @@ from mpc.hello import HELLO_ROUND
 from relay.client import Joined, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, new
-from vertex.requests import bound_request_id
+from vertex.requests import bound_request_id, request_id
 
 log = structlog.get_logger()
 State = ProtocolSession.State
@@ -85,6 +88,8 @@ def session_open(
     if room.size is not None and not min_size <= room.size <= max_size:
         raise RoomRefused("bad_request_params", f"room_size must be {size_range(min_size, max_size)} for this call")
     check_running()
+    if operation is None and request_id():
+        params = params | {"request_id": request_id()}
     try:
         with transaction.atomic():
             if operation is not None:
@@ -164,7 +169,7 @@ def process_join_answer(session: ProtocolSession, joined: Joined) -> None:
     The session becomes ready if the room is full, and fails if another party has refused the call. Otherwise it waits.
     """
     if joined.refused:
-        refused = refused_error(joined.refused, joined.refused_by)
+        refused = refusal_error(session, joined.refused, joined.refused_by)
         if session_fail(session_id=session.id, error=refused, actor="system"):
             raise refused
         return
@@ -200,7 +205,7 @@ def room_messages(*, rooms: Collection[str]) -> None:
 def room_refused(*, room: str, err_type: str, party: str | None = None) -> None:
     """End a room's sessions because another party has refused the call. Skip sessions that a worker has begun."""
     for session in ProtocolSession.objects.filter(room=room, state__in=UNSTARTED):
-        session_fail(session_id=session.id, error=refused_error(err_type, party), actor="system")
+        session_fail(session_id=session.id, error=refusal_error(session, err_type, party), actor="system")
 
 
 def wake(session: ProtocolSession, *, polled: bool = False) -> None:
@@ -247,16 +252,8 @@ def session_cancel(operation_id: UUID) -> bool:
     session = ProtocolSession.objects.filter(operation_id=operation_id, state__in=UNSTARTED).first()
     if session is None:
         return False
-    return session_fail(session_id=session.id, error=missing_parties_error(session), actor="system")
-
-
-def missing_parties_error(session: ProtocolSession) -> ApiError:
-    """Return the error for a room that did not fill in time."""
-    size = session.room_size or "?"
-    return ApiError(
-        "executor_result",
-        f"timed out before round 0: not all {size} parties joined room {session.room} in time; nothing was changed",
-    )
+    error = missing_parties_error(session)
+    return session_fail(session_id=session.id, error=error, actor="system", cause=error.cause)
 
 
 def session_fail(
@@ -280,7 +277,8 @@ def session_fail(
     """
     if lease is not None:
         lease.extend()
-    session = ProtocolSession.objects.select_related("share__identity", "operation").get(id=session_id)
+    sessions = ProtocolSession.objects.select_related("share__identity", "operation")
+    session = sessions.annotate(age=Now() - F("created_at")).get(id=session_id)
     # Destroy the session's encryption key even if the row names none, because a restored database may have lost the
     # reference. Without a lease there is normally no key yet, because no worker has begun the session. If a database
     # restore has left one, `destroy_orphaned_keys` destroys it.
@@ -292,8 +290,8 @@ def session_fail(
                 raise
     guard = Q(fence=lease.fence) if lease else Q(state__in=UNSTARTED, lease_until=None)
     ended: dict[str, Any] = {"state": State.FAILED, "finished_at": Now(), "lease_until": None, "fence": F("fence") + 1}
-    request = session.operation.request_id if session.operation else ""
-    with bound_request_id(request), transaction.atomic():
+    attendance = error.attendance if isinstance(error, WaitEnded) else None
+    with bound_request_id(session.request_id), transaction.atomic():
         locked = ProtocolSession.objects.select_for_update().filter(guard, id=session_id, finished_at=None).first()
         if locked is None:
             return False
@@ -319,6 +317,8 @@ def session_fail(
                 **(blame_data(blame) if blame else {}),
             },
         )
+    with bound_request_id(session.request_id):
+        _log_failure(session, error, attendance or Attendance(), session.age)
     if blame and blame.evidence:
         send_evidence(session, blame.evidence)
     room_refused_us = isinstance(error, RoomRefused)
@@ -328,6 +328,23 @@ def session_fail(
     elif tell and not goes_on and error.retry_after is None:
         leave(session)
     return True
+
+
+def _log_failure(session: ProtocolSession, error: ApiError, attendance: Attendance, age: timedelta) -> None:
+    """Log a failed session, and record its missing parties. The message is left out, because it can quote a request."""
+    names = lateness.name_parties(attendance.answered | attendance.among)
+    unknown = {"unknown": attendance.unknown, "among": sorted(names[party].in_logs for party in attendance.among)}
+    log.warning(
+        "session_failed",
+        session=str(session.id),
+        kind=session.kind,
+        error=error.err_type,
+        cause=error.cause if isinstance(error, WaitEnded) else None,
+        answered=sorted(names[party].in_logs for party in attendance.answered),
+        missing=sorted(lateness.record_missing(party).in_logs for party in attendance.missing),
+        **(unknown if attendance.unknown else {}),
+        waited=round(age.total_seconds(), 3),
+    )
 
 
 def report_failure(
@@ -348,7 +365,7 @@ def report_failure(
         first_round = HELLO_ROUND + 1 if goes_on else HELLO_ROUND
         if not send_notice(session, cause or error.err_type, round=first_round, sign=by_worker):
             return False
-    return goes_on or leave(session, refused=error.err_type)
+    return goes_on or leave(session, refused=cause if cause in (TIMED_OUT, TOO_LATE) else error.err_type)
 
 
 def leave(session: ProtocolSession, *, refused: str | None = None) -> bool:

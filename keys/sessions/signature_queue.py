@@ -32,6 +32,11 @@ def push(session_id: UUID) -> None:
     redis_commands.send(("RPUSH", _list(), session_id.bytes))
 
 
+def length() -> int:
+    """Return the number of signatures that no worker has taken yet."""
+    return int(redis_commands.send(("LLEN", _list()))[0])
+
+
 class Runners:
     """The threads of a worker that run signatures.
 

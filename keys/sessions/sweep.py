@@ -10,13 +10,13 @@ from django.db.models.functions import Now
 from keys import clock
 from keys.calls import abandoned, operations
 from keys.models import ProtocolSession
+from keys.sessions.attendance import missing_parties_error
 from keys.sessions.dispatch import PROTOCOL, backlog
 from keys.sessions.handler import handler_of, queue_of
 from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.rooms import rejoin
 from keys.sessions.services import (
     UNSTARTED,
-    missing_parties_error,
     process_join_answer,
     report_failure,
     session_fail,
@@ -49,10 +49,10 @@ def _end_overdue_sessions() -> int:
     )
     sessions, down = list(overdue.select_related("share__identity")[:500]), set[str]()
     for session in sessions:
-        error = missing_parties_error(session)
+        error = missing_parties_error(session, ask_relay=session.relay not in down)
         ended = session_fail(session_id=session.id, error=error, actor="system", tell=False)
         # Ask a relay that is down only once, because each call would delay the sweep.
-        if ended and session.relay not in down and not report_failure(session, error, cause="timed_out"):
+        if ended and session.relay not in down and not report_failure(session, error, cause=error.cause):
             down.add(session.relay)
     return len(sessions)
 

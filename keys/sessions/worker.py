@@ -16,6 +16,7 @@ from keys import clock
 from keys.calls import operations
 from keys.models import ProtocolSession
 from keys.sessions import queries
+from keys.sessions.attendance import refusal_error
 from keys.sessions.crews import hurry, member_of
 from keys.sessions.driver import Driver, NotAllJoined, Parked
 from keys.sessions.failure_notices import Notice
@@ -23,8 +24,9 @@ from keys.sessions.handler import SessionHandler, handler_of, kinds_of
 from keys.sessions.lease import Lease, LeaseLost, claim, load_session
 from keys.sessions.protocol_errors import EXPECTED, TRANSIENT_ERRORS, api_error, cause_of
 from keys.sessions.receipt_exchange import SETTLED, exchange_receipts
-from keys.sessions.rooms import JOIN_WAIT, join, refused_error
+from keys.sessions.rooms import JOIN_WAIT, join
 from keys.sessions.services import leave, running_fields, session_fail, worker_lost_error
+from keys.sessions.timing import Timing
 from keys.shares.session_keys import session_material_destroy
 from keys.stopping import check_running
 from keystore import KeystoreError, KeystoreUnavailable
@@ -65,7 +67,7 @@ def run_next_session(queue: str, session_id: UUID | None = None, *, threads: int
 def _run_claimed(session: ProtocolSession, lease: Lease) -> None:
     crew = (session.params["batch"], session.relay) if session.params.get("batch") else None
     try:
-        with bound_request_id(session.operation.request_id if session.operation else ""), member_of(crew, session.id):
+        with bound_request_id(session.request_id), member_of(crew, session.id):
             while not _run_once(session, lease):
                 session = load_session(session.id)
     except LeaseLost:
@@ -77,24 +79,25 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
 
     Return False if the session was woken just before its release, so that the caller must run it again.
     """
-    handler = handler_of(session)
+    handler, timing = handler_of(session), Timing(session)
     try:
         if session.state == State.JOINING:
             if not _may_join(session, handler, lease):
                 return True
             joins_with_message = session.room_size is not None and handler.can_begin(session)
             if joins_with_message:
-                _run_protocol(session, handler, lease)
+                _run_protocol(session, handler, lease, timing)
                 if session.state != State.JOINING:
                     return True
-            _join(session, lease, wait=0 if joins_with_message else handler.join_wait(session) or JOIN_WAIT)
+            with timing.phase("join"):
+                _join(session, lease, wait=0 if joins_with_message else handler.join_wait(session) or JOIN_WAIT)
             if session.state == State.WAITING:
                 waits = lease.wait_for_room(size=session.room_size)
                 if waits:
                     handler.begin_to_wait(session)
                 return waits
         if session.state in (State.READY, State.RUNNING):
-            _run_protocol(session, handler, lease)
+            _run_protocol(session, handler, lease, timing)
             if not handler.durable:
                 return True
             cursor, session = session.cursor, load_session(session.id)
@@ -109,6 +112,8 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
         log.exception("session_interrupted", session=str(session.id), kind=session.kind)
         connection.close()
         lease.give_back(poll_in=_pause(session))
+    finally:
+        timing.report()
     return True
 
 
@@ -133,7 +138,7 @@ def _join(session: ProtocolSession, lease: Lease, *, wait: float) -> None:
         if wait and not (joined.full or joined.refused):
             joined = join(session)  # now the relay will inform `listen` when the room is full
         if joined.refused:
-            raise refused_error(joined.refused, joined.refused_by)
+            raise refusal_error(session, joined.refused, joined.refused_by)
     except ApiError as error:
         session_fail(session_id=session.id, error=error, actor="system", lease=lease)
         session.state = State.FAILED
@@ -142,12 +147,12 @@ def _join(session: ProtocolSession, lease: Lease, *, wait: float) -> None:
         session.state = State.READY if joined.full else State.WAITING
 
 
-def _run_protocol(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> None:
+def _run_protocol(session: ProtocolSession, handler: SessionHandler, lease: Lease, timing: Timing) -> None:
     """Run the protocol and store its result.
 
     A ProtocolError while the result is stored ends the session. After other errors the session is retried.
     """
-    result = _run_driver(session, handler, lease)
+    result = _run_driver(session, handler, lease, timing)
     if session.state != State.RUNNING:
         return
     try:
@@ -156,7 +161,7 @@ def _run_protocol(session: ProtocolSession, handler: SessionHandler, lease: Leas
         session_fail(session_id=session.id, error=api_error(error), actor="system", lease=lease, cause=cause_of(error))
 
 
-def _run_driver(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> Any:
+def _run_driver(session: ProtocolSession, handler: SessionHandler, lease: Lease, timing: Timing) -> Any:
     """Run the protocol and return its result.
 
     If the protocol fails, end the session, set its state to `failed`, and return None. If not all parties have joined
@@ -172,7 +177,7 @@ def _run_driver(session: ProtocolSession, handler: SessionHandler, lease: Lease)
             session.state = State.RUNNING
         elif session.state == State.RUNNING and not handler.durable:
             raise worker_lost_error()
-        return Driver(session, handler, lease).run()
+        return Driver(session, handler, lease, timing).run()
     except (Parked, LeaseLost):
         raise
     except NotAllJoined:

@@ -17,13 +17,15 @@ Decisions = Annotated[list[UUID], Meta(max_length=MAX_LISTED)]
 class Asked(Struct, frozen=True, omit_defaults=True):
     """One request for a signature. `body` has the fields of the call that state what is signed.
 
-    With `may_wait`, the request stays open until `not_after` if operators must approve it.
+    With `may_wait`, the request stays open until `not_after` if operators must approve it. `request_id` is the
+    caller's X-Request-Id, which the recipient must validate.
     """
 
     id: UUID
     body: dict[str, Any]
     not_after: Time
     may_wait: bool = False
+    request_id: str = ""
 
 
 class Invitation(Letter, frozen=True, tag="sign"):

@@ -58,6 +58,7 @@ class Ask(Letter, frozen=True, tag="plan"):
 
     With `open`, all vertices have checked the plan, and `seats` and `rules` have the answers of the old quorum.
     `stages` are those of all vertices, for people. With `wants_seats`, the answer must have the recipient's seats.
+    `request_id` comes with `text`. It is the caller's X-Request-Id, which the recipient must validate.
     """
 
     plan: UUID
@@ -71,6 +72,7 @@ class Ask(Letter, frozen=True, tag="plan"):
     left_out: dict[Index, Cause] = {}
     stages: Annotated[dict[Hex32, Stage], Meta(max_length=MAX_VERTICES)] = {}
     wants_seats: bool = False
+    request_id: str = ""
 
 
 class Position(Letter, frozen=True, tag="position"):

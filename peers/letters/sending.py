@@ -15,6 +15,7 @@ from peers.models import Peer
 from peers.own_keys import own_keys
 from relay.client import Letter, RelayRefused, RelayUnavailable
 
+PEER_SUSPENDED = "peer_suspended"  # the cause of a letter that this vertex itself has held back
 _MARGIN = 3  # seconds for which the relay keeps a letter after its sender has stopped waiting
 
 
@@ -36,7 +37,7 @@ def send(contents: Mapping[str, Content], *, relay: str | None = None) -> dict[s
         letters[peer.name] = Letter(way.outbound, way.write(contents[peer.name], now=int(now.timestamp())), seconds)
     causes = relays.relay(relay or relays.resolve(None)).post_letters(list(letters.values())) if letters else []
     unsent = {name: cause for name, cause in zip(letters, causes, strict=True) if cause is not None}
-    return unsent | dict.fromkeys(contents.keys() - letters.keys(), "peer_suspended")
+    return unsent | dict.fromkeys(contents.keys() - letters.keys(), PEER_SUSPENDED)
 
 
 def send_if_possible(peer: str, content: Content, *, relay: str | None = None) -> None:

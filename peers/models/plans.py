@@ -25,6 +25,7 @@ class Plan(models.Model):
     signature = models.TextField(default="", blank=True)  # at the initiator, empty until a worker has signed
     asked_by = models.CharField(max_length=200)  # a peer, or this vertex's API user or operator
     token = models.CharField(max_length=16, default="", blank=True)  # the public id of the API key that asked
+    request_id = models.CharField(max_length=64, default="", db_default="", blank=True)  # the caller's X-Request-Id
     operation = models.ForeignKey(
         Operation, null=True, on_delete=models.SET_NULL, db_constraint=False, related_name="plans"
     )

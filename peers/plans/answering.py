@@ -5,6 +5,7 @@ from datetime import timedelta
 from functools import partial
 
 import msgspec
+import structlog
 from django.db import IntegrityError, transaction
 from django.db.models import Q
 
@@ -21,7 +22,9 @@ from peers.plans.steps import step
 from peers.plans.storing import plan_store
 from reshare.models import Move
 from vertex.liveness import reconciled
+from vertex.requests import bound_request_id, valid_request_id
 
+log = structlog.get_logger()
 MAX_OPEN = 100  # plans of one peer that are open, or have just ended without an approval
 MAX_IN_VAIN = 10_000  # keys in the plans of one peer that have ended without an approval within a day
 MAX_TEXT = 400_000  # characters of a plan
@@ -30,8 +33,12 @@ _ENDED_COUNT = timedelta(minutes=10)
 
 def handle(received: Received, letter: Ask | Position | Start | End) -> None:
     """Do what a letter about a plan asks for, or answer why not."""
-    if not reconciled():
-        return
+    if reconciled():
+        with bound_request_id(valid_request_id(letter.request_id) if isinstance(letter, Ask) else ""):
+            _handle(received, letter)
+
+
+def _handle(received: Received, letter: Ask | Position | Start | End) -> None:
     sender = fingerprint(received.peer.identity_key)
     try:
         if not received.is_timely:
@@ -54,6 +61,7 @@ def handle(received: Received, letter: Ask | Position | Start | End) -> None:
 
 def _record_refusal(received: Received, letter: Ask | Position | Start | End, refused: Refused) -> None:
     data = {"plan": str(letter.plan), "cause": refused.code}
+    log.info("plan_refused", peer=received.peer.name, **data)
     audit.record_refusal(action="plan.refused", actor=received.peer.actor, subject=received.peer.actor, data=data)
 
 

@@ -160,6 +160,7 @@ def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> As
         seats={each: _seats_of(state, each) for each in seated},
         rules={each: state.rules[each] for each in passing} if opens and vertex in content.joining else {},
         wants_seats=is_new or lacks,
+        request_id=plan.request_id if is_new else "",
     )
 
 

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
 
+import structlog
 from django.conf import settings
 from django.db.models.functions import Now
 
@@ -18,6 +19,7 @@ from peers.plans.state import PlanState, read
 from reshare.models import Move
 from vertex.errors import ApiError
 
+log = structlog.get_logger()
 _WHAT = {"key": "the key was not made", "move": "no key has moved", "refresh": "the shares were not refreshed"}
 
 
@@ -42,6 +44,8 @@ def end(state: PlanState) -> None:
     refusal, done = progress.refusal_of(state), len(state.in_stage("done"))
     data = {"done": done, "left_out": len(state.keys) - done, "reason": refusal.text if refusal else ""}
     audit.record(action="plan.ended", actor="system", subject=str(plan.id), data=data)
+    cause = refusal.cause.code if refusal else None
+    log.info("plan_ended", plan=str(plan.id), kind=plan.kind, done=done, left_out=data["left_out"], cause=cause)
     if plan.operation_id is not None:
         _answer(plan.operation_id, state)
 

@@ -1,6 +1,7 @@
 """One step of a plan, in a worker: read its state, change it in one transaction, then send letters and join rooms."""
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from datetime import timedelta
 from typing import cast
 from uuid import UUID
@@ -17,6 +18,7 @@ from peers.plans import driving, ending, own_part, waking
 from peers.plans.state import IN_FLIGHT, PlanState, changing
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.liveness import reconciled
+from vertex.requests import bound_request_id
 
 
 @shared_task(name=waking.TASK)
@@ -29,28 +31,34 @@ def step_task(plan_id: str, after: int | None = None) -> None:
 
 def step(plan_id: UUID, news: Callable[[PlanState], None] = lambda state: None) -> bool:
     """Take a plan's next step. `news` first applies a letter. Return False if there is no such plan."""
-    with changing(plan_id) as state:
-        if state is None:
-            return False
-        plan, was_stopped = state.plan, state.plan.stop is not None
-        if plan.ended_at is None:
-            own_part.advance(state)
-        news(state)
-        if plan.ended_at is None:
-            _continue(state)
-            if state.drives and (plan.ended_at is not None or (plan.stop is not None and not was_stopped)):
-                state.letters += [(each, ending.end_letter(state, each)) for each in state.heard]
-        if not state.drives or state.answers is not None:
-            _report(state)
-        pause = _schedule(state)
-    _deliver(state)
-    for work in state.afterwards:
-        work()
-    if plan.kind == "refresh" and plan.ended_at is None and own_part.ask_policies(plan_id):
-        waking.wake(plan_id)
-    elif pause is not None:
-        waking.wake_later(plan, pause)
+    with ExitStack() as until_return:
+        with changing(plan_id) as state:
+            if state is None:
+                return False
+            until_return.enter_context(bound_request_id(state.plan.request_id))
+            _change(state, news)
+            pause = _schedule(state)
+        _deliver(state)
+        for work in state.afterwards:
+            work()
+        if state.plan.kind == "refresh" and state.plan.ended_at is None and own_part.ask_policies(plan_id):
+            waking.wake(plan_id)
+        elif pause is not None:
+            waking.wake_later(state.plan, pause)
     return True
+
+
+def _change(state: PlanState, news: Callable[[PlanState], None]) -> None:
+    plan, was_stopped = state.plan, state.plan.stop is not None
+    if plan.ended_at is None:
+        own_part.advance(state)
+    news(state)
+    if plan.ended_at is None:
+        _continue(state)
+        if state.drives and (plan.ended_at is not None or (plan.stop is not None and not was_stopped)):
+            state.letters += [(each, ending.end_letter(state, each)) for each in state.heard]
+    if not state.drives or state.answers is not None:
+        _report(state)
 
 
 def _continue(state: PlanState) -> None:

@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
 
+import structlog
 from django.db.models import Q
 
 from audit import services as audit
@@ -20,7 +21,9 @@ from peers.plans.state import PlanState
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.moves import LIFE as APPROVAL_LIFE
 from vertex.errors import ApiError
+from vertex.requests import request_id
 
+log = structlog.get_logger()
 MAX_REFRESHES = 100  # of one key within a day, through one vertex
 _HELD = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING, KeyShare.State.QUARANTINED)
 
@@ -70,6 +73,7 @@ def plan_store(
     shares, codes = _own_shares(content, members, unproven)
     move = _move_with(content, shares) if content.kind == "move" else None
     times = {"heard_at": now, "changed_at": now, "due_at": now, "deadline": deadline}
+    fields["request_id"] = request_id()
     plan = Plan.objects.create(id=content.id, kind=content.kind, text=text, move=move, **times, **fields)
     moved = move.keys.order_by("id") if move is not None else [None] * len(shares)
     PlannedKey.objects.bulk_create(
@@ -84,6 +88,7 @@ def plan_store(
         Move.objects.filter(id=move.id).update(vertices=facts.digits_by_name(state))
     data = {"kind": content.kind, "keys": len(content.keys), "digest": state.digest.hex(), **facts.quorums_of(state)}
     audit.record(action="plan.asked", actor=plan.asked_by, subject=str(plan.id), data=data)
+    log.info("plan_asked", plan=str(plan.id), kind=content.kind, keys=len(content.keys), asked_by=plan.asked_by)
     return state
 
 

@@ -13,7 +13,7 @@ FIELDS = frozenset(
     {"msg", "hash_algo", "derivation_path", "tweak", "extra_data", "document", "recipient_path", "payment"}
 )
 MAX_BODIES = 700_000  # bytes of all bodies in one letter, which its encoding makes a third longer
-_BESIDE_BODY = 100  # bytes of a request's other fields
+_BESIDE_BODY = 180  # bytes of a request's other fields
 
 
 def body_of(item: dict[str, Any]) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from keys.policies.check import Denied, Permit
 from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
 from keys.selectors import key_of
+from keys.services.signature_counts import Ending, count, counting_errors, outcome_of
 from keys.services.signing import check_request, signed_data
 from keys.sessions.signing_requests import may_be_signed
 from keys.stopping import check_running
@@ -78,6 +79,10 @@ class SigningCall:
 
     def check(self, deadline: datetime) -> CheckedCall:
         """Check the requests against this vertex's policies. Raise ApiError if a single request is refused."""
+        with counting_errors("peers", len(self.asked)):
+            return self._check(deadline)
+
+    def _check(self, deadline: datetime) -> CheckedCall:
         check_running()
         keys: dict[Any, _Key] = {}
         refused: dict[int, ApiError] = {}
@@ -124,13 +129,14 @@ class SigningCall:
     def store(self, operation: Operation, checked: CheckedCall) -> None:
         """Store the call with its checked requests, and begin their first attempts."""
         keys, refused = checked.keys, checked.refused
-        with transaction.atomic(), audit.recorded_last():
+        with counting_errors("peers", len(self.asked)), transaction.atomic(), audit.recorded_last():
             was_stored, operation.with_peers = not operation._state.adding, True
             abandoned.require_pending(operation)
             if was_stored:
                 queries.mark_with_peers_later(operation.id)
             parts = operations.create_parts(operation, parts=len(self.asked)) if self.batch else [operation]
             operations.finish_each({parts[index].id: error for index, error in refused.items()})
+            count(*(Ending("peers", outcome_of(error), error) for error in refused.values()))
             caller = {"caller": operation.caller, "token": operation.token, "request_id": operation.request_id}
             for about in keys:
                 for index, row in about.rows.items():

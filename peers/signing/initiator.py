@@ -1,6 +1,6 @@
 """The handler of a session that this vertex has begun for its user's requests. It is one attempt to sign them."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Any, ClassVar
 from uuid import UUID
@@ -14,7 +14,8 @@ from keys.policies.check import Denied, Permit, ask_rule_servers
 from keys.policies.counts import Planned
 from keys.services.sign_handler import RELEASED, SignHandler
 from keys.services.signing import check_request
-from keys.sessions.faults import PartyFault
+from keys.sessions.attendance import describe, room_attendance
+from keys.sessions.faults import TIMED_OUT, Attendance, PartyFault
 from keys.sessions.lease import Lease
 from keys.sessions.services import session_fail
 from keys.sessions.signing_requests import Item, items_of, signature_answer
@@ -23,6 +24,7 @@ from mpc.batch import NOT_AGREED
 from mpc.errors import Abort
 from mpc.hello import HELLO_ROUND
 from mpc.protocol import Release
+from peers.letters.sending import PEER_SUSPENDED
 from peers.signing import queries, requests
 from peers.signing.bodies import body_of, fields_of
 from peers.signing.history import Conduct, Step
@@ -52,9 +54,14 @@ class InitiatorHandler(SignHandler):
                 _refuse(session, refused)
         if not items:
             raise ApiError("policy_validation_failed", "this vertex has refused every request")
-        topic = UUID(session.room)
-        if not post(topic, invitations(session.share, topic, session.params["peers"], items, room=True)):
-            raise PartyFault("a peer can't be reached", "unreachable")
+        topic, peers = UUID(session.room), session.params["peers"]
+        if unsent := post(topic, invitations(session.share, topic, peers, items, room=True)):
+            missing = frozenset(bytes.fromhex(peers[name]) for name in unsent if unsent[name] != PEER_SUSPENDED)
+            text = f"{', '.join(sorted(unsent))} can't be reached"
+            raise PartyFault(text, "unreachable", attendance=Attendance(missing=missing))
+
+    def needed_parties(self, session: ProtocolSession) -> Collection[str]:
+        return list(session.params["peers"].values())
 
     def join_wait(self, session: ProtocolSession) -> float:
         return min(float(session.params["wait"]), settings.VERTEX_LEASE * 2 / 3)  # nothing renews the lease meanwhile
@@ -69,8 +76,10 @@ class InitiatorHandler(SignHandler):
         )
 
     def begin_to_wait(self, session: ProtocolSession) -> None:
-        silent = PartyFault(f"not all of {', '.join(session.params['peers'])} have joined in time", SILENT)
-        session_fail(session_id=session.id, error=silent, actor="system")
+        attendance = room_attendance(session)
+        text = f"not all of {', '.join(session.params['peers'])} have joined in time{describe(attendance)}"
+        silent = PartyFault(text, SILENT, attendance=attendance)
+        session_fail(session_id=session.id, error=silent, actor="system", cause=TIMED_OUT)
 
     def guard_callers(self, session: ProtocolSession, checkpoint: Release) -> None:
         peers: dict[str, str] = session.params["peers"]

@@ -12,6 +12,7 @@ from keys.models import KeyShare
 from keys.policies.check import Denied
 from keys.policies.counts import Planned
 from keys.services.batch_signing import MAX_SHARED
+from keys.services.signature_counts import Ending, outcome_of
 from keys.services.signing import check_request
 from keys.sessions.rooms import Room
 from keys.sessions.services import new_session, session_store
@@ -23,8 +24,10 @@ from peers.parties import exchange as parties
 from peers.signing import queries
 from peers.signing.bodies import body_of, fields_of
 from peers.signing.calls import LONGEST_OPEN
+from peers.signing.counting import count_invited
 from peers.signing.unfinished import check_unsigned
 from vertex.errors import ApiError
+from vertex.requests import bound_request_id, common_request_id, valid_request_id
 
 VARIANT = "invited"
 MAX_SESSIONS = 100  # open sessions of one peer
@@ -33,6 +36,15 @@ FILLS_WITHIN = timedelta(seconds=15)  # longer than any initiator waits for its 
 
 def handle_invitation(received: Received, invitation: Invitation) -> None:
     """Join the room with the requests that pass, and answer the others. Without a room, answer all."""
+    with bound_request_id(_request_id_of(invitation)):
+        _handle(received, invitation)
+
+
+def _request_id_of(invitation: Invitation) -> str:
+    return common_request_id(valid_request_id(asked.request_id) for asked in invitation.requests)
+
+
+def _handle(received: Received, invitation: Invitation) -> None:
     try:
         checked = _Checked(received, invitation, _key_of(received, invitation))
         checked.check()
@@ -41,6 +53,7 @@ def handle_invitation(received: Received, invitation: Invitation) -> None:
     except ApiError as error:
         queries.count_asked_later(received.peer.name, refused=len(invitation.requests))
         received.answer(Answer(invitation.topic, others=Reply("refused", error.err_type)))
+        _count(received, invitation, {asked.id: error for asked in invitation.requests}, None)
         return
     except IntegrityError:  # this room was used before: its initiator has lost a worker, and has written again
         return
@@ -48,6 +61,14 @@ def handle_invitation(received: Received, invitation: Invitation) -> None:
         queries.count_asked_later(received.peer.name, refused=refused)
     if checked.replies or not invitation.room:
         received.answer(Answer(invitation.topic, checked.replies, None if invitation.room else Reply("ready")))
+    _count(received, invitation, checked.errors, checked.key.id)
+
+
+def _count(received: Received, invitation: Invitation, errors: dict[UUID, ApiError], key_id: UUID | None) -> None:
+    """Count the requests that no session has got, by their errors."""
+    peer, ids = received.peer.name, {asked.id: valid_request_id(asked.request_id) for asked in invitation.requests}
+    ends = {each: Ending("peers", outcome_of(error), error, key_id, ids[each], peer) for each, error in errors.items()}
+    count_invited(peer, ends)
 
 
 def _key_of(received: Received, invitation: Invitation) -> KeyShare:
@@ -89,15 +110,18 @@ class _Checked:
     key: KeyShare
     items: dict[UUID, Item] = field(default_factory=dict)
     replies: dict[UUID, Reply] = field(default_factory=dict)
+    errors: dict[UUID, ApiError] = field(default_factory=dict)
 
     def check(self) -> None:
         """Check each request, and the limits for all together. Nothing is used up."""
         planned = Planned()
         for asked in self.invitation.requests:
+            call_id = valid_request_id(asked.request_id)
             try:
-                self.items[asked.id] = self._item(asked, planned)
+                with bound_request_id(call_id):
+                    self.items[asked.id] = self._item(asked, planned) | {"request_id": call_id}
             except ApiError as error:
-                self.replies[asked.id] = self._reply(asked, error)
+                self.replies[asked.id], self.errors[asked.id] = self._reply(asked, error), error
 
     def _left(self, asked: Asked) -> timedelta:
         """Return the time for which a request is open. It is a duration, because the clocks may differ."""
@@ -125,7 +149,7 @@ class _Checked:
             try:
                 self.items[request_id] |= {"id": str(request_id), "operation": str(self._operation(request_id))}
             except ApiError as error:
-                self.replies[request_id] = Reply("refused", error.err_type)
+                self.replies[request_id], self.errors[request_id] = Reply("refused", error.err_type), error
                 del self.items[request_id]
         if not self.items:
             return
@@ -135,10 +159,15 @@ class _Checked:
             for asked in self.invitation.requests
         ]
         params = {"variant": VARIANT, "items": items, "sizes": [len(signers)] * 2, "signers": signers}
+        params["request_id"] = _request_id_of(self.invitation)
         room = Room(
             str(self.invitation.topic), self.received.relay, self.received.now + FILLS_WITHIN, size=len(signers)
         )
-        data = [{name: item[name] for name in ("digest", "path", "operation")} for item in self.items.values()]
+        data = [
+            {name: item[name] for name in ("digest", "path", "operation")}
+            | ({"request_id": item["request_id"]} if item["request_id"] else {})
+            for item in self.items.values()
+        ]
         session_store(new_session("sign", self.key, params, room, peer=peer.name), actor=peer.actor, data=data)
 
     def _operation(self, request_id: UUID) -> UUID:
@@ -152,6 +181,7 @@ class _Checked:
             user=self.key.user,
             idempotency_key=str(request_id),
             digest=call_digest(action, content),
+            request_id=self.items[request_id]["request_id"],
         )
         operation = operations.new_operation(call)
         operation.with_peers = True

@@ -1,11 +1,13 @@
 """The handler of a session to which a peer has invited this vertex."""
 
+from collections.abc import Collection
 from typing import Any, ClassVar
 from uuid import UUID
 
 from keys.calls import operations
 from keys.models import ProtocolSession
-from keys.services.sign_handler import RELEASED, SignHandler
+from keys.services.sign_handler import RELEASED, SignHandler, end_of
+from keys.services.signature_counts import Ending
 from keys.sessions.faults import PartyFault
 from keys.sessions.rooms import PartyRefused
 from keys.sessions.signing_requests import batch_answer, items_of, may_be_signed
@@ -13,6 +15,7 @@ from mpc.protocol import Release
 from peers.letters.kinds import Answer, Reply
 from peers.letters.sending import send_if_possible
 from peers.signing import queries
+from peers.signing.counting import count_invited
 from peers.signing.invitations import VARIANT
 from peers.signing.signers import check_signers
 from peers.signing.unfinished import count_unsigned
@@ -31,6 +34,9 @@ class InvitedHandler(SignHandler):
         if replies := {UUID(item["id"]): Reply("refused", item["error"]["err_type"]) for item in refused}:
             send_if_possible(session.peer, Answer(UUID(session.room), replies), relay=session.relay)
         return changed
+
+    def needed_parties(self, session: ProtocolSession) -> Collection[str]:
+        return list(session.params["signers"])
 
     def begin_to_wait(self, session: ProtocolSession) -> None:
         """Inform the initiator that this vertex has joined, so that it knows which peer is silent."""
@@ -53,7 +59,7 @@ class InvitedHandler(SignHandler):
                 outcomes[UUID(item["operation"])] = answer.get("Signature") or _stored_error(answer["Error"])
         errors = [outcome.err_type for outcome in outcomes.values() if isinstance(outcome, ApiError)]
         done, refused = len(outcomes) - len(errors), sum(err_type in _REFUSALS for err_type in errors)
-        _finish(outcomes)
+        _count(session, results, _finish(outcomes))
         queries.count_asked_later(session.peer, done=done, refused=refused, failed=len(errors) - refused)
         if errors:  # among more signers, another one may have refused them
             is_abandoned = len(errors) > refused and len(session.params["signers"]) == 2
@@ -65,7 +71,7 @@ class InvitedHandler(SignHandler):
             if "operation" in item:
                 failure = may_be_signed([item["digest"]], error.message) if session.round == RELEASED else error
                 outcomes[UUID(item["operation"])] = _stored_error(failure.body)
-        _finish(outcomes)
+        _count(session, [error] * len(items_of(session)), _finish(outcomes))
         refused = len(outcomes) if error.err_type in _REFUSALS else 0
         queries.count_asked_later(session.peer, refused=refused, failed=len(outcomes) - refused)
         count_unsigned(session.peer, len(outcomes), is_abandoned=not refused and _is_abandoned(session, error))
@@ -78,11 +84,26 @@ def _stored_error(body: dict[str, Any]) -> ApiError:
     return error
 
 
-def _finish(outcomes: dict[UUID, dict[str, Any] | ApiError]) -> None:
-    """End the peer's calls. A signature, or the chance of one, replaces the error of an earlier attempt."""
+def _finish(outcomes: dict[UUID, dict[str, Any] | ApiError]) -> set[UUID]:
+    """End the peer's calls, and return the ids of those that have changed.
+
+    A signature, or the chance of one, replaces the error of an earlier attempt.
+    """
     further = [each for each, end in outcomes.items() if not isinstance(end, ApiError) or end.digests]
     queries.reopen_failed_later(further)
-    operations.finish_each(outcomes)
+    return operations.finish_each(outcomes)
+
+
+def _count(session: ProtocolSession, results: list[Any], ended: set[UUID]) -> None:
+    """Count those of the session's requests whose calls have `ended` now."""
+    endings = {
+        UUID(item["id"]): Ending(
+            "peers", *end_of(item, result), session.share_id, item.get("request_id", ""), session.peer
+        )
+        for item, result in zip(items_of(session), results, strict=True)
+        if "operation" in item and UUID(item["operation"]) in ended
+    }
+    count_invited(session.peer, endings)
 
 
 def _is_abandoned(session: ProtocolSession, error: ApiError) -> bool:

@@ -7,8 +7,9 @@ from uuid import UUID
 from celery import shared_task
 
 from keys.models import KeyShare
+from keys.sessions import lateness
 from peers.letters.kinds import MAX_LISTED, Asked, Content, Invitation, Settled
-from peers.letters.sending import send, send_if_possible
+from peers.letters.sending import PEER_SUSPENDED, send, send_if_possible
 from peers.parties import exchange as parties
 from peers.signing import queries, requests
 from peers.signing.bodies import body_of
@@ -23,18 +24,21 @@ def invitations(
     key: KeyShare, topic: UUID, peers: Mapping[str, str], items: Sequence[dict[str, Any]], *, room: bool
 ) -> dict[str, Content]:
     """Return an invitation for each peer. `peers` has their parties (hex), and `items` the requests' parameters."""
-    asked = [Asked(UUID(item["operation"]), body_of(item), item["not_after"], item["may_wait"]) for item in items]
+    asked = [
+        Asked(UUID(item["operation"]), body_of(item), item["not_after"], item["may_wait"], item["request_id"])
+        for item in items
+    ]
     signers = [bytes(key.identity.public).hex(), *peers.values()]
     gid, membership = bytes(key.gid or b"").hex(), parties.membership(key.identity).hex()
     return {name: Invitation(topic, room, gid, party, signers, membership, asked) for name, party in peers.items()}
 
 
-def post(topic: UUID, contents: Mapping[str, Content]) -> bool:
-    """Send the letters of an attempt, and record the peers that can't be reached. Return whether all were posted."""
+def post(topic: UUID, contents: Mapping[str, Content]) -> dict[str, str]:
+    """Send the letters of an attempt, and record the peers that can't be reached. Return the cause for each."""
     unsent = send(contents)
     for name, cause in unsent.items():
         record_conduct(topic, name, others=Conduct("unreachable", cause, out=True))
-    return not unsent
+    return unsent
 
 
 @shared_task(name=ASK_TASK)
@@ -52,7 +56,9 @@ def ask_task(attempt: str) -> None:
         peers = {name: party for name, party in Holders.of(key).parties.items() if name in history.asked}
         contents = invitations(key, topic, peers, [request.row.item for request in asked], room=False)
     try:
-        post(topic, contents)
+        for name, cause in post(topic, contents).items():
+            if cause != PEER_SUSPENDED:
+                lateness.record_missing_peer(name)
     except (RelayRefused, RelayUnavailable) as error:
         cause = error.err_type if isinstance(error, RelayRefused) else "relay_unavailable"
         for name in contents:

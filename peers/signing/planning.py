@@ -13,6 +13,7 @@ from django.conf import settings
 
 from keys.models import KeyShare
 from keys.services.batch_signing import MAX_SHARED
+from keys.sessions import lateness
 from keys.sessions.rooms import Room
 from keys.sessions.services import new_session, session_store
 from peers.signing import queries
@@ -22,6 +23,7 @@ from peers.signing.holders import Holders
 from peers.signing.outcomes import cancelled, no_signature
 from peers.signing.requests import Changes, Request, after_commit, changing
 from vertex.celery import app
+from vertex.requests import common_request_id
 
 ASK_TASK, VARIANT = "peers.ask", "initiator"
 # A share signs in at most MAX_ROOMS rooms at a time. While MAX_YOUNG of them are younger than YOUNG seconds, further
@@ -71,6 +73,7 @@ class _Plan:
         self._key, self._holders, self._changes, self._now = key, holders, changes, load.now
         self._rooms, self._young_rooms = load.rooms, load.young_rooms
         self._patience = timedelta(seconds=settings.VERTEX_PEER_TIMEOUT)
+        self._silent: set[str] = set()  # the peers that have left a question unanswered
 
     def make(self, requests: Sequence[Request]) -> None:
         together: defaultdict[tuple[Step, tuple[str, ...], UUID | None], list[Request]] = defaultdict(list)
@@ -85,6 +88,8 @@ class _Plan:
                     self._ask(step, names, chunk)
                 elif self._rooms < MAX_ROOMS and (alone_id is not None or self._young_rooms < MAX_YOUNG):
                     self._sign(names, chunk)
+        for name in self._silent:
+            after_commit(partial(lateness.record_missing_peer, name))
 
     def _next_step(self, request: Request) -> tuple[Step, list[str]]:
         """Return the step for which a request needs peers. If it needs none, end it or let it wait."""
@@ -133,6 +138,7 @@ class _Plan:
                 history.blame((), Conduct("failed", "request_not_agreed"), shared=not history.alone)
             else:
                 history.conduct |= dict.fromkeys(silent, Conduct("silent", out=True))
+                self._silent.update(silent)
             for name in silent if history.step != Step.PARTIES else ():
                 self._changes.count(name, failed=1)
         if history.step == Step.PARTIES:  # a peer that holds a party has not yet said that it would sign
@@ -189,6 +195,7 @@ class _Plan:
             "sizes": [size, size],
             "peers": {name: self._holders.parties[name] for name in peers},
             "checked": is_checked,
+            "request_id": common_request_id(request.row.item["request_id"] for request in requests),
             "wait": max(0.1, min(self._patience, left).total_seconds()),
         }
         room = Room(str(attempt), None, self._now + self._patience + CLAIM_WITHIN, size=size)

@@ -6,6 +6,7 @@ from uuid import UUID
 
 from keys import clock
 from keys.caller import revoked_error
+from keys.services.signature_counts import SIGNER_REFUSED, SIGNER_WAITS
 from keys.sessions import relays
 from keys.sessions.rooms import group_of
 from peers.letters.kinds import Answer, Reply
@@ -63,9 +64,19 @@ def record_conduct(
         plan(key)
     elif all(request.history.is_refused for request in asked):
         room, size = str(attempt), len(asked[0].history.asked) + 1
+        reason = _reason_to_end(asked)
         with suppress(RelayRefused, RelayUnavailable):  # then the session ends by its time limit
             relay = relays.relay(relays.resolve(None))
-            relay.refuse(room, party=NOBODY, err_type="executor_result", group=group_of(key, room), room_size=size)
+            relay.refuse(room, party=NOBODY, err_type=reason, group=group_of(key, room), room_size=size)
+
+
+def _reason_to_end(asked: list[Request]) -> str:
+    """Return the reason for the other signers of a room that can sign nothing. By it they count the requests."""
+    replies = (each.history.conduct.get(peer) for each in asked for peer in each.history.asked)
+    outcomes = {conduct.outcome for conduct in replies if conduct is not None and conduct.out}
+    if outcomes - {"refused", "approval"}:
+        return "executor_result"
+    return SIGNER_WAITS if "approval" in outcomes else SIGNER_REFUSED
 
 
 def _record(request: Request, peer: str, conduct: Conduct, decision: UUID | None, changes: Changes) -> None:

@@ -16,9 +16,11 @@ from django.db import transaction
 
 from audit import services as audit
 from keys.calls import operations
+from keys.services.signature_counts import count
 from keys.sessions.signing_requests import may_be_signed
 from peers.models import SigningRequest
 from peers.signing import queries
+from peers.signing.counting import initiator_ending
 from peers.signing.history import History, Step
 from vertex.celery import app
 from vertex.errors import ApiError
@@ -91,6 +93,12 @@ class Changes:
         operations.finish_each({each: outcome for each, (_, outcome) in self._ended.items()}, items)
         for peer, counts in sorted(self._counts.items()):
             queries.count_invited_later(peer, **counts)
+        endings = [
+            initiator_ending(request.row, request.history, outcome if isinstance(outcome, ApiError) else None)
+            for request, outcome in self._ended.values()
+        ]
+        if endings:
+            count(*filter(None, endings))
 
     def _withdraw_decisions(self) -> None:
         """End the decisions for which only ended requests have waited. Equal requests share a decision."""

@@ -45,7 +45,7 @@ end
 if not refused then
   if not inbox then
     redis.call('HSET', PARTIES, ARGV[2], ARGV[3])
-    redis.call('HSET', ROOM, 'kind', ARGV[4], 'group', ARGV[10])
+    redis.call('HSET', ROOM, 'kind', ARGV[4], 'group', ARGV[10], 'at:' .. ARGV[2], clock[1] .. string.format('%03d', math.floor(clock[2] / 1000)))
     count(#ARGV[2] + #ARGV[3] + #USED + #SIGNERS)
     if ARGV[4] == 'sign' and not room.kind then
       redis.call('HSET', ROOM, unpack(SPEAKS_1 and {'protocol', 1} or {'signers', SIGNERS}))

@@ -5,7 +5,20 @@ from unittest.mock import patch
 
 import pytest
 
-from cluster.bench import company, delay, growth, move, peers, rest, service, sustained, vault_start, waiting, wallet
+from cluster.bench import (
+    company,
+    delay,
+    growth,
+    metrics,
+    move,
+    peers,
+    rest,
+    service,
+    sustained,
+    vault_start,
+    waiting,
+    wallet,
+)
 from cluster.bench.queries import Size
 from cluster.cluster import Cluster
 from tests.bench.test_figures import names_of
@@ -19,6 +32,14 @@ def test_cost_of_a_signature_over_rest_is_compared_with_that_in_memory(cluster: 
         f"service {what} {key}" for key in keys for what in ("cpu per signer", "ratio")
     ]
     assert all(figure.value > 0 for figure in figures)
+
+
+def test_cost_of_the_metrics_is_compared_with_that_of_a_signature(cluster: Cluster) -> None:
+    with patch.multiple(metrics, ROUNDS=1, EACH=3, LOOPS=100), patch.object(service, "idle_load", dict):
+        [figure] = metrics.measure(cluster)
+    signature, flushes, recording, _ = figure.more.values()
+    assert min(figure.more.values()) > 0
+    assert (figure.value, figure.bar) == (pytest.approx(100 * (recording + flushes) / signature), 3)
 
 
 def test_cost_of_moving_a_key_is_compared_with_that_in_memory_and_through_one_vertex(cluster: Cluster) -> None:

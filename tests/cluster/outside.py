@@ -40,7 +40,7 @@ class Caller:
     """A client of one vertex that sends one token with every call."""
 
     def __init__(self, url: str, token: str | None) -> None:
-        self.url = url
+        self.url, self.token = url, token
         self._client = httpx.Client(base_url=url, timeout=TIMEOUT, headers={"Authorization": token} if token else {})
 
     def call(self, route: str, body: Any = None, **headers: str) -> Answer:

@@ -105,7 +105,7 @@ def test_key_generation_times_out_without_a_party_and_can_be_repeated(parties: l
             lambda party: party.user.call("POST /ecdsa/keygen", keygen_body(party, parties, 2, name), prefer="wait=2"),
         )
         assert [answer.error for answer in answers] == [TIMED_OUT] * 2
-        assert all(name in answer.body["err_msg"] or "refused" in answer.body["err_msg"] for answer in answers)
+        assert all(parties[2].keygen_id in answer.body["err_msg"].partition("missing: ")[2] for answer in answers)
     # The failed calls have changed nothing, so the same parties can generate their key in a new room.
     keygen(parties, 2)
 

@@ -33,7 +33,7 @@ from transactions.ethereum import keccak256
 
 VERTEX_KEYS = {
     *("name", "url", "admin_token", "admin_user", "admin_password", "approver_user", "approver_password"),
-    *("database_url", "redis_url", "keystore", "log_dir", "pids"),
+    *("metrics_token", "database_url", "redis_url", "keystore", "log_dir", "pids"),
 }
 
 
@@ -57,7 +57,7 @@ def test_description_contains_all_documented_fields(pair: Cluster) -> None:
     path = pair.write_description()
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     description = json.loads(path.read_text())
-    assert description.keys() == {"relay", "relay_api_key", "relay_pid", "vertices"}
+    assert description.keys() == {"relay", "relay_api_key", "relay_metrics_token", "relay_pid", "vertices"}
     assert [vertex.keys() for vertex in description["vertices"]] == [VERTEX_KEYS] * 2
     for vertex in description["vertices"]:
         assert httpx.get(vertex["url"]).text == vertex["name"]

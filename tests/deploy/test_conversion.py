@@ -19,6 +19,7 @@ from tests.deploy.test_init import read
 
 SHARED = "  VERTEX_PROXIES:"  # a line in the environment of all processes
 RANDOM = {"postgres.env", "secrets/backup_password", "secrets/certificate", "secrets/certificate_key"}
+RANDOM |= {"secrets/relay_metrics_token"}
 
 
 def converted(directory: Path) -> dict[str, str]:
@@ -54,8 +55,13 @@ def test_secrets_are_carried_over(tmp_path: Path) -> None:
         "relay_redis_url": f"redis://:{'8b' * 32}@redis:6379/1",
         "relay_certificate": "",
         "private_ca": "",
+        "siem_header": "",
         "operators": "[]",
     }
+    assert len(files["secrets/relay_metrics_token"].strip()) == 64
+    relay = override(files)["services"]["relay"]
+    assert relay["environment"]["RELAY_METRICS_TOKEN_FILE"] == "/run/secrets/relay_metrics_token"
+    assert "relay_metrics_token" in relay["secrets"]
     assert hashlib.sha256(b"8b" * 32).hexdigest() in files["redis.conf"]
     assert stat.S_IMODE(directory.stat().st_mode) == 0o700
     values = [value for value in VARIABLES.values() if len(value) >= 64]
@@ -89,7 +95,7 @@ def test_operators_proxy_finds_the_same_ports(tmp_path: Path) -> None:
     services = override(converted(write(tmp_path / "old")))["services"]
     assert services.keys() == {"proxy", "web", "relay"}
     assert services["proxy"] == {"profiles": ["proxy"]}
-    assert services["web"] == {"ports": ["127.0.0.1:8000:8000"]}
+    assert services["web"] == {"ports": ["127.0.0.1:8000:8000"], "environment": {"VERTEX_CERTIFICATE": ""}}
     assert services["relay"]["ports"] == ["127.0.0.1:8900:8900"]
 
 

@@ -164,6 +164,64 @@ def test_directory_with_an_unknown_format_is_refused_and_not_changed(
     assert read(tmp_path / "relay") == before
 
 
+def test_only_the_proxy_gets_the_private_key_and_only_listen_the_siems_header() -> None:
+    services = yaml.safe_load((CHECKOUT / "deploy/compose.yaml").read_text())["services"]
+    for secret, readers in {
+        "certificate": {"proxy", "web"},
+        "certificate_key": {"proxy"},
+        "siem_header": {"listen"},
+    }.items():
+        assert {name for name, service in services.items() if secret in service.get("secrets", [])} == readers
+    assert services["web"]["environment"]["VERTEX_CERTIFICATE"] == "/run/secrets/certificate"
+
+
+@pytest.mark.parametrize(
+    ("name", "secret", "content"), [("relay", "metrics_token", "[0-9a-f]{64}\n"), ("alpha", "siem_header", "")]
+)
+def test_update_adds_a_secret_that_an_earlier_release_lacked_but_not_a_lost_one(
+    tmp_path, access, capsys, name, secret, content
+):
+    assert make_vertex(tmp_path / "alpha", access) == 0
+    before, file = read(tmp_path / name), f"secrets/{secret}"
+    assert re.fullmatch(content, before.pop(file))
+    (tmp_path / name / file).unlink()
+    assert main(["update", name]) == 1
+    assert f"lacks {file}" in capsys.readouterr().err
+    earlier = re.sub(rf".*secrets/{secret}.*\n|, {secret}", "", before["compose.yaml"])
+    (tmp_path / name / "compose.yaml").write_text(earlier)
+    assert main(["update", name]) == 0
+    after = read(tmp_path / name)
+    assert re.fullmatch(content, after.pop(file))
+    assert after == before | {"compose.yaml.previous": earlier}
+
+
+@pytest.mark.parametrize(
+    ("name", "target", "source", "message"),
+    [
+        ("relay", "metrics_token", "api_keys", "RELAY_METRICS_TOKEN is one of RELAY_API_KEYS"),
+        ("alpha", "certificate", "certificate certificate_key", "contains a private key"),
+    ],
+)
+def test_update_refuses_a_secret_in_the_wrong_file(tmp_path, access, capsys, name, target, source, message):
+    assert make_vertex(tmp_path / "alpha", access) == 0
+    secrets = tmp_path / name / "secrets"
+    (secrets / target).write_text("".join((secrets / each).read_text() for each in source.split()))
+    before = read(tmp_path / name)
+    assert main(["update", name]) == 1
+    assert message in capsys.readouterr().err
+    assert read(tmp_path / name) == before
+
+
+def test_siems_header_is_read_from_its_file_and_its_address_from_the_settings(tmp_path, access, capsys):
+    assert make_vertex(tmp_path / "alpha", access) == 0
+    (tmp_path / "alpha/secrets/siem_header").write_text("Authorization: Splunk token\n")
+    assert main(["update", "alpha"]) == 1
+    assert "but VERTEX_SIEM_URL is not" in capsys.readouterr().err
+    with (tmp_path / "alpha/vertex.env").open("a") as settings:
+        settings.write("VERTEX_SIEM_URL='https://siem.test/events'\n")
+    assert main(["update", "alpha"]) == 0
+
+
 def test_update_renews_a_self_signed_certificate_that_expires_soon(tmp_path: Path, access: Path) -> None:
     make_vertex(tmp_path / "alpha", access)
     path = tmp_path / "alpha/secrets/certificate"

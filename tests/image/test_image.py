@@ -27,6 +27,8 @@ def test_image_has_licence_version_and_list_of_its_packages() -> None:
 @pytest.mark.usefixtures("image")
 def test_image_runs_the_installed_package_under_both_names_of_the_command() -> None:
     script = "vertex --version; manage.py --version; python manage.py --version; python -c 'import keys; print(keys)'"
+    script += "; cd /tmp; for each in monitoring charts; do vertex init $each $each > /dev/null; done"
+    script += "; test -s monitoring/dashboard.json; cmp monitoring/alerts.yaml charts/relay/alerts.yaml"
     *versions, module = call("run", "--rm", IMAGE, "sh", "-ec", script).splitlines()
     assert versions == [VERSION] * 3
     assert "site-packages" in module
@@ -36,7 +38,11 @@ def test_each_process_is_ready_and_has_only_the_secrets_that_it_needs(companies:
     company = companies[0]
     secrets = {path.name: path.read_text().strip() for path in (company.directory / "secrets").iterdir()}
     shared = {"database_url", "redis_url", "secret_key", "relay_api_key", "relay_certificate", "private_ca"}
-    own = {"web": {"admin_token", "metrics_token"}, "worker": {"master_key", "master_key_other"}, "listen": set()}
+    own = {
+        "web": {"admin_token", "metrics_token", "certificate"},
+        "worker": {"master_key", "master_key_other"},
+        "listen": {"siem_header"},
+    }
     for process in PROCESSES:
         [container] = company.containers(process)
         call("exec", container, "python", "-m", "vertex.probe", process)
@@ -44,6 +50,14 @@ def test_each_process_is_ready_and_has_only_the_secrets_that_it_needs(companies:
     for service in (*PROCESSES, "postgres", "backup", "redis", "proxy"):
         configuration = json.dumps(inspect(company.containers(service)[0]))
         assert [name for name, secret in secrets.items() if len(secret) > 1 and secret in configuration] == []
+
+
+def test_metrics_pass_the_proxy_only_with_their_token(relay: Installation, companies: list[Installation]) -> None:
+    expected = {relay: "relay_ready 1.0", companies[0]: 'vertex_certificate_expiry_seconds{certificate="own"}'}
+    for each, sample in expected.items():
+        assert httpx.get(f"{each.url}/metrics", timeout=60).status_code == 401
+        headers = {"Authorization": f"Bearer {each.secret('metrics_token')}"}
+        assert sample in httpx.get(f"{each.url}/metrics", headers=headers, timeout=60).text
 
 
 def test_health_and_metrics_are_served_at_the_address_of_a_container(companies: list[Installation]) -> None:

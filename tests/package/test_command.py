@@ -87,6 +87,15 @@ def test_init_writes_an_installation(installed: Installed) -> None:
         ).read_text()
 
 
+@pytest.mark.parametrize(("folder", "rules"), [("monitoring", "alerts.yaml"), ("charts", "relay/alerts.yaml")])
+def test_init_copies_the_rules_the_dashboard_and_the_charts(installed: Installed, folder: str, rules: str) -> None:
+    installed.ok(f"vertex init {folder} copy")
+    source, copy = CHECKOUT / "deploy" / folder, installed.folder / "copy"
+    assert files_below(copy) == {*files_below(source), rules, f".vertex-{folder}.json"}
+    for name in files_below(source):
+        assert (copy / name).read_text().rstrip() == (source / name).read_text().rstrip(), name
+
+
 def test_migrate_creates_the_tables(installed: Installed, empty_database: dict[str, str]) -> None:
     assert "Applying reshare.0001_initial... OK" in installed.ok("vertex migrate", empty_database)
     with psycopg.connect(empty_database["DATABASE_URL"]) as connection:

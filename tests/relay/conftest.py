@@ -38,6 +38,8 @@ class LimitedServer(Server):
     def __init__(self, redis_url: str, log_dir: Path, limits: dict[str, str]) -> None:
         super().__init__(redis_url, log_dir, CHECKOUT)
         self.other_api_key = secrets.token_hex(24)
+        # Without a token the relay stores no counts in Redis, whose keys other tests compare.
+        self._env["RELAY_METRICS_TOKEN"] = ""
         self._env |= limits | {"RELAY_API_KEYS": f"{self.api_key},{self.other_api_key}"}
         self._waiting = log_dir / f"waiting-{secrets.token_hex(4)}"
         self._env["WAITING"] = str(self._waiting)

@@ -12,6 +12,7 @@ from cluster.embedded import free_port
 from cluster.relay import Relay as Server
 from relay.asgi import Application
 from relay.settings import Settings, SettingsError, hash_api_key
+from vertex.version import VERSION
 
 KEY = "k" * 16
 
@@ -28,6 +29,9 @@ KEY = "k" * 16
         ({"RELAY_API_KEYS": KEY, "RELAY_MAX_WAITERS": ""}, "RELAY_MAX_WAITERS"),
         ({"RELAY_API_KEYS": KEY, "RELAY_REDIS_URL": "elsewhere"}, "Redis URL"),
         ({"RELAY_API_KEYS_FILE": "/nonexistent/keys"}, "RELAY_API_KEYS_FILE"),
+        ({"RELAY_API_KEYS": KEY, "RELAY_METRICS_TOKEN": "t" * 31}, "RELAY_METRICS_TOKEN must have at least 32"),
+        ({"RELAY_API_KEYS": f"{KEY},{KEY * 2}", "RELAY_METRICS_TOKEN": KEY * 2}, "is one of RELAY_API_KEYS"),
+        ({"RELAY_API_KEYS": KEY, "RELAY_METRICS_TOKEN_FILE": "/nonexistent/token"}, "RELAY_METRICS_TOKEN_FILE"),
     ],
 )
 def test_relay_with_invalid_settings_does_not_start(env: dict[str, str], complaint: str) -> None:
@@ -78,6 +82,18 @@ def test_health_needs_no_api_key(server: Server) -> None:
 def test_relay_is_live_but_not_ready_without_redis() -> None:
     app = Application({"RELAY_API_KEYS": KEY, "RELAY_REDIS_URL": f"redis://127.0.0.1:{free_port()}/0"})
     asyncio.run(_with_lifespan(app, _ask))
+
+
+def test_metrics_report_a_missing_redis_and_no_partial_totals() -> None:
+    async def scrape(http: httpx.AsyncClient) -> None:
+        await _ask(http)
+        response = await http.get("/metrics", headers={"Authorization": f"Bearer {token}"})
+        samples = [line for line in response.text.splitlines() if not line.startswith("#")]
+        assert samples == [f'relay_info{{version="{VERSION}"}} 1.0', "relay_ready 0.0"]
+
+    token, url = "t" * 32, f"redis://127.0.0.1:{free_port()}/0"
+    app = Application({"RELAY_API_KEYS": KEY, "RELAY_REDIS_URL": url, "RELAY_METRICS_TOKEN": token})
+    asyncio.run(_with_lifespan(app, scrape))
 
 
 async def _ask(http: httpx.AsyncClient) -> None:

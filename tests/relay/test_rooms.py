@@ -264,3 +264,24 @@ def test_a_refusal_can_come_before_the_room_exists(relay: Relay, alice: Party, b
 def test_a_joining_party_can_not_create_a_room_that_is_too_large(relay: Relay) -> None:
     with pytest.raises(RelayRefused, match="room_size may be at most"):
         Party(relay).join(str(uuid4()), room_size=1000, max_size=1000)
+
+
+def test_only_a_party_of_the_room_learns_who_has_joined_and_when(
+    relay: Relay, stranger: Relay, memory: redis.Redis, alice: Party, bob: Party, carol: Party
+) -> None:
+    before = memory.time()[0]
+    room = room_of(alice, bob, size=3)
+    found = relay.parties(room, party=alice.id)
+    assert (found.room_size, found.joined.keys()) == (3, {alice.id, bob.id})
+    assert 1000 * before <= found.joined[alice.id] <= found.joined[bob.id] < 1000 * (memory.time()[0] + 1)
+    for client, party in ((relay, carol), (stranger, alice)):
+        with refused("not_joined"):
+            client.parties(room, party=party.id)
+    with refused("bad_request_params"):
+        relay.parties(room, party="alice")
+    with refused("room_not_found"):
+        relay.parties(NO_ROOM, party=alice.id)
+    for party in (alice, bob):
+        party.join(room)
+        relay.done(room, party=party.id)
+    assert relay.parties(room, party=alice.id) == found, "neither a second join nor the room's end changes it"

@@ -42,6 +42,7 @@ from keys.receipts import audit_heads, receipts
 from keys.receipts.storage_proofs import prove_possession
 from keys.services import backup, create, key_export, keygen, sign_handler, users
 from keys.sessions import services as sessions
+from keys.sessions.attendance import missing_parties_error
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.shares.storage import journal_entry
@@ -182,7 +183,7 @@ def session_requested() -> Act:
 
 def session_failed() -> Act:
     running = session("keygen", new_share(), state="ready", operation=operation())
-    error = sessions.missing_parties_error(running)
+    error = missing_parties_error(running)
     return lambda: sessions.session_fail(session_id=running.id, error=error, actor="system")
 
 

@@ -83,6 +83,12 @@ SPELLINGS = {
     | {f"1={url}": NO for url in ("", "a/s3cr3t", "wss://a/s3cr3t", "https://u:1/s3cr3t@a", "https://a/s3cr3t#b")}
     | {f"1=https://a/{rest}": NO for rest in ("<s3cr3t>", "s3cr3t,https://b", "k;2=https://b", "k,1=https://b", "k l")}
     | {f"{chain}https://a/s3cr3t": NO for chain in ("", "=", "0=", "0x0=", "010=", "base=", "1:", f"{2**63}=")},
+    "secret_url": {url: url for url in ("https://u:p%2F@a:8088/raw?channel=1&sourcetype=_json", "http://[::1]:8080")}
+    | each(("a/s3cr3t", "tcp://a:514", "https://u:1/s3cr3t@a", "https://a/s3cr3t#b", "https://a/<s3cr3t>"), NO),
+    "http_headers": each(("Authorization: Splunk k=", "authorization:Splunk k="), {"authorization": "Splunk k="})
+    | {"X-Key: a:b\r\n\r\nContent-Type: application/json": {"x-key": "a:b", "content-type": "application/json"}}
+    | each(("s3cr3t", "Bearer s3cr3t", "Bearer s3cr3t:1", "X-Key=s3cr3t", "X-Key:", ": s3cr3t", "X-Key: s3cr3té"), NO)
+    | each(("X-Key: s3cr3t\nx-key: b", "X-Key: a\ns3cr3t", "Content-Length: 1", "Host: a"), NO),
     "fee": each(("0.05", ".05", "0.050", "0.05 ETH", "0.05ether", "50000000 gwei", f"{5 * 10**16} wei"), 5 * 10**16)
     | {"12": 12 * 10**18, "1.2340": 1234 * 10**15}
     | each(("0", "-1", "0,05", "1.000", "1,000", "5e16", "0x10", "5%", "5 USD", "0.5 wei", "off", str(5 * 10**16)), NO),

@@ -87,6 +87,11 @@ def is_meant(name, text, value):
             return all(host in text and key in text for host, key in value.items())
         case "nodes_by_chain":
             return len(value) <= text.count("://") and all(url.partition(":")[2] in text for url in value.values())
+        case "secret_url":
+            return text.lower() == value.lower() and text.partition(":")[2] == value.partition(":")[2]
+        case "http_headers":
+            lines = (line.partition(":") for line in text.splitlines() if line.strip())
+            return {header.strip().lower(): rest.strip() for header, _, rest in lines} == value
         case "fee":
             number, unit = re.fullmatch(r"([0-9.]+)\s*(\w*)", text.lower()).groups()
             return (

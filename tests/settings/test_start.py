@@ -48,7 +48,16 @@ def test_node_without_tls_is_accepted_only_on_this_machine_or_with_insecure_http
     assert SECRET not in refused
 
 
+def test_siem_without_tls_is_accepted_only_on_this_machine():
+    for url in ("http://127.0.0.1:8088/raw?channel=1", "https://a.example"):
+        assert load(VERTEX_SIEM_URL=url)["VERTEX_SIEM_URL"] == url
+    refused = refusal(VERTEX_SIEM_URL=f"http://a.example/{SECRET}")
+    assert "VERTEX_SIEM_URL would send events to another host without TLS" in refused
+    assert SECRET not in refused
+
+
 REFUSED = {
+    "a header without a SIEM": ({"VERTEX_SIEM_HEADER": f"X-Key: {SECRET}"}, "but VERTEX_SIEM_URL is not"),
     "an unknown word": ({"VERTEX_PASSKEYS": "required"}, "VERTEX_PASSKEYS must be 1"),
     "an empty guard": ({"VERTEX_TWO_PERSON": ""}, "VERTEX_TWO_PERSON is empty"),
     "thousands": ({"VERTEX_ASYNC_TIMEOUT": "86,400"}, "VERTEX_ASYNC_TIMEOUT must be a number of seconds"),

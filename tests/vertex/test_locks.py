@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from django.db import connection
 
-from audit.services import segments
+from audit.siem import SEAL_LOCK
 from keys.receipts import audit_heads
 from node.listen import LISTEN_LOCK
 from reshare.engine.lock import exclusively, those_free
@@ -38,7 +38,7 @@ def held() -> dict[int, int]:
         pytest.param(partial(exclusively, *OTHER), OTHER_NUMBER, False, id="share with a negative number"),
         pytest.param(partial(those_free, [SHARE]), SHARE_NUMBER, False, id="share, if it is free"),
         pytest.param(reconcile_lock, 1_919_247_215, True, id="reconcile"),
-        pytest.param(partial(database_lock, segments._LOCK), 1_936_023_916, False, id="seal"),
+        pytest.param(partial(database_lock, SEAL_LOCK), 1_936_023_916, False, id="seal"),
         pytest.param(partial(database_lock, audit_heads._LOCK), 1_751_474_532, False, id="head"),
     ],
 )

@@ -57,3 +57,20 @@ def test_only_probes_that_fail_are_logged(db: None, written: io.StringIO) -> Non
         Api(None).call(route)
     logged = [line["request"] for line in lines(written) if line["event"] == "request_finished"]
     assert logged == ["GET /metrics", "GET /version"]
+
+
+@pytest.mark.parametrize(
+    ("route", "body", "code", "err_type"),
+    [
+        ("GET /keys", None, 200, None),
+        ("POST /ecdsa/sign", {}, 400, "bad_request_params"),
+        ("POST /wallets/ethereum/1", {"id": 1, "method": "eth_chainId"}, 200, None),
+        ("POST /wallets/ethereum/1", [{"id": 1, "method": "eth_chainId"}, {"id": 2, "method": "x"}], 200, "not_found"),
+    ],
+)
+def test_request_is_logged_with_its_duration_and_error_type(
+    alice: Api, written: io.StringIO, route: str, body: object, code: int, err_type: str | None
+) -> None:
+    alice.call(route, body)
+    [line] = [line for line in lines(written) if line.get("request") == route]
+    assert (line["code"], line["err_type"], type(line["seconds"])) == (code, err_type, float)

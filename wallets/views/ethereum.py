@@ -12,7 +12,7 @@ from rest_framework.response import Response
 from keys.calls.performing import waiting_places
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import UserView
-from vertex.errors import ApiError
+from vertex.errors import ApiError, with_err_type
 from vertex.http import parse_strictly
 from vertex.link import LINK, Link
 from vertex.openapi import IDEMPOTENCY_KEY
@@ -31,6 +31,10 @@ _described = extend_schema(
     parameters=[IDEMPOTENCY_KEY],
     responses={200: OpenApiResponse(_MESSAGES, description="The answers, also those with errors")},
 )
+
+
+def _response(answers: json_rpc.Json | list[json_rpc.Json]) -> Response:
+    return with_err_type(Response(answers), json_rpc.first_err_type(answers))
 
 
 class Ethereum(UserView):
@@ -55,7 +59,7 @@ class Ethereum(UserView):
         methods = Methods(Chain(int(chain_id), asker), payer, geth=self.geth)
         with waiting_places.take(principal.actor):
             try:
-                return Response(json_rpc.answer(self._body, methods.call))
+                return _response(json_rpc.answer(self._body, methods.call))
             finally:
                 payer.leave()
 
@@ -76,7 +80,7 @@ class Ethereum(UserView):
     def handle_exception(self, exc: Exception) -> Response:
         """Answer with HTTP 200 after authentication, because some libraries would show only the status."""
         if self._is_authenticated and self.request.method == "POST":
-            return Response(json_rpc.refuse(self._body, exc))
+            return _response(json_rpc.refuse(self._body, exc))
         if isinstance(exc, AuthenticationFailed | NotAuthenticated):
             exc = ApiError("access_denied", "no valid API key was given: write the URL as https://any:<API key>@host/…")
         response = super().handle_exception(exc)

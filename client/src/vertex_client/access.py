@@ -10,7 +10,7 @@ from typing import Any
 
 import httpx
 
-from vertex_client import arguments
+from vertex_client import arguments, request_ids
 from vertex_client.calls import Call, new_idempotency_key
 from vertex_client.errors import BadAnswer
 from vertex_input.errors import InputError
@@ -84,7 +84,7 @@ class Access:
         """Return the request of a call, with a token. If the call creates something, add an Idempotency-Key."""
         if not call.path.startswith("/"):
             raise BadAnswer("the vertex's link to the next page must begin with /, or it could lead to another host")
-        headers = {"User-Agent": "vertex-client"}
+        headers = {"User-Agent": "vertex-client", request_ids.HEADER: request_ids.next_request_id()}
         if token := (self.admin_token or self.api_key) if call.as_admin else (self.api_key or self.admin_token):
             headers["Authorization"] = token
         if call.creates:

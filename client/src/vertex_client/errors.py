@@ -1,6 +1,6 @@
 """Errors of a single vertex, and of a call to several."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from vertex_client.answers.common import PeerOutcome
@@ -16,6 +16,7 @@ class VertexError(Exception):
     """A failed call.
 
     * `status`: the HTTP status, or 0 if there was no answer.
+    * `request_id`: the id by which the vertices' logs name the call. Tracebacks show it.
     * `decision_id`: the id of the decision that operators must take first.
     * `digests`: hashes (hex) of messages for which another party may already have a signature. Repeat the call with
       exactly these messages, and sign no others in their place.
@@ -39,10 +40,17 @@ class VertexError(Exception):
         self.err_msg = err_msg
         self.status = status
         self.request_id = request_id
+        if request_id:
+            self.add_note(*request_id_notes([self]))
         self.decision_id = decision_id
         self.digests = tuple(digests)
         self.peers = tuple(peers)
         self.idempotency_key: str | None = None
+
+
+def request_id_notes(errors: Iterable[VertexError]) -> list[str]:
+    """Return a line for each distinct request id of these errors."""
+    return [f"request id: {each}" for each in dict.fromkeys(error.request_id for error in errors) if each]
 
 
 class Unreachable(VertexError):
@@ -80,6 +88,8 @@ class QuorumError(Exception):
         self.what = what
         self.failures = dict(failures)
         self.answers = dict(answers or {})
+        for note in request_id_notes(failures.values()):
+            self.add_note(note)
 
     @property
     def err_types(self) -> dict[str, str]:

@@ -17,7 +17,8 @@ from vertex_client import access as _access
 from vertex_client.answers import PeerOutcome
 from vertex_client.calls import Call
 from vertex_client.decoding import decode
-from vertex_client.errors import UNTRUSTED, BadAnswer, Unreachable, VertexError
+from vertex_client.errors import UNTRUSTED, BadAnswer, Unreachable, VertexError, request_id_notes
+from vertex_client.request_ids import HEADER
 
 T = TypeVar("T")
 Access = _access.Access  # programs import it from here
@@ -47,6 +48,9 @@ def exchange(access: Access, call: Call[T]) -> Exchange[T]:
         return (yield from _attempts(access, call, request))
     except VertexError as error:
         error.idempotency_key = request.headers.get("Idempotency-Key")
+        if not error.request_id:
+            error.request_id = request.headers[HEADER]
+            error.add_note(*request_id_notes([error]))
         raise
 
 
@@ -130,7 +134,7 @@ def _refusal(access: Access, call: Call[Any], response: httpx.Response, data: An
         err_type,
         err_msg,
         response.status_code,
-        request_id=response.headers.get("X-Request-Id"),
+        request_id=response.headers.get(HEADER),
         decision_id=body.get("decision_id"),
         digests=body.get("digests", ()),
         peers=_peers(body),

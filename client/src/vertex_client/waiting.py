@@ -30,6 +30,7 @@ def has_ended(operation: Operation) -> bool:
             error.err_type,
             error.err_msg,
             operation.status or 0,
+            request_id=operation.request_id,
             decision_id=error.decision_id,
             digests=error.digests,
             peers=error.peers,

@@ -16,7 +16,7 @@ from audit import chain
 from audit.exported import UnreadableInput
 from audit.heads import PublicKey
 from audit.queries import may_delete_events
-from audit.services import seal
+from audit.services import NotSent, seal
 from keys import vertex_identity
 from vertex_input.values import unquoted
 
@@ -57,6 +57,9 @@ class Command(BaseCommand):
             )
         except chain.Broken as error:
             raise CommandError(f"nothing was deleted, because the audit log failed the check: {error}") from error
+        except NotSent as error:
+            remedy = "mend what `vertex doctor` reports about the SIEM, or raise --keep-days"
+            raise CommandError(f"nothing was deleted, because {error}: {remedy}") from error
         except UnreadableInput as error:
             raise CommandError(f"nothing was deleted: {error}") from error
         except OSError as error:

@@ -3,7 +3,9 @@
 import pytest
 
 from tests.cluster.outside import until
+from tests.cluster.peers.companies import Companies
 from tests.cluster.peers.plans import Users, users
+from tests.cluster.peers.test_counts import logged
 from tests.cluster.peers.test_new_quorums import STAYS
 from tests.cluster.peers.wallets import Wallet, outcomes
 from tests.cluster.test_contract_policies import add_built_in_rule, create_policy, route
@@ -26,16 +28,21 @@ def confirm_deletions(key: Wallet, names: str) -> None:
         party.admin.ok(route("attach-policy-to-key"), {"key_id": party.key_id, "policy_id": policy})
 
 
-def test_refresh_needs_no_people_and_is_made_once(users: Users, key: Wallet) -> None:
+def test_refresh_needs_no_people_and_is_made_once(cluster: Companies, users: Users, key: Wallet) -> None:
     confirm_deletions(key, "ab")
     body = {"key_id": key.public_key}
-    result = users["a"].ok(REFRESH, body, idempotency_key="one")
+    result = users["a"].ok(REFRESH, body, idempotency_key="one", x_request_id="refresh-1")
     assert users["a"].ok(REFRESH, body, idempotency_key="one") == result
     until(lambda: users.states(key.public_key), dict.fromkeys("abc", STAYS))
     fresh = users.wallet(key.public_key, "abc")
     assert result == {"key_id": fresh["a"].key_id}
     assert fresh["b"].key["gid"] != key["b"].key["gid"]
     fresh.sign(fresh.body(signers=["c"]))
+    query = "SELECT count(*) > 0 FROM keys_protocolsession WHERE params->>'request_id' = 'refresh-1'"
+    for name in "abc":  # the caller's id has reached each vertex
+        assert len(logged(cluster, name, "plan_asked", "refresh-1")) == 1
+        until(lambda name=name: len(logged(cluster, name, "plan_ended", "refresh-1")), 1)
+        assert cluster.sql(name, query) == [(True,)]
 
 
 @pytest.mark.parametrize("verb", ["approve", "reject"])

@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 from django.db import OperationalError
 from django.test import Client
-from prometheus_client import REGISTRY
 
 from audit.models import Event
 from audit.services import events as appending
@@ -14,6 +13,7 @@ from tests.api import PASSWORD
 from tests.audit.logged import refused_calls
 from tests.reshare.full_disk import FullDisk
 from tests.vertex.test_logs import lines, written
+from vertex.metrics import COUNTED
 
 __all__ = ["written"]
 
@@ -30,7 +30,7 @@ def log_in(username: str, password: str = PASSWORD) -> Client:
 
 
 def login_count(result: str) -> float:
-    return REGISTRY.get_sample_value("vertex_console_logins_total", {"result": result}) or 0.0
+    return COUNTED.get_sample_value("vertex_console_logins_total", {"result": result}) or 0.0
 
 
 def recorded_events(action: str) -> list[tuple[str, dict[str, Any]]]:

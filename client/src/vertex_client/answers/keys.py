@@ -193,3 +193,4 @@ class Operation:
     decision_id: str | None = None
     peers: tuple[PeerOutcome, ...] = ()
     move_ids: tuple[str, ...] = ()
+    request_id: str | None = None

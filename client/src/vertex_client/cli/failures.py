@@ -66,6 +66,8 @@ PEER_STEPS = {
 def failure_data(error: VertexError) -> dict[str, object]:
     """Return a failure as data for `--json`."""
     data: dict[str, object] = {"err_type": error.err_type, "err_msg": error.err_msg, "status": error.status}
+    if error.request_id is not None:
+        data["request_id"] = error.request_id
     if error.decision_id is not None:
         data["decision_id"] = error.decision_id
     if error.digests:
@@ -73,6 +75,11 @@ def failure_data(error: VertexError) -> dict[str, object]:
     if error.peers:
         data["peers"] = [without_none(**vars(peer)) for peer in error.peers]
     return data
+
+
+def _line(vertex: str | None, error: VertexError) -> str:
+    text = f"{vertex}: {error}" if vertex else str(error)
+    return f"{text} (request id {printable(error.request_id)})" if error.request_id else text
 
 
 def error_console() -> Console:
@@ -95,7 +102,7 @@ def print_failure(
         data = failure_data(error) | without_none(idempotency_key=error.idempotency_key, operation_id=operation_id)
         console.print(json.dumps({"failures": {"": data}}))
         return
-    console.print(printable(str(error) if at is None else f"{at}: {error}"))
+    console.print(printable(_line(at, error)))
     for peer in error.peers:
         step = peer_steps.get(peer.outcome)
         console.print(printable(f"  {peer}: {step}" if step else f"  {peer}"))
@@ -141,7 +148,7 @@ def print_failures(console: Console, failures: Mapping[str, VertexError], as_jso
         console.print(json.dumps({"failures": {name: failure_data(error) for name, error in failures.items()}}))
         return
     for name, error in failures.items():
-        console.print(f"{name}: {error}" if name else str(error))
+        console.print(_line(name, error))
     unadvised = [error for error in failures.values() if UNTRUSTED not in error.err_msg]
     err_types = dict.fromkeys(error.err_type for error in unadvised if error.err_type in NEXT_STEPS)
     # A vertex reports a party's silence as "not … in time". Any other error is the cause, and waiting doesn't mend it.

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 from vertex_client.errors import NOT_WAITED_FOR, QuorumError, Unreachable, VertexError
+from vertex_client.request_ids import one_request_id
 
 T = TypeVar("T")
 
@@ -27,13 +28,14 @@ class Answers(Generic[T]):
 
 
 async def call_all(calls: Mapping[str, Coroutine[Any, Any, T]], *, one_protocol: bool = False) -> Answers[T]:
-    """Run calls to several vertices in parallel. The keys of `calls` are the vertices' names.
+    """Run calls to several vertices in parallel, with one request id. The keys of `calls` are the vertices' names.
 
     Set `one_protocol` if the calls run one protocol together, so that none can succeed without the others. If a vertex
     can't be reached, the other calls are then cancelled after GRACE seconds. The vertices themselves end the protocol
     after a time-out, without a change to any share.
     """
-    tasks = {name: asyncio.ensure_future(call) for name, call in calls.items()}
+    with one_request_id():
+        tasks = {name: asyncio.ensure_future(call) for name, call in calls.items()}
     pending: Collection[asyncio.Future[T]] = set(tasks.values())
     grace: float | None = None
     try:

@@ -1,0 +1,54 @@
+"""The CPU time that the metrics of one signature cost a signer, compared with that of the signature."""
+
+import json
+import statistics
+import subprocess
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster.bench import service
+from cluster.bench.client import User
+from cluster.bench.figures import Figure, say
+from cluster.bench.rest import Bench
+from cluster.cluster import Cluster
+from cluster.process import manage
+from cluster.vertex import PROCESSES, Vertex
+from server.counts import EVERY
+
+ROUNDS, EACH, LOOPS = 3, 50, 20_000  # signatures and recordings take turns, because the machine's speed varies
+BAR = 3.0  # percent
+
+
+def measure(cluster: Cluster) -> Iterator[Figure]:
+    """Yield the cost of a signature's metrics in percent of a signer's CPU time for a 2-of-3 ECDSA key over REST.
+
+    Each process flushes its counts every `EVERY` seconds. The signatures that one client makes meanwhile share that.
+    """
+    say(f"CPU of {ROUNDS * EACH} signatures, and of recording their metrics")
+    rounds = []
+    with ThreadPoolExecutor(3) as pool:
+        bench, idle = Bench([User.at(vertex) for vertex in cluster.vertices[:3]], pool), service.idle_load()
+        _, key = bench.keygen()
+        bench.sign(key[:2])
+        for _ in range(ROUNDS):
+            begun, before = time.monotonic(), sum(service.cpu_of_children().values())
+            for _ in range(EACH):
+                bench.sign(key[:2])
+            seconds, used = time.monotonic() - begun, sum(service.cpu_of_children().values()) - before
+            signature = (used - sum(idle.values()) * seconds) / (2 * EACH)
+            times = _record_in_a_loop(cluster.vertices[0])
+            flushes = len(PROCESSES) * times["flush"] * seconds / EACH / EVERY
+            rounds.append({"signature": signature, "share of flushes": flushes, **times})
+    percent = statistics.median(100 * (x["recording"] + x["share of flushes"]) / x["signature"] for x in rounds)
+    more = {f"{name} ms": 1000 * statistics.median(each[name] for each in rounds) for name in rounds[0]}
+    yield Figure("metrics cpu of a signature", percent, "%", BAR, more)
+
+
+def _record_in_a_loop(vertex: Vertex) -> dict[str, float]:
+    """Return the times of `node.metrics_cost`. It counts under another name, so that the vertex's totals stay true."""
+    env = vertex.worker_env | {"VERTEX_NAME": "bench-metrics"}
+    program = f"import json; from node.metrics_cost import measure; print(json.dumps(measure({LOOPS})))"
+    argv = manage(vertex.checkout, "shell", "--no-imports", "--command", program)
+    done = subprocess.run(argv, env=env, cwd=vertex.checkout, stdout=subprocess.PIPE, check=True)
+    return dict(json.loads(done.stdout))

@@ -1,0 +1,1 @@
+../../vertex/templates/_common.tpl

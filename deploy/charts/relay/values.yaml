@@ -1,0 +1,65 @@
+# One relay (docs/kubernetes.md). values.schema.json refuses unknown names, and required values that are empty.
+
+url: "" # required: the address for vertices, https://…
+
+image:
+  repository: "" # required: where you have pushed the image that `vertex image` builds
+  tag: "" # by default the chart's version
+  digest: "" # sha256:…, which replaces the tag
+  pullPolicy: IfNotPresent
+  pullSecrets: [] # names
+
+# The limits of docs/relay.md, as strings.
+settings: {}
+
+# Required: the existing Secret with the files below.
+secret: ""
+# `true` reads the key of this name in that Secret, and `{secret: NAME, key: KEY}` reads another one. Each file appears
+# in /run/secrets. A pod does not start while one of its files is missing.
+files:
+  api_keys: true
+  redis_url: true
+  redis_ca: false # name it in the URL: ?ssl_ca_certs=/run/secrets/redis_ca
+  metrics_token: false
+
+relay:
+  replicas: 1
+  resources: { requests: { cpu: 250m, memory: 256Mi }, limits: { memory: 2Gi } } # above RELAY_MAX_MEMORY
+  nodeSelector: {}
+  tolerations: []
+
+# true: your proxy sends all requests of a room to the same pod (docs/relay.md), so there may be several.
+routesByRoom: false
+
+podLabels: {}
+podAnnotations: {}
+
+# Only what is listed here may connect. Peers and rules are those of a NetworkPolicy.
+networkPolicy:
+  enabled: true
+  from: [] # required: peers that may call the relay, such as the ingress controller and Prometheus
+  dns:
+    - to:
+        - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
+          podSelector: { matchLabels: { k8s-app: kube-dns } }
+      ports: [{ port: 53, protocol: UDP }, { port: 53, protocol: TCP }]
+  servers: [] # required: rules for Redis
+
+ingress:
+  enabled: false
+  className: ""
+  tlsSecret: "" # required with an ingress
+  # The controller must wait 75 s, accept 17 MB, and never repeat a call (docs/production.md). For ingress-nginx:
+  #   nginx.ingress.kubernetes.io/proxy-read-timeout: "75"
+  #   nginx.ingress.kubernetes.io/proxy-body-size: 17m
+  #   nginx.ingress.kubernetes.io/proxy-next-upstream: "off"
+  annotations: {}
+
+# For the Prometheus Operator, which selects these objects by their labels.
+serviceMonitor:
+  enabled: false # needs files.metrics_token
+  interval: 30s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}

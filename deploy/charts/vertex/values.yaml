@@ -1,0 +1,115 @@
+# One vertex (docs/kubernetes.md). values.schema.json refuses unknown names, and required values that are empty.
+
+name: "" # required: VERTEX_NAME. Never change it, because shares are encrypted with it.
+url: "" # required: the address for callers, https://…
+relayUrl: "" # required: https://…
+
+image:
+  repository: "" # required: where you have pushed the image that `vertex image` builds
+  tag: "" # by default the chart's version
+  digest: "" # sha256:…, which replaces the tag
+  pullPolicy: IfNotPresent
+  pullSecrets: [] # names
+
+# Settings of all processes (docs/operators.md), as strings. Secrets are refused here, because they belong in `files`.
+settings:
+  VERTEX_PROXIES: "1" # your proxies that append to X-Forwarded-For
+
+# Required: the existing Secret with the files below.
+secret: ""
+# `true` reads the key of this name in that Secret, and `{secret: NAME, key: KEY}` reads another one. Each file appears
+# in /run/secrets, in the processes that files.yaml lists. A pod does not start while one of its files is missing.
+files:
+  database_url: true # as the role that owns no table
+  owner_database_url: true # as the tables' owner
+  redis_url: true
+  secret_key: true
+  relay_api_key: true
+  master_key: true
+  master_key_other: false
+  operators: true # the first operators, as input of `vertex ensure_operators`
+  admin_token: false
+  metrics_token: false
+  certificate: false # the ingress's, for the metric of its expiry: {secret: NAME, key: tls.crt}
+  relay_certificate: false
+  private_ca: false
+  database_ca: false # name it in both URLs: ?sslmode=verify-full&sslrootcert=/run/secrets/database_ca
+  redis_ca: false # name it in the URL: ?ssl_ca_certs=/run/secrets/redis_ca
+  relay_allowed: false
+  ethereum_nodes: false
+  oidc_secret: false
+  siem_url: false
+  siem_header: false
+  pkcs11_pin: false
+  vault_token: false
+  vault_role_id: false
+  vault_secret_id: false
+  vault_ca: false
+
+keystore:
+  kind: "" # required: files, vault, or pkcs11, which needs an image with the vendor's library
+  settings: {} # of workers only, such as VERTEX_VAULT_URL or VERTEX_KEYSTORE_UNCOPIED
+  # For files and pkcs11. Choose a block device that is never copied, snapshotted or backed up, and never NFS.
+  volume:
+    existingClaim: "" # by default the chart makes a claim, which outlives the release
+    storageClass: "" # required for that claim, because the cluster's default class may be snapshotted
+    size: 10Gi
+    shared: false # true: all workers run on one node and share the volume, so there may be several
+
+web:
+  replicas: 2
+  resources: { requests: { cpu: 250m, memory: 256Mi }, limits: { memory: 2Gi } }
+  nodeSelector: {}
+  tolerations: []
+worker:
+  replicas: 1
+  resources: { requests: { cpu: 500m, memory: 512Mi }, limits: { memory: 2Gi } }
+  nodeSelector: {}
+  tolerations: []
+listen:
+  replicas: 2 # one is active
+  resources: { requests: { cpu: 100m, memory: 256Mi }, limits: { memory: 2Gi } }
+  nodeSelector: {}
+  tolerations: []
+migrate:
+  resources: { requests: { cpu: 100m, memory: 256Mi }, limits: { memory: 2Gi } }
+  nodeSelector: {}
+  tolerations: []
+
+podLabels: {}
+podAnnotations: {}
+
+# true: no process runs. Pause before an upgrade, because the old release must not use the migrated tables.
+paused: false
+
+# Only what is listed here may connect. Peers and rules are those of a NetworkPolicy.
+networkPolicy:
+  enabled: true
+  from: [] # required: peers that may call `web`, such as the ingress controller and Prometheus
+  dns:
+    - to:
+        - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
+          podSelector: { matchLabels: { k8s-app: kube-dns } }
+      ports: [{ port: 53, protocol: UDP }, { port: 53, protocol: TCP }]
+  servers: [] # required: rules for PostgreSQL and Redis
+  outside: [] # required: rules for the relay, and any webhooks, rule servers, chains' nodes, SIEM and OpenID provider
+  keystore: [] # rules of workers only, for Vault or an HSM
+
+ingress:
+  enabled: false
+  className: ""
+  tlsSecret: "" # required with an ingress
+  # The controller must wait 75 s, accept 3 MB, and never repeat a call (docs/production.md). For ingress-nginx:
+  #   nginx.ingress.kubernetes.io/proxy-read-timeout: "75"
+  #   nginx.ingress.kubernetes.io/proxy-body-size: 3m
+  #   nginx.ingress.kubernetes.io/proxy-next-upstream: "off"
+  annotations: {}
+
+# For the Prometheus Operator, which selects these objects by their labels.
+serviceMonitor:
+  enabled: false # needs files.metrics_token
+  interval: 30s
+  labels: {}
+prometheusRule:
+  enabled: false # the rules cover all vertices, so enable them in one release for each Prometheus
+  labels: {}

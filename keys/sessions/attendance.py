@@ -1,0 +1,113 @@
+"""The parties that have answered in a session and those that have not, and the errors that name them.
+
+Before the first round only the relay knows the parties of a room. Its report is unsigned, so it goes into texts and
+counts, but never into the suspects of a `PartyFault`.
+"""
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from keys.models import ProtocolSession
+from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, WaitEnded
+from keys.sessions.handler import handler_of
+from keys.sessions.lateness import name_parties
+from keys.sessions.rooms import PartyRefused, parties_in_room, refused_error
+
+State = ProtocolSession.State
+THIS_PARTY = "this party, which did not answer in time"
+SOME_PARTY = "this or another party, which did not answer in time"
+
+
+def attendance_of(session: ProtocolSession, answered: Collection[bytes], absent: int) -> Attendance:
+    """Return the attendance of a room in which `absent` other parties have not answered, as far as this party knows."""
+    present = {*answered, _own(session)}
+    needed = set(map(bytes.fromhex, handler_of(session).needed_parties(session))) - present
+    possible = set(map(bytes.fromhex, session.share.parties)) - present - needed
+    if len(needed) > absent:  # the room has a party that the call doesn't name
+        return Attendance(frozenset(answered), unknown=absent, among=frozenset(needed))
+    if len(needed | possible) == absent:
+        return Attendance(frozenset(answered), frozenset(needed | possible))
+    unknown = absent - len(needed)
+    among = possible if 0 < unknown < len(possible) else ()
+    return Attendance(frozenset(answered), frozenset(needed), unknown, frozenset(among))
+
+
+def first_round_attendance(session: ProtocolSession, answered: Collection[bytes], absent: int) -> Attendance:
+    """Return the attendance of a full room's first round. Ask the relay only if the call doesn't name the parties."""
+    found = attendance_of(session, answered, absent)
+    room = parties_in_room(session) if found.unknown else None
+    silent = frozenset(map(bytes.fromhex, room.joined if room else ())) - {*answered, _own(session)}
+    return Attendance(found.answered, silent, by_relay=True) if len(silent) == absent else found
+
+
+def room_attendance(session: ProtocolSession, *, ask_relay: bool = True) -> Attendance | None:
+    """Return the attendance of a room that this party has joined, or None if that is unknown.
+
+    Nobody is absent if this party has not joined, or if the room is full.
+    """
+    room = parties_in_room(session) if ask_relay else None
+    if room is None:
+        return attendance_of(session, (), 1) if session.state == State.WAITING and session.room_size == 2 else None
+    joined = set(map(bytes.fromhex, room.joined))
+    if _own(session) not in joined or len(joined) >= room.room_size:
+        return Attendance()
+    return replace(attendance_of(session, joined - {_own(session)}, room.room_size - len(joined)), by_relay=True)
+
+
+def describe(attendance: Attendance | None) -> str:
+    """Return the clauses that name the parties, each after a semicolon. Return "" if nobody is known to be absent."""
+    if attendance is None or not attendance.is_incomplete:
+        return ""
+    names = name_parties(attendance.answered | attendance.missing | attendance.among)
+
+    def listed(parties: Collection[bytes]) -> str:
+        return ", ".join(sorted(names[party].in_errors for party in parties))
+
+    missing = [listed(attendance.missing)] if attendance.missing else []
+    if attendance.among:
+        missing.append(f"{attendance.unknown} of {listed(attendance.among)}")
+    elif attendance.unknown:
+        missing.append(f"{attendance.unknown} that this vertex can't name")
+    source = ", by the relay's report" if attendance.by_relay else ""
+    return f"; missing: {' and '.join(missing)}; answered: {listed(attendance.answered) or 'no other party'}{source}"
+
+
+def missing_parties_error(session: ProtocolSession, *, ask_relay: bool = True) -> WaitEnded:
+    """Return the error for a session that has not begun in time. Its `cause` tells whether this vertex was late."""
+    attendance = room_attendance(session, ask_relay=ask_relay) if session.state == State.WAITING else Attendance()
+    if attendance is None or attendance.is_incomplete:
+        size = session.room_size or "?"
+        cause, why = TIMED_OUT, f"not all {size} parties joined room {session.room} in time{describe(attendance)}"
+    else:
+        cause, why = TOO_LATE, "this vertex did not begin the call in time, so check its workers and `listen`"
+    return WaitEnded(f"timed out before round 0: {why}; nothing was changed", cause, attendance)
+
+
+def refusal_error(
+    session: ProtocolSession, err_type: str, party: str | None, attendance: Attendance | None = None
+) -> PartyRefused:
+    """Return the error for the unsigned refusal of a `party` (hex, if known). If it is about time, name the late party.
+
+    `attendance` is that of the present round, if the protocol has begun.
+    """
+    if err_type not in (TIMED_OUT, TOO_LATE):
+        return refused_error(err_type, party)
+    senders = frozenset([bytes.fromhex(party)] if party else [])
+    sender = next((f"party {each.in_errors}" for each in name_parties(senders).values()), "another party")
+    if err_type == TOO_LATE:
+        known = {*handler_of(session).needed_parties(session), *session.share.parties} - {_own(session).hex()}
+        answered = attendance.answered if attendance else frozenset()
+        attendance = Attendance(answered, senders - answered if party in known else frozenset())
+        text = f"{sender} did not begin the call in time, by an unsigned report"
+    else:
+        if attendance is None and session.state != State.RUNNING:
+            attendance = Attendance() if session.state == State.READY else room_attendance(session)
+        awaited = SOME_PARTY if attendance is None else THIS_PARTY
+        if attendance is not None and attendance.is_incomplete:
+            awaited = "parties that did not answer in time"
+        text = f"{sender} gave up waiting for {awaited}, by an unsigned report{describe(attendance)}"
+    return PartyRefused(text, err_type, senders, attendance)
+
+
+def _own(session: ProtocolSession) -> bytes:
+    return bytes(session.share.identity.public)

@@ -1,0 +1,63 @@
+"""The metrics of one scrape. Gauges are read from the vertex's shared state, so every `web` reports the same."""
+
+from collections.abc import Callable, Iterable, Iterator
+
+import structlog
+from prometheus_client import REGISTRY, Metric
+from prometheus_client.registry import Collector
+
+from node import health
+from node.gauges import ages, work
+from node.gauges.families import gauge, gauges
+from peers.selectors import all_peers
+from vertex import metrics
+from vertex.version import VERSION
+
+log = structlog.get_logger()
+PROCESSES = ("web", "worker", "listen")
+
+
+def _add_peers() -> list[Metric]:
+    for name in (metrics.OTHER, *all_peers().values_list("name", flat=True)):
+        metrics.add_peer(name)
+    return []
+
+
+def _processes() -> Iterator[Metric]:
+    running = metrics.counts.running()
+    counted = {name: running.count(name) for name in PROCESSES}
+    yield gauges("vertex_processes", "Processes that run", "process", counted)
+
+
+# Each source of metrics, after the health check that it needs. The apps register their collectors in REGISTRY.
+SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
+    ("database", REGISTRY.collect),
+    ("database", work.calls),
+    ("database", work.reshares),
+    ("database", work.decisions),
+    ("database", ages.backup),
+    ("database", _add_peers),
+    ("redis", metrics.counts.totals),
+    ("redis", _processes),
+    ("redis", work.queues),
+    ("", ages.certificates),
+)
+
+
+class Scrape(Collector):
+    """All metrics of this vertex. Those of a failing source are left out, because monitoring matters most then."""
+
+    def collect(self) -> Iterator[Metric]:
+        failing = {failure.partition(" ")[0] for failure in health.readiness.failing()}
+        passing = {check: check not in failing for check in health.CHECKS}
+        yield gauges("vertex_info", "The release of this process", "version", {VERSION: 1})
+        yield gauges("vertex_ready", "Whether each check of /health/ready passes", "check", passing)
+        failed = 0
+        for needs, source in SOURCES:
+            try:
+                found = [] if needs in failing else list(source())
+            except Exception as error:
+                log.warning("metrics_not_read", source=source.__qualname__, error=f"{type(error).__name__}: {error}")
+                found, failed = [], failed + 1
+            yield from found
+        yield gauge("vertex_scrape_errors", "Sources of metrics that failed although their servers answer", failed)

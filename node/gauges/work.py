@@ -1,0 +1,62 @@
+"""The gauges of work that waits: for workers, for other parties, or for operators."""
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from django.conf import settings
+from django.db.models import Count, Min, Q, QuerySet
+from django.db.models.functions import Coalesce
+from prometheus_client import Metric
+
+from audit.models import Decision, Deletion
+from keys.models import Operation, ProtocolSession, Stop
+from keys.sessions import signature_queue
+from node.gauges.families import age, gauge, gauges
+from reshare.models import Reshare
+from vertex import redis_commands
+
+KINDS = ("keygen", "import", "sign", "export", "reshare")
+CELERY_QUEUES = ("life", "protocol", "sign", "webhooks")
+_UNENDED = (Reshare.State.WAITING, *Reshare.OPEN, Reshare.State.COMPLETE)
+
+
+def calls() -> Iterator[Metric]:
+    """Yield the gauges of the stop, and of calls and sessions without an end."""
+    yield gauge("vertex_stopped", "Whether the vertex is stopped, so that it signs nothing", Stop.objects.exists())
+    waiting = Operation.objects.filter(state=Operation.State.PENDING, parent=None)
+    yield gauge("vertex_waiting_calls", "Calls that have no result yet", waiting.count())
+    sessions = _count(ProtocolSession.objects.filter(finished_at=None), "kind", KINDS)
+    yield gauges("vertex_open_sessions", "Runs of a protocol that have not ended", "kind", sessions)
+
+
+def reshares() -> Iterator[Metric]:
+    """Yield the gauges of open reshares, and of this vertex's old shares that are due for deletion."""
+    states = _count(Reshare.objects.filter(state__in=_UNENDED), "state", _UNENDED)
+    yield gauges("vertex_open_reshares", "Reshares that have not ended", "state", states)
+    due = Q(state=Deletion.State.CONFIRMED) | Q(state=Deletion.State.PENDING, ready_at__isnull=False)
+    unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)  # the condition of an index
+    found = unerased.filter(due).aggregate(count=Count("pk"), oldest=Min(Coalesce("ready_at", "confirmed_at")))
+    yield gauge("vertex_pending_deletions", "Old shares of this vertex that wait for their deletion", found["count"])
+    yield gauge("vertex_oldest_deletion_seconds", "Longest wait of such a share, or 0", age(found["oldest"]))
+
+
+def decisions() -> Iterator[Metric]:
+    """Yield the gauges of the proposals and calls that wait for an operator."""
+    proposed = Decision.objects.filter(state=Decision.State.PROPOSED)
+    found = proposed.aggregate(count=Count("pk"), oldest=Min("created_at"))
+    yield gauge("vertex_waiting_decisions", "Decisions that wait for an operator", found["count"])
+    yield gauge("vertex_oldest_decision_seconds", "Longest wait of such a decision, or 0", age(found["oldest"]))
+
+
+def queues() -> Iterator[Metric]:
+    """Yield the lengths of the workers' queues. `sign` has both Celery's tasks and the signatures."""
+    prefix = settings.CELERY_BROKER_TRANSPORT_OPTIONS["global_keyprefix"]
+    answers = redis_commands.send(*(("LLEN", f"{prefix}{name}") for name in CELERY_QUEUES))
+    lengths = dict(zip(CELERY_QUEUES, answers, strict=True))
+    lengths[signature_queue.NAME] += signature_queue.length()
+    yield gauges("vertex_queue_length", "Tasks that no worker has taken yet", "queue", lengths)
+
+
+def _count(rows: QuerySet[Any], field: str, known: Iterable[str]) -> dict[str, int]:
+    counted = rows.order_by().values_list(field).annotate(count=Count("pk"))
+    return dict.fromkeys(map(str, known), 0) | dict(counted)

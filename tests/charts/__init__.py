@@ -1,0 +1,1 @@
+"""Tests of the Helm charts. They render the charts, and contact no Kubernetes cluster."""

@@ -1,0 +1,71 @@
+"""Tests of what the first page and a peer's page show about late parties, failed signatures and a stop."""
+
+from typing import Any
+from uuid import uuid4
+
+import pytest
+import redis
+
+from audit.names import TypedName
+from console.toolkit.trouble import Trouble
+from keys.models import Stop
+from keys.services.signature_counts import Ending, count
+from keys.sessions import lateness
+from peers.models import PeerParty
+from tests.audit.console import client_of, operators
+from tests.keys.console.pages import visible
+from tests.peers.made import new_peer
+from vertex.errors import ApiError
+
+__all__ = ["operators"]
+pytestmark = pytest.mark.usefixtures("operators")
+
+
+@pytest.fixture(autouse=True)
+def _nothing_in_redis(settings: Any) -> None:
+    settings.VERTEX_NAME = uuid4().hex
+
+
+def test_first_page_without_trouble_states_that() -> None:
+    page = visible(client_of("operator").get("/console/"))
+    assert "none failed in the last hour" in page
+    assert "none was late in the last hour" in page
+    assert "Missing or slow" not in page
+
+
+def test_pages_name_the_missing_peer_and_the_failure(django_capture_on_commit_callbacks: Any) -> None:
+    beta, gamma, client = new_peer("beta"), new_peer("gamma"), client_of("operator")
+    PeerParty.objects.create(party=bytes(32), peer=beta)
+    lateness.record_missing(bytes(32))
+    error = ApiError("executor_result", "<b>beta</b> did not answer in time")
+    with django_capture_on_commit_callbacks(execute=True):
+        count(*[Ending("peers", "failed", error, request_id="pay-17", signers={"beta": "failed"})] * 2)
+        count(Ending("peers", "refused", ApiError("vertex_stopped", "no fault")))
+    first = client.get("/console/")
+    assert "missing in the last hour: beta" in visible(first)
+    for answer in (first, client.get(f"/console/peers/peer/{beta.pk}/change/")):
+        page = visible(answer)
+        assert ("beta was missing" in page, "2 signatures failed" in page, page.count("pay-17")) == (True, True, 1)
+        assert b"&lt;b&gt;beta&lt;/b&gt; did not answer" in answer.content
+        assert "no fault" not in page
+    other = visible(client.get(f"/console/peers/peer/{gamma.pk}/change/"))
+    assert ("gamma" in other, "last hour" in other) == (True, False)
+
+
+def test_health_shows_a_stop() -> None:
+    Stop.objects.create()
+    assert "stopped: this vertex signs nothing" in visible(client_of("operator").get("/console/"))
+
+
+def test_typed_name_does_not_pass_for_a_peer() -> None:
+    trouble = Trouble([lateness.Late(TypedName("beta"), "slow", 1, None)])
+    assert trouble.health(stopped=False)[1] == ("Other parties", "slow in the last hour: “beta”", "warn")
+    assert trouble.of_peer("beta").late == []
+
+
+def test_health_is_unknown_without_redis(monkeypatch: pytest.MonkeyPatch) -> None:
+    def down(*commands: Any) -> None:
+        raise redis.ConnectionError
+
+    monkeypatch.setattr("vertex.redis_commands.send", down)
+    assert [state for _, state, _ in Trouble.read().health(stopped=False)] == ["unknown without Redis"] * 2

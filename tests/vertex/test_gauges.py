@@ -1,0 +1,158 @@
+"""Tests of the gauges at /metrics."""
+
+import math
+import socket
+import ssl
+import uuid
+from datetime import timedelta
+from threading import Thread
+from unittest.mock import Mock
+
+import pytest
+import redis
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from django.db import OperationalError
+from django.utils import timezone
+
+from audit.models import Decision, Deletion
+from keys.models import Operation
+from keys.sessions import signature_queue
+from keystore.base import KeyGone, KeystoreUnavailable, LoginRefused
+from node import health, queries
+from tests.api import Api
+from tests.scraped import Scraped
+from vertex import liveness
+from vertex.celery import app
+
+HOUR, DAY = 3_600, 86_400
+
+
+@pytest.fixture
+def scrape(db, settings, monkeypatch):
+    settings.VERTEX_METRICS_TOKEN = "scraper"
+    monkeypatch.setattr(health, "CHECKS", dict.fromkeys(health.CHECKS, lambda: True))
+
+    def read():
+        monkeypatch.setattr(health, "readiness", health.Readiness())
+        answer = Api("Bearer scraper").call("GET /metrics")
+        assert answer.status_code == 200
+        return Scraped(answer.content.decode())
+
+    return read
+
+
+def ago(hours):
+    return timezone.now() - timedelta(hours=hours)
+
+
+def certificate(file, days):
+    """Write a certificate that expires in so many days. Return the file of its key."""
+    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=test")
+    made = x509.CertificateBuilder(name, name, key.public_key(), 1, ago(2_400), ago(-24 * days))
+    pem = serialization.Encoding.PEM
+    file.write_bytes(made.sign(key, hashes.SHA256()).public_bytes(pem))
+    private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    file.with_suffix(".key").write_bytes(private)
+    return file.with_suffix(".key")
+
+
+def test_idle_vertex_reports_zeros(scrape):
+    found = scrape()
+    for name in ("stopped", "waiting_calls", "oldest_decision_seconds", "oldest_deletion_seconds", "scrape_errors"):
+        assert found(f"vertex_{name}") == 0
+    assert found("vertex_open_reshares", state="voting") == found("vertex_open_sessions", kind="sign") == 0
+    assert found("vertex_peer_missing_total", peer="(other)") is not None
+    assert found("vertex_backup_age_seconds") is None
+
+
+def test_only_calls_without_a_result_wait(scrape):
+    Operation.objects.create(caller="a", action="ecdsa.sign", deadline=ago(-1))
+    Operation.objects.create(caller="a", action="x", deadline=ago(-1), state="done", status=200, finished_at=ago(0))
+    assert scrape()("vertex_waiting_calls") == 1
+
+
+def test_oldest_open_decision_is_reported(scrape):
+    for hours, state in ((1, "proposed"), (3, "proposed"), (9, "expired")):
+        made = Decision.objects.create(kind="start", subject=hours, state=state, statement={}, statement_hash=b"")
+        Decision.objects.filter(pk=made.pk).update(created_at=ago(hours))
+    found = scrape()
+    assert (found("vertex_waiting_decisions"), found("vertex_oldest_decision_seconds") // HOUR) == (2, 3)
+
+
+def test_only_own_shares_that_can_be_deleted_are_pending(scrape):
+    for number, fields in enumerate(
+        (
+            {"ready_at": ago(2)},
+            {"ready_at": ago(5), "state": "confirmed", "confirmed_at": ago(1)},
+            {},
+            {"ready_at": ago(9), "own": False},
+            {"ready_at": ago(9), "state": "erased", "erased_at": ago(1)},
+            {"ready_at": ago(9), "state": "aborted", "aborted_at": ago(1)},
+        )
+    ):
+        Deletion.objects.create(attempt=number, key_id=uuid.uuid4(), statement={}, **{"own": True} | fields)
+    found = scrape()
+    assert (found("vertex_pending_deletions"), found("vertex_oldest_deletion_seconds") // HOUR) == (2, 5)
+
+
+def test_queues_count_tasks_and_signatures(scrape, settings):
+    prefix = settings.CELERY_BROKER_TRANSPORT_OPTIONS["global_keyprefix"]
+    lists = (f"{prefix}sign", f"{prefix}protocol", signature_queue._list())
+    liveness.connection().delete(*lists)
+    with app.connection_for_write() as broker:
+        for queue in ("sign", "protocol"):
+            broker.SimpleQueue(queue).put({})
+    liveness.connection().rpush(lists[2], uuid.uuid4().bytes)
+    found = scrape()
+    liveness.connection().delete(*lists)
+    assert [found("vertex_queue_length", queue=queue) for queue in ("sign", "protocol")] == [2, 1]
+
+
+def test_backup_has_the_age_of_the_newest_copy(scrape, monkeypatch):
+    monkeypatch.setattr(queries, "report_of_copies", lambda: f"copy={ago(50):%Y%m%dT%H%M%SZ} attempt=failed")
+    assert scrape()("vertex_backup_age_seconds") // HOUR == 50
+    monkeypatch.setattr(queries, "report_of_copies", lambda: "copy= attempt=ok")
+    assert scrape()("vertex_backup_age_seconds") == math.inf
+
+
+def test_renewed_certificate_is_noticed_and_a_broken_file_is_an_error(scrape, settings, tmp_path):
+    settings.VERTEX_CERTIFICATE = str(file := tmp_path / "own.pem")
+    for days in (3, 90):
+        certificate(file, days)
+        assert round(scrape()("vertex_certificate_expiry_seconds", certificate="own") / DAY) == days
+    file.write_text("something else")
+    found = scrape()
+    assert (found("vertex_scrape_errors"), found("vertex_stopped")) == (1, 0)
+
+
+def test_expired_certificate_of_the_relay_is_reported(scrape, settings, tmp_path):
+    context, file = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), tmp_path / "relay.pem"
+    context.load_cert_chain(file, certificate(file, -2))
+    with context.wrap_socket(socket.create_server(("127.0.0.1", 0)), server_side=True) as server:
+        Thread(target=lambda: server.accept()[0].close(), daemon=True).start()
+        settings.VERTEX_RELAY_URL = f"https://127.0.0.1:{server.getsockname()[1]}"
+        assert round(scrape()("vertex_certificate_expiry_seconds", certificate="relay") / DAY) == -2
+
+
+def test_only_errors_of_the_keystore_itself_are_counted(scrape):
+    before = scrape()("vertex_keystore_errors_total")
+    for error in (KeystoreUnavailable, LoginRefused, KeyGone):
+        error("a reason")
+    assert scrape()("vertex_keystore_errors_total") == before + 2
+
+
+@pytest.mark.parametrize(
+    ("check", "error", "absent", "present"),
+    [
+        ("database", OperationalError, "vertex_stopped", "vertex_access_denied_total"),
+        ("redis", redis.ConnectionError, "vertex_access_denied_total", "vertex_stopped"),
+    ],
+)
+def test_scrape_goes_on_without_a_server(scrape, check, error, absent, present):
+    health.CHECKS[check] = Mock(side_effect=error)
+    found = scrape()
+    assert (found("vertex_ready", check=check), found("vertex_ready", check="relay")) == (0, 1)
+    assert found(absent) is None
+    assert found(present) is not None

@@ -1,0 +1,51 @@
+"""The counters and histograms of a vertex. Any process counts, and every `web` reports the totals of all.
+
+A label takes few values, and never names a key or an address.
+"""
+
+from itertools import product
+
+from django.conf import settings
+from prometheus_client import CollectorRegistry, Counter, Histogram
+
+from server.counts import Counts
+from vertex import liveness
+
+OTHER = "(other)"  # the label `peer` of a party that is not an accepted peer
+OUTCOMES = ("done", "refused", "failed")
+COUNTED = CollectorRegistry()
+counts = Counts(COUNTED, liveness.connection, lambda: settings.VERTEX_NAME)
+
+requests = Histogram(
+    "vertex_request_seconds", "Time in which requests were answered", ["route", "status"], registry=COUNTED
+)
+access_denied = Counter("vertex_access_denied", "Requests with an unknown, revoked or missing token", registry=COUNTED)
+logins = Counter("vertex_console_logins", "Attempts to log in to the console", ["result"], registry=COUNTED)
+signatures = Counter("vertex_signatures", "Calls for signatures that have ended", ["way", "outcome"], registry=COUNTED)
+peer_signatures = Counter(
+    "vertex_peer_signatures", "Calls for signatures with a peer", ["peer", "role", "outcome"], registry=COUNTED
+)
+phases = Histogram(
+    "vertex_phase_seconds",
+    "Time that sessions spent in each phase",
+    ["kind", "phase"],
+    buckets=(0.001, 0.005, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 10, 60),
+    registry=COUNTED,
+)
+peer_slow = Counter("vertex_peer_slow", "Times that a party answered late", ["peer"], registry=COUNTED)
+peer_missing = Counter("vertex_peer_missing", "Times that a party did not answer", ["peer"], registry=COUNTED)
+relay_errors = Counter("vertex_relay_errors", "Calls to the relay that failed", registry=COUNTED)
+
+# Series that exist from the start, because Prometheus doesn't count a series' first value as an increase.
+for _result in ("ok", "failed", "emergency"):
+    logins.labels(_result)
+for _labels in product(("room", "peers"), OUTCOMES):
+    signatures.labels(*_labels)
+
+
+def add_peer(name: str) -> None:
+    """Make the series of a peer exist, with the value 0 until something is counted."""
+    peer_slow.labels(name)
+    peer_missing.labels(name)
+    for labels in product(("caller", "signer"), OUTCOMES):
+        peer_signatures.labels(name, *labels)
