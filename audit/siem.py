@@ -10,14 +10,11 @@ import hashlib
 import re
 from dataclasses import dataclass
 
-import structlog
 from django.conf import settings
 
 from audit import chain, queries, selectors
 from audit.models import Event, SiemCursor
-from vertex.locks import database_lock
 
-log = structlog.get_logger()
 SEAL_LOCK = 0x7365616C  # number of the advisory lock that a process holds while it seals: "seal" in ASCII
 
 
@@ -30,23 +27,10 @@ class Backlog:
     error: str
 
 
-def adopt_settings() -> SiemCursor | None:
-    """Return the cursor for this process's SIEM. For a new URL, it stands before the oldest event in the database.
-
-    Without a SIEM, delete the cursor and return None. Only the active `listen` may call this.
-    """
-    cursor, destination = SiemCursor.objects.first(), _destination()
-    if destination == (cursor.destination if cursor else ""):
-        return cursor
-    with database_lock(SEAL_LOCK):  # otherwise a sealing could delete events after the new SIEM has got earlier ones
-        if not destination:
-            log.warning("siem_removed", sent_until=sent_until())
-            SiemCursor.objects.all().delete()
-            return None
-        cursor = SiemCursor(id=SiemCursor.ONLY, destination=destination)
-        cursor.save()
-        log.info("siem_adopted")
-        return cursor
+def destination() -> str:
+    """Return a hash of the SIEM's URL, or "" if there is none. Another user or password leads to the same SIEM."""
+    url = re.sub(r"^(\w+://)[^/?]*@", r"\1", settings.VERTEX_SIEM_URL)
+    return hashlib.sha256(url.encode()).hexdigest() if url else ""
 
 
 def unsent(cursor: SiemCursor, *, limit: int) -> list[chain.Entry]:
@@ -84,9 +68,9 @@ def backlog() -> Backlog | None:
 
 def _cursor() -> SiemCursor | None:
     """Return the stored cursor. If this process has a URL that `listen` has not adopted, return one before event 1."""
-    cursor, destination = SiemCursor.objects.first(), _destination()
-    if destination and (cursor is None or cursor.destination != destination):
-        return SiemCursor(destination=destination)
+    cursor, configured = SiemCursor.objects.first(), destination()
+    if configured and (cursor is None or cursor.destination != configured):
+        return SiemCursor(destination=configured)
     return cursor
 
 
@@ -98,9 +82,3 @@ def _position(cursor: SiemCursor) -> int:
 def _update(cursor: SiemCursor, **fields: object) -> None:
     """Change the cursor, unless another `listen` has taken over and changed it since it was read."""
     SiemCursor.objects.filter(destination=cursor.destination, hash=cursor.hash).update(**fields)
-
-
-def _destination() -> str:
-    """Return a hash of the SIEM's URL, or "" if there is none. Another user or password leads to the same SIEM."""
-    url = re.sub(r"^(\w+://)[^/?]*@", r"\1", settings.VERTEX_SIEM_URL)
-    return hashlib.sha256(url.encode()).hexdigest() if url else ""

@@ -13,6 +13,7 @@ from django.conf import settings
 from django.db import connection
 
 from audit import chain, siem
+from audit.services import adopt_siem
 from node.safely import call_safely
 from vertex import certificate_faults, outbound
 
@@ -61,7 +62,7 @@ class Sender:
 
     def _send_batch(self) -> float | None:
         """Return the seconds until the next batch, or None if the SIEM has not accepted this one."""
-        cursor = siem.adopt_settings()
+        cursor = adopt_siem()
         if cursor is None or not (entries := siem.unsent(cursor, limit=BATCH_EVENTS)):
             return POLL
         connection.close()  # hold no database connection while waiting for the SIEM

@@ -28,6 +28,7 @@ from audit.services.ledger import (
 )
 from audit.services.refusals import record_counted_refusals, record_refusal
 from audit.services.segments import NotSent, seal
+from audit.services.siem_settings import adopt_siem
 
 __all__ = [
     "PROPOSAL_LIFE",
@@ -37,6 +38,7 @@ __all__ = [
     "NotSent",
     "OperatorAnswer",
     "Question",
+    "adopt_siem",
     "decide",
     "deletion_confirm",
     "deletion_mark",

@@ -180,6 +180,7 @@ SENTENCES: dict[str, str] = {
     "share.row_restored": "The share of {subject} was entered in the database again, from the keystore",
     "share.suspended": "The share of {subject} is suspended, because the keystore was restored from an older copy",
     "share.suspension_lifted": "The share of {subject} may act again",
+    "siem.removed": "The host's settings no longer name the SIEM that had the events up to number {sent_until}",
     "sign.done": "Signed with {subject}",
     "sign.released": "This vertex sent its part of a signature with {subject}",
     "standing_approval.created": "{actor} approved {keys_a_day} new keys a day for the peer {subject}",

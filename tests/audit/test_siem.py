@@ -15,7 +15,7 @@ from prometheus_client import REGISTRY
 
 from audit import log, queries, siem
 from audit.models import Event, SiemCursor
-from audit.services import NotSent, head_sign, record, segments
+from audit.services import NotSent, adopt_siem, head_sign, record, segments
 from keys import vertex_identity
 from node import doctor
 from node import siem as sending
@@ -211,7 +211,7 @@ def test_event_of_a_slow_transaction_is_not_skipped(receiver: Receiver) -> None:
 
 
 def test_sender_that_was_replaced_does_not_move_the_cursor_back(receiver: Receiver, events: list[Event]) -> None:
-    stale = siem.adopt_settings()
+    stale = adopt_siem()
     send_all()
     siem.record_accepted(stale, events[1].entry)
     siem.record_failure(stale, "it answered 503")
@@ -253,7 +253,8 @@ def test_new_url_gets_all_events_but_a_new_password_does_not(receiver: Receiver,
     settings.VERTEX_SIEM_URL = f"{receiver.url}/other"
     assert gauges()[0] == 5
     send_all()
-    assert batches(receiver) == [ALL]
+    assert batches(receiver) == [[*ALL, 6]]
+    assert Event.objects.get(action="siem.removed").data == {"sent_until": 5, "replaced": True}
 
 
 def test_new_siem_begins_after_the_sealed_events(receiver: Receiver, settings: Any, tmp_path: Path) -> None:
@@ -274,7 +275,7 @@ def test_unsent_events_are_not_sealed(
     head_sign(vertex="a", sign=sign)
     url = settings.VERTEX_SIEM_URL
     if not knows_url:
-        siem.adopt_settings()
+        adopt_siem()
         settings.VERTEX_SIEM_URL = ""
     with pytest.raises(CommandError, match=r"nothing was deleted, .* event 5, but the SIEM has accepted none after 0"):
         call_command("audit_seal", str(tmp_path), keep_days=0)
@@ -298,7 +299,7 @@ def test_file_of_an_interrupted_sealing_deletes_no_unsent_events(receiver: Recei
 def test_old_event_shows_in_lag_and_doctor_without_the_settings(
     receiver: Receiver, settings: Any, events: list[Event], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    siem.record_accepted(siem.adopt_settings(), events[1].entry)
+    siem.record_accepted(adopt_siem(), events[1].entry)
     settings.VERTEX_SIEM_URL = ""
     monkeypatch.setattr(queries, "now", lambda: events[2].time + timedelta(seconds=60))
     assert (gauges(), faults()) == ((3, 60), [])
@@ -309,8 +310,10 @@ def test_old_event_shows_in_lag_and_doctor_without_the_settings(
 def test_listen_without_a_siem_forgets_the_earlier_one(
     receiver: Receiver, settings: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
-    siem.adopt_settings()
+    adopt_siem()
     settings.VERTEX_SIEM_URL = ""
     sending.feed_siem(threading.Event())
     assert (gauges(), faults(), siem.sent_until(), receiver.requests) == ((None, None), [], None, [])
     assert "siem_removed" in caplog.text
+    sending.feed_siem(threading.Event())
+    assert Event.objects.get(action="siem.removed").data == {"sent_until": 0, "replaced": False}

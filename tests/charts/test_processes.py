@@ -25,6 +25,7 @@ ONLY_IN_CHARTS = {
     "siem_url",
     "siem_header",
 }
+SIEM = {"siem_url", "siem_header"}
 VAULT = {"vault_role_id", "vault_secret_id", "vault_ca"}
 
 

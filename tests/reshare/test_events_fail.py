@@ -23,7 +23,8 @@ from pytest_django import Settings
 from audit import services as audit
 from audit import signals
 from audit.heads import PublicKey
-from audit.models import Decision
+from audit.models import Decision, SiemCursor
+from audit.services import adopt_siem
 from audit.services import events as appending
 from keys import host_changes, stopping, vertex_identity
 from keys.accounts import operators
@@ -179,6 +180,11 @@ def session_requested() -> Act:
         actor="admin",
         data={},
     )
+
+
+def siem_removed() -> Act:
+    SiemCursor.objects.create(id=SiemCursor.ONLY, destination="0" * 64)
+    return adopt_siem
 
 
 def session_failed() -> Act:
@@ -475,6 +481,7 @@ CALLS: dict[str, Callable[[], Act]] = {
     "vertex.stopped": vertex_stopped,
     "vertex.started": vertex_started,
     "settings.changed": lambda: host_changes.check_settings,
+    "siem.removed": siem_removed,
     "decision.password_refused": password_refused,
     "decision.passkey_refused": passkey_refused,
     "passkey.registered": passkey_registered,
