@@ -1,7 +1,7 @@
 """Counters and histograms that several processes share through Redis, so that any of them can report the totals.
 
 Counting stays in the process's memory. `share` adds the increases to one hash. A process that ends loses the increases
-since its last `share`. If Redis loses the hash, the totals begin at 0, which Prometheus treats as a restart.
+since its last `share`. If Redis loses data, the totals begin at 0, which Prometheus treats as a restart.
 """
 
 import json
@@ -20,10 +20,14 @@ EVERY = 5.0  # seconds between two calls of `share` by the thread
 RUNNING_FOR = 15  # seconds after its last `share` for which a process counts as running
 
 # A process repeats a batch until Redis confirms it. The batch's number lets Redis add it only once.
+# If Redis lacks an earlier batch, it has returned with older data. Prometheus would take a total that has fallen a
+# little for a restart and a large increase, so the totals are deleted.
 _ADD = """
 local totals, last, running = unpack(KEYS)
 local number, process, seconds = unpack(ARGV, 1, 3)
-if redis.call('GET', last) ~= number then
+local known = tonumber(redis.call('GET', last) or 0)
+if known < number - 1 then redis.call('DEL', totals) end
+if known ~= tonumber(number) then
     for i = 4, #ARGV, 2 do redis.call('HINCRBYFLOAT', totals, ARGV[i], ARGV[i + 1]) end
 end
 redis.call('SET', last, number, 'EX', 86400)

@@ -242,6 +242,16 @@ groups:
         annotations:
           summary: "Events of {{ $labels.vertex }} don't reach the SIEM."
           description: Run vertex doctor, and check the receiver. The vertex keeps the events, and sends them later.
+      - alert: VertexSiemRemoved
+        expr: |
+          group by (vertex) (last_over_time(vertex_siem_lag_seconds[1d]))
+          and on (vertex) vertex_ready{check="database"} == 1
+          unless on (vertex) vertex_siem_lag_seconds
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.vertex }} no longer sends its events to a SIEM."
+          description: Give listen its VERTEX_SIEM_URL again. If the removal was intended, silence this for a day.
       - alert: VertexEmergencyLogin
         expr: vertex:console_logins:increase10m{result="emergency"} > 0
         labels: { severity: critical }

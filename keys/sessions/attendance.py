@@ -6,6 +6,7 @@ counts, but never into the suspects of a `PartyFault`.
 
 from collections.abc import Collection
 from dataclasses import replace
+from datetime import timedelta
 
 from keys.models import ProtocolSession
 from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, WaitEnded
@@ -14,6 +15,7 @@ from keys.sessions.lateness import name_parties
 from keys.sessions.rooms import PartyRefused, parties_in_room, refused_error
 
 State = ProtocolSession.State
+IN_TIME = 0.9  # the part of a call's wait in which others must join; below 1, because this party joins after its call
 THIS_PARTY = "this party, which did not answer in time"
 SOME_PARTY = "this or another party, which did not answer in time"
 
@@ -43,13 +45,18 @@ def first_round_attendance(session: ProtocolSession, answered: Collection[bytes]
 def room_attendance(session: ProtocolSession, *, ask_relay: bool = True) -> Attendance | None:
     """Return the attendance of a room that this party has joined, or None if that is unknown.
 
-    Nobody is absent if this party has not joined, or if the room is full.
+    Nobody is absent if this party has not joined, or if the room has filled in time.
     """
     room = parties_in_room(session) if ask_relay else None
     if room is None:
-        return attendance_of(session, (), 1) if session.state == State.WAITING and session.room_size == 2 else None
+        return None
+    if (own := room.joined.get(_own(session).hex())) is None:
+        return Attendance()
     joined = set(map(bytes.fromhex, room.joined))
-    if _own(session) not in joined or len(joined) >= room.room_size:
+    if own and len(joined) >= room.room_size:  # the room outlasts the deadline, so it may have filled too late
+        last = own + IN_TIME * (session.deadline - session.created_at) / timedelta(milliseconds=1)
+        joined -= {bytes.fromhex(party) for party, time in room.joined.items() if time > last}
+    if len(joined) >= room.room_size:
         return Attendance()
     return replace(attendance_of(session, joined - {_own(session)}, room.room_size - len(joined)), by_relay=True)
 

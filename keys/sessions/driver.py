@@ -6,6 +6,7 @@ After a crash, it first replays the messages that were stored before.
 import time
 from collections import Counter
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Any
 
 from django.db import connection
@@ -149,7 +150,10 @@ class Driver:
                     self._park_or_time_out(step, inbound, waited=now - begun)
                     break
                 until = min(quiet_until, begun + SLOW) if punctual is None else quiet_until
+                is_joining = self._session.state == ProtocolSession.State.JOINING
                 self._exchange(outgoing, wait=max(0.0, until - now), want=missing)
+                if is_joining:  # the wait for the room is not the fault of those who answer last
+                    begun = time.monotonic()
                 follows_notice |= bool(outgoing and self._notices)
                 outgoing = []
         finally:
@@ -182,11 +186,14 @@ class Driver:
         """Return the error for a session whose time is over. Read the room first, because this party may be behind."""
         if has_sent:
             connection.close()
-            answer = exchange(self._session, [], after=self._cursor, wait=0.0, want=1)
-            self._keep_frames(answer.messages)
+            with suppress(RelayRefused, RelayUnavailable):  # the room may have expired with the session
+                self._keep_frames(exchange(self._session, [], after=self._cursor, wait=0.0, want=1).messages)
             self._collect(step, inbound)
             if step.missing(inbound):
                 return self._timed_out(step, inbound)
+        if (awaits := self._session.params.get("awaits")) and awaits["round"] >= step.round - 1:
+            text = f"round {step.round}: the time limit has passed, after a long wait in round {awaits['round']}"
+            return TimedOut(text + awaits["parties"], TIMED_OUT)
         text = f"round {step.round}: this party did not answer in time, and the others give up waiting for it"
         return TimedOut(f"{text}; check this vertex's workers", TOO_LATE)
 

@@ -6,6 +6,7 @@ from uuid import UUID
 
 import redis
 from django.conf import settings
+from django.db import transaction
 
 from keys.services.signature_counts import REFUSALS, Ending, Outcome, count, outcome_of
 from peers.models import SigningRequest
@@ -23,7 +24,7 @@ def initiator_ending(row: SigningRequest, history: History, error: ApiError | No
     if error is None and "only_asks" in row.item:
         return None
     signers: dict[str, Outcome] = {
-        peer: outcome for peer, conduct in history.conduct.items() if (outcome := _outcome_of_peer(conduct))
+        peer: outcome for peer, conduct in history.conduct.items() if (outcome := outcome_of_peer(conduct))
     }
     if error is None:
         signers |= dict.fromkeys(history.asked, "done")
@@ -31,7 +32,8 @@ def initiator_ending(row: SigningRequest, history: History, error: ApiError | No
     return Ending("peers", outcome, error, row.share_id, row.item.get("request_id", ""), signers=signers)
 
 
-def _outcome_of_peer(conduct: Conduct) -> Outcome | None:
+def outcome_of_peer(conduct: Conduct) -> Outcome | None:
+    """Return how an invited peer has ended a request. Return None if it is ready, or waits for its operators."""
     if conduct.outcome in ("ready", "approval"):
         return None
     if conduct.outcome == "refused":
@@ -62,8 +64,14 @@ def count_invited(peer: str, endings: Mapping[UUID, Ending]) -> None:
     This vertex can't know whether another attempt will follow. So a request that it signs later counts as `done` too.
     """
     unsigned = {each: ending.outcome for each, ending in endings.items() if ending.outcome in ("refused", "failed")}
-    repeated = _repeated(peer, unsigned) if unsigned else set()
-    count(*(ending for each, ending in endings.items() if each not in repeated))
+    count(*(ending for each, ending in endings.items() if each not in unsigned))
+
+    def count_new() -> None:
+        repeated = _repeated(peer, unsigned)
+        count(*(endings[each] for each in unsigned if each not in repeated))
+
+    if unsigned:
+        transaction.on_commit(count_new, robust=True)
 
 
 def _repeated(peer: str, outcomes: Mapping[UUID, Outcome | None]) -> set[UUID]:

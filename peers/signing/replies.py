@@ -11,6 +11,7 @@ from keys.sessions import relays
 from keys.sessions.rooms import group_of
 from peers.letters.kinds import Answer, Reply
 from peers.signing import queries, requests
+from peers.signing.counting import outcome_of_peer
 from peers.signing.history import Conduct, Step
 from peers.signing.planning import plan, plan_share
 from peers.signing.requests import Changes, Request
@@ -73,10 +74,10 @@ def record_conduct(
 def _reason_to_end(asked: list[Request]) -> str:
     """Return the reason for the other signers of a room that can sign nothing. By it they count the requests."""
     replies = (each.history.conduct.get(peer) for each in asked for peer in each.history.asked)
-    outcomes = {conduct.outcome for conduct in replies if conduct is not None and conduct.out}
-    if outcomes - {"refused", "approval"}:
+    outcomes = {outcome_of_peer(conduct) for conduct in replies if conduct is not None and conduct.out}
+    if "failed" in outcomes:
         return "executor_result"
-    return SIGNER_WAITS if "approval" in outcomes else SIGNER_REFUSED
+    return SIGNER_WAITS if None in outcomes else SIGNER_REFUSED
 
 
 def _record(request: Request, peer: str, conduct: Conduct, decision: UUID | None, changes: Changes) -> None:

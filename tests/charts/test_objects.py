@@ -125,6 +125,7 @@ def test_web_and_workers_scale_out_with_vault():
 def test_paused_vertex_runs_no_process_and_keeps_its_volume():
     release = render("least", "paused: true")
     assert [each["spec"]["replicas"] for each in release.by_process("Deployment", "StatefulSet").values()] == [0] * 3
+    assert not release.by_process("Job"), "a migration would run beside the old processes"
     assert release.by_process("PersistentVolumeClaim")
 
 

@@ -62,6 +62,7 @@ DENIED = "vertex_access_denied_total"
 ONE, TWO = 'up{instance="one"}', 'up{instance="two"}'
 RELAY_ONE, RELAY_TWO = 'up{job="relay", instance="one"}', 'up{job="relay", instance="two"}'
 REDIS, WORKER, KEYSTORE = (f'vertex_ready{{check="{check}"}}' for check in ("redis", "worker", "keystore"))
+SIEM, DATABASE = "vertex_siem_lag_seconds", 'vertex_ready{check="database"}'
 DONE, REFUSED, FAILED = (f'vertex_signatures_total{{way="room", outcome="{o}"}}' for o in ("done", "refused", "failed"))
 ERRORS = 'vertex_request_seconds_count{route="sign", status="500"}'
 MISSING, SLOW = 'vertex_peer_missing_total{peer="b"}', 'vertex_peer_slow_total{peer="b"}'
@@ -116,6 +117,10 @@ CASES = [
     *gauge("VertexBackupOld", "vertex_backup_age_seconds", good=47 * HOUR, bad=49 * HOUR),
     *gauge("VertexCertificateExpires", EXPIRY, good=15 * DAY, bad=13 * DAY, certificate="own"),
     *gauge("VertexSiemLags", "vertex_siem_lag_seconds", good=300, bad=301),
+    fires("VertexSiemRemoved", "if its gauge ends", {SIEM: "0x10 stale", DATABASE: "1x30"}),
+    quiet("VertexSiemRemoved", "with a SIEM", {SIEM: "0x30", DATABASE: "1x30"}),
+    quiet("VertexSiemRemoved", "if there never was one", {DATABASE: "1x30"}),
+    quiet("VertexSiemRemoved", "if the database is down", {SIEM: "0x10 stale", DATABASE: "1x10 0x19"}),
     *counter("VertexEmergencyLogin", EMERGENCY, good=0, bad=1, result="emergency"),
     *new_series("VertexEmergencyLogin", EMERGENCY, bad=1, result="emergency"),
     *counter("VertexLoginsFail", BAD_LOGINS, good=8, bad=11, result="failed"),

@@ -1,9 +1,12 @@
 """Tests of the outcome under which a request for a signature is counted."""
 
+from types import SimpleNamespace
 from typing import Any
 from uuid import uuid4
 
 import pytest
+from django.db import transaction
+from msgspec.structs import replace
 
 from keys.policies.check import Denied
 from keys.services.sign_handler import end_of
@@ -17,6 +20,7 @@ from peers.models import SigningRequest
 from peers.signing.counting import count_invited, initiator_ending
 from peers.signing.history import Conduct, History
 from peers.signing.invitations import _request_id_of
+from peers.signing.replies import _reason_to_end
 from vertex import metrics
 from vertex.errors import ApiError
 
@@ -92,6 +96,31 @@ def test_request_that_a_peer_repeats_is_counted_once(db: None, django_capture_on
         for request in (first, first, second, first):
             count_invited(peer, {request: Ending("peers", "refused", caller=peer)})
     assert counted("vertex_peer_signatures_total", peer=peer, role="caller", outcome="refused") == 2
+
+
+def test_request_is_counted_when_it_is_repeated_after_a_rollback(db: None, django_capture_on_commit_callbacks) -> None:
+    peer = uuid4().hex
+    endings = {uuid4(): Ending("peers", "refused", caller=peer)}
+    with django_capture_on_commit_callbacks(execute=True):
+        with transaction.atomic():
+            count_invited(peer, endings)
+            transaction.set_rollback(True)
+        count_invited(peer, endings)
+    assert counted("vertex_peer_signatures_total", peer=peer, role="caller", outcome="refused") == 1
+
+
+@pytest.mark.parametrize(
+    ("conduct", "reason"),
+    [
+        (REFUSED, SIGNER_REFUSED),
+        (Conduct("approval"), SIGNER_WAITS),
+        (Conduct("refused", "not_ready"), "executor_result"),
+        (SILENT, "executor_result"),
+    ],
+)
+def test_third_signer_learns_whether_a_peer_has_refused_or_failed(conduct: Conduct, reason: str) -> None:
+    history = History(asked=["b", "c"], conduct={"b": replace(conduct, out=True)})
+    assert _reason_to_end([SimpleNamespace(history=history)]) == reason
 
 
 def test_error_before_a_session_counts_each_request(db: None, django_capture_on_commit_callbacks: Any) -> None:

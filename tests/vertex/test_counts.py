@@ -79,6 +79,19 @@ def test_histogram_is_whole_and_in_order_after_redis_lost_the_totals(prefix):
     ]
 
 
+def test_totals_begin_at_zero_if_redis_returns_with_older_data(prefix):
+    process, server = Process(prefix), liveness.connection()
+    process.calls.labels("failed").inc(499)
+    process.counts.share()
+    snapshot = {key: server.dump(key) for key in server.keys(f"{prefix}:*")}
+    process.calls.labels("failed").inc()
+    assert process.totals()["calls_total", "failed"] == 500
+    for key, value in snapshot.items():
+        server.restore(key, 0, value, replace=True)
+    process.calls.labels("failed").inc(2)
+    assert process.totals()["calls_total", "failed"] == 2
+
+
 def test_process_counts_as_running_until_it_stops_sharing(prefix, monkeypatch):
     monkeypatch.setattr(counts.threading.Thread, "start", lambda thread: None)
     web, first, second, command = (Process(prefix).counts for _ in range(4))

@@ -79,7 +79,7 @@ migrate:
 podLabels: {}
 podAnnotations: {}
 
-# true: no process runs. Pause before an upgrade, because the old release must not use the migrated tables.
+# true: no process or migration runs. Pause before an upgrade, because the old release must not use the migrated tables.
 paused: false
 
 # Only what is listed here may connect. Peers and rules are those of a NetworkPolicy.

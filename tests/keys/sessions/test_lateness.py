@@ -13,6 +13,7 @@ import pytest
 import redis
 from django.db import connection
 from django.db.models import F
+from django.db.models.functions import Now
 from django.test.utils import CaptureQueriesContext
 
 from audit.names import TypedName
@@ -138,7 +139,7 @@ UNFILLED = {
     "all sign": ("sign", "ac", 3, None, f"missing: b; answered: c{BY_RELAY}", "b"),
     "any two sign": ("sign", "a", 2, None, f"missing: 1 of b, c; answered: no other party{BY_RELAY}", ""),
     "export": ("export", "ab", 3, None, f"missing: c; answered: b{BY_RELAY}", "c"),
-    "old relay, two": ("sign", "a", 2, OLD_RELAY, "missing: 1 of b, c; answered: no other party", ""),
+    "old relay, two": ("sign", "a", 2, OLD_RELAY, None, ""),
     "old relay, three": ("keygen", "ac", 3, OLD_RELAY, None, ""),
     "relay is down": ("keygen", "ac", 3, RelayUnavailable("down"), None, ""),
 }
@@ -191,6 +192,19 @@ def test_vertex_without_a_worker_names_itself(vertex, monkeypatch):
     services.room_refused(room=room, err_type=vertex.relay.rooms[room].refused, party=b.identity.hex())
     assert error_of(a, parties) == "party b did not begin the call in time, by an unsigned report"
     assert late() == {("b", "missing"): 1}
+
+
+@pytest.mark.parametrize(("late_by", "text"), [(1.0, "missing: b; answered: c"), (0.5, "this vertex did not begin")])
+def test_party_that_fills_the_room_after_the_deadline_is_missing(vertex, late_by, text):
+    a, b, _ = parties = parties_for(vertex, "keygen")
+    room = ask(vertex, "keygen", parties, "acb", 3)
+    ProtocolSession.objects.filter(share=a.key_id).update(
+        state="waiting", created_at=Now() - timedelta(minutes=1), deadline=Now()
+    )
+    vertex.relay.rooms[room].joined_at[b.identity.hex()] += int(60_000 * late_by)
+    assert services.session_cancel(session_of(a).operation_id)
+    assert text in error_of(a, parties)
+    assert late() == ({("b", "missing"): 1} if late_by == 1 else {})
 
 
 FIRST_ROUND = {
@@ -314,6 +328,32 @@ def test_parked_session_names_the_party_without_a_worker(vertex, monkeypatch, ki
     assert error_of(a, parties) == "round 0: 1 message did not arrive in time; missing: b; answered: c"
     assert error_of(b, parties).startswith("round 0: this party did not answer in time, and the others give up")
     assert late() == {("b", "slow"): 1, ("b", "missing"): 1}
+
+
+@pytest.mark.parametrize("fault", [RelayRefused("room_not_found", "expired"), RelayUnavailable("down")], ids=repr)
+def test_party_is_named_if_the_room_is_gone_at_the_deadline(vertex, monkeypatch, fault):
+    a, _ = parties = as_peers([vertex.party(name, SCHEME) for name in "ab"])
+    ask(vertex, "keygen", parties, "ab", 2)
+    run(a)
+    ProtocolSession.objects.update(deadline=F("created_at"))
+    monkeypatch.setattr(driver, "exchange", Mock(side_effect=fault))
+    run(a)
+    assert error_of(a, parties) == "round 0: 1 message did not arrive in time; missing: b; answered: no other party"
+
+
+def test_party_that_has_waited_does_not_blame_itself_for_a_message_at_the_deadline(vertex, monkeypatch):
+    a, b = parties = as_peers([vertex.party(name, SCHEME) for name in "ab"])
+    ask(vertex, "keygen", parties, "ab", 2)
+    monkeypatch.setattr(driver, "SLOW", 0.0)
+    run(a)
+    run(b)
+    ProtocolSession.objects.filter(share=a.key_id).update(deadline=F("created_at"))
+    run(a)
+    assert error_of(a, parties) == (
+        "round 0: the time limit has passed, after a long wait in round 0; missing: b; answered: no other party"
+    )
+    run(b)
+    assert ("a", "missing") not in late()
 
 
 def test_party_that_returns_before_its_own_deadline_learns_that_it_was_late(vertex):

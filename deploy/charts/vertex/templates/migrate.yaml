@@ -1,4 +1,6 @@
 {{- /* Migrates the database as the tables' owner. In a new database it also creates the first operators. */}}
+{{- /* A pause must not migrate, because hooks run before the old pods end. */}}
+{{- if not .Values.paused }}
 {{- $script := "python manage.py migrate --no-input" }}
 {{- if .Values.files.operators }}
   {{- $script = print $script " && python manage.py ensure_operators --first < /run/secrets/operators" }}
@@ -21,3 +23,4 @@ spec:
     {{- include "mpc.pod" $migrate | nindent 4 }}
 ---
 {{ include "mpc.networkPolicy" $migrate }}
+{{- end }}
