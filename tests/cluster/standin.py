@@ -40,6 +40,9 @@ import os
 async def application(scope, receive, send):
     await send({"type": "http.response.start", "status": 200, "headers": []})
     await send({"type": "http.response.body", "body": os.environ["VERTEX_NAME"].encode()})
+
+def start():
+    return application
 """,
     "vertex/celery.py": """
 import json, os
