@@ -13,11 +13,16 @@ from pathlib import Path
 _HUGE_PAGE, _MADV_COLLAPSE = 2 << 20, 25
 
 
+def collect_rarely() -> None:
+    """Run the garbage collector less often. Neither imports nor the calls in flight leave much for it to free."""
+    gc.set_threshold(20_000)
+
+
 def tune_process() -> None:
     """Let threads work with few interruptions. Call this once all modules are loaded, and before threads start."""
     faulthandler.enable(file=2)  # otherwise a crash in compiled code leaves no line in the log; it prints no values
     gc.freeze()  # a collection of all loaded modules would take 0.1 s in the middle of a signature
-    gc.set_threshold(20_000)  # the objects of the calls in flight are freed without a collection
+    collect_rarely()
     # Otherwise a thread that wakes takes the core from the one with the interpreter's lock, and then waits for it.
     with suppress(OSError):  # a sandbox may forbid it
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))

@@ -47,7 +47,7 @@ PACKAGES = (
     Package("pgbouncer", "/usr/sbin/pgbouncer", frozenset({"unit"}), "the pooler PgBouncer", service="pgbouncer"),
     Package("chromium", "chromium", BROWSER, "the pages in a browser"),
     Package("libatomic1", "libatomic.so.1", BROWSER, "the pages in a browser"),  # Playwright's driver needs this
-    Package("prometheus", "promtool", frozenset({"monitoring"}), "the alerts", service="prometheus"),
+    Package("prometheus", "promtool", frozenset({"monitoring", "alert rules"}), "the alerts", service="prometheus"),
     Package("curl", "curl", frozenset({"cluster", "image"}), "the documents' commands with curl"),
 )
 

@@ -4,9 +4,12 @@ import os
 from pathlib import Path
 from urllib.parse import quote, urlsplit
 
+from server.tuning import collect_rarely
 from vertex import back_ends, environment, logs, postgres
 from vertex.rates import Rate
 from vertex.version import VERSION
+
+collect_rarely()  # before the apps are imported, which then takes less time
 
 env = environment.load(os.environ)
 # Settings whose quotes and white space are part of their values.

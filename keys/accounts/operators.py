@@ -88,7 +88,7 @@ def operator_ensure(*, entry: OperatorEntry, actor: str) -> bool:
     if entry.hashed and operator.password != entry.password:
         operator.password = entry.password
         changes["password"] = True
-    elif entry.password and not entry.hashed and not operator.check_password(entry.password):
+    elif entry.password and not entry.hashed and ("created" in changes or not operator.check_password(entry.password)):
         validate_password(entry.password, operator)
         operator.set_password(entry.password)
         changes["password"] = True
