@@ -10,6 +10,7 @@ class KeysConfig(AppConfig):
         from django.contrib.auth.signals import user_logged_in, user_logged_out, user_login_failed
 
         from audit import names, services
+        from keys import keystore_errors  # noqa: F401 - registers its counter
         from keys import names as own
         from keys.accounts.logins import login_failure_record, login_record, logout_record
         from keys.accounts.operators import OperatorGroups, RemovePasskeys
@@ -26,10 +27,7 @@ class KeysConfig(AppConfig):
         from keys.sessions.handler import register
         from keys.shares.bans import LiftBans
         from keys.stopping import Start
-        from keystore.base import failures
-        from vertex.metrics import COUNTED
 
-        COUNTED.register(failures)
         names.register(own.names)
         register(KeygenHandler())
         register(SignHandler())

@@ -130,10 +130,10 @@ async def _answer_probe(service: Service, scope: Scope, path: str, send: Send) -
         await answer_bytes(send, 200, report, CONTENT_TYPE_LATEST.encode())
     elif path == "/version":
         await answer(send, 200, {"version": VERSION, "relay_api_version": RELAY_API_VERSION})
-    elif path == "/health/ready" and not await service.ready():
-        raise Refusal("not_ready")
-    else:
+    elif path == "/health/live" or (path == "/health/ready" and await service.ready()):
         await answer(send, 200, {})
+    else:
+        raise Refusal("not_ready")
 
 
 def _refusal_for(error: Exception) -> Refusal:

@@ -21,19 +21,23 @@ RUNNING_FOR = 15  # seconds after its last `share` for which a process counts as
 
 # A process repeats a batch until Redis confirms it. The batch's number lets Redis add it only once.
 # If Redis lacks an earlier batch, it has returned with older data. Prometheus would take a total that has fallen a
-# little for a restart and a large increase, so the totals are deleted.
+# little for a restart and a large increase. So the first process that notices deletes the totals, in a new epoch.
 _ADD = """
-local totals, last, running = unpack(KEYS)
-local number, process, seconds = unpack(ARGV, 1, 3)
+local totals, last, running, epoch = unpack(KEYS)
+local number, process, seconds, known_epoch = unpack(ARGV, 1, 4)
 local known = tonumber(redis.call('GET', last) or 0)
-if known < number - 1 then redis.call('DEL', totals) end
+if known < number - 1 and (redis.call('GET', epoch) or known_epoch) == known_epoch then
+    redis.call('DEL', totals)
+    redis.call('SET', epoch, last .. ':' .. number)
+end
 if known ~= tonumber(number) then
-    for i = 4, #ARGV, 2 do redis.call('HINCRBYFLOAT', totals, ARGV[i], ARGV[i + 1]) end
+    for i = 5, #ARGV, 2 do redis.call('HINCRBYFLOAT', totals, ARGV[i], ARGV[i + 1]) end
 end
 redis.call('SET', last, number, 'EX', 86400)
 local now = tonumber(redis.call('TIME')[1])
 redis.call('ZREMRANGEBYSCORE', running, '-inf', now)
 if process ~= '' then redis.call('ZADD', running, now + seconds, process) end
+return redis.call('GET', epoch) or ''
 """
 
 Labels = tuple[tuple[str, str], ...]
@@ -50,7 +54,7 @@ class Counts:
         self._id, self._process = secrets.token_hex(8), ""
         self._lock = threading.Lock()
         self._taken: dict[tuple[str, Labels], Values] = {}
-        self._number = 0
+        self._number, self._epoch = 0, b""
         self._unconfirmed: list[str | float] | None = None
 
     def start(self, process: str) -> None:
@@ -95,8 +99,9 @@ class Counts:
 
     def _send(self) -> None:
         if self._unconfirmed is not None:
-            keys = [self._key(name) for name in ("totals", f"last:{self._id}", "running")]
-            self._connection().eval(_ADD, 3, *keys, self._number, self._process, RUNNING_FOR, *self._unconfirmed)
+            keys = [self._key(name) for name in ("totals", f"last:{self._id}", "running", "epoch")]
+            batch = self._number, self._process, RUNNING_FOR, self._epoch, *self._unconfirmed
+            self._epoch = cast("bytes", self._connection().eval(_ADD, len(keys), *keys, *batch))
             self._unconfirmed = None
 
     def _take_increases(self) -> Iterator[str | float]:

@@ -11,7 +11,7 @@ from keys.calls import abandoned, operations
 from keys.calls.sealed_secrets import ensure_box, renewal_due, seal_to_workers
 from keys.models import Operation, WebhookEndpoint
 from keys.services.keygen import keygen_request
-from keys.sessions.rooms import Room
+from keys.sessions.rooms import AFTER_DEADLINE, Room
 from keys.webhooks.events import queue_deliveries
 from node import clock_check, doctor
 from vertex.postgres.rows import insert, new
@@ -48,7 +48,7 @@ def test_room_waits_as_long_as_the_call(vertex, wrong_host):
     where = Room(room, None, clock.now() + timedelta(seconds=100))
     quorum = {"num_parties": 2, "threshold": 2, "keygen_ids": [b.keygen_id]}
     keygen_request(user=a.user, operation=call, key_id=a.key_id, scheme="ecdsa", room=where, **quorum)
-    assert before + 100 <= vertex.relay.rooms[room].until <= time.time() + 101
+    assert before + 100 <= vertex.relay.rooms[room].until - AFTER_DEADLINE.total_seconds() <= time.time() + 101
 
 
 @pytest.mark.parametrize(

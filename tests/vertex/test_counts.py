@@ -25,10 +25,10 @@ class Process:
 
     def eval(self, *arguments):
         fails, self.fails = self.fails, ""
-        if fails != "before":
-            liveness.connection().eval(*arguments)
+        answer = None if fails == "before" else liveness.connection().eval(*arguments)
         if fails:
             raise redis.ConnectionError
+        return answer
 
     def totals(self):
         families = self.counts.totals()
@@ -90,6 +90,16 @@ def test_totals_begin_at_zero_if_redis_returns_with_older_data(prefix):
         server.restore(key, 0, value, replace=True)
     process.calls.labels("failed").inc(2)
     assert process.totals()["calls_total", "failed"] == 2
+
+
+def test_totals_begin_again_only_once_for_each_loss(prefix):
+    processes, server = [Process(prefix), Process(prefix)], liveness.connection()
+    for _ in range(3):
+        for process in processes:
+            process.calls.labels("done").inc()
+            process.counts.share()
+        assert processes[0].totals()["calls_total", "done"] == 2
+        server.delete(*server.keys(f"{prefix}:*"))
 
 
 def test_process_counts_as_running_until_it_stops_sharing(prefix, monkeypatch):
