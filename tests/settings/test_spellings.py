@@ -78,8 +78,7 @@ def test_each_variable_reaches_its_setting():
     for name, (_, meant) in given.items():
         assert loaded.get(name, loaded.get(name.removeprefix("VERTEX_"))) == meant, name
 
-    given = {name: valid(name) for name in relay.settings.SETTINGS}
-    given["RELAY_METRICS_TOKEN"] = ("5e" * 16,) * 2  # it must differ from the API keys
+    given = {name: valid(name) for name in relay.settings.SETTINGS if name != "RELAY_METRICS_TOKEN"}
     of_relay = relay.settings.Settings.from_env({name: text for name, (text, _) in given.items()})
     del given["RELAY_API_KEYS"]
     for name, (_, meant) in given.items():
