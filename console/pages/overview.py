@@ -27,7 +27,7 @@ from console.toolkit.labels import Text
 from console.toolkit.missing import missing, next_step
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, readings_of
-from console.toolkit.trouble import Health, Trouble
+from console.toolkit.trouble import Health, Trouble, siem_health
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers
@@ -91,7 +91,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "trouble": trouble,
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
         "outdated": skipped.warnings_of(),
-        "health": [*trouble.health(stopped=stop is not None), *_own_health()],
+        "health": [*trouble.health(stopped=stop is not None), *_own_health(), *siem_health()],
         "signed": _signed(),
         "keys": KeyShare.objects.filter(state__in=_IN_USE)[: _COUNTED + 1].count(),
         "counted": _COUNTED,

@@ -1,4 +1,4 @@
-"""The trouble of the last hour: parties that were missing or slow, and signatures that have failed."""
+"""Recent trouble: parties that were missing or slow, signatures that have failed, and events that the SIEM lacks."""
 
 import re
 from dataclasses import dataclass, field
@@ -8,10 +8,12 @@ from typing import Any
 import redis
 from django.template.defaultfilters import pluralize
 
+from audit import siem
 from audit.names import TypedName
 from keys.services.signature_counts import FAILURES_KEPT, Failure, recent_failures
 from keys.sessions import lateness
 from keys.sessions.lateness import Late
+from node.siem_check import BEHIND
 
 _SHOWN, _NAMED = 5, 3  # the failures that a page shows, and the parties that a line of its health names
 _KEYGEN_ID = re.compile(r"\b(vtx1[0-9a-z]{6})[0-9a-z]{20,}([0-9a-z]{6})\b")
@@ -80,6 +82,17 @@ class Trouble:
                 more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
                 return f"{how} in the last hour: {', '.join(names[:_NAMED])}{more}", tone
         return "none was late in the last hour", "good"
+
+
+def siem_health() -> list[Health]:
+    """Return the state of the SIEM, if there is one."""
+    if (backlog := siem.backlog()) is None:
+        return []
+    if backlog.error:
+        return [("SIEM", f"fails, because {backlog.error}", "bad")]
+    if backlog.seconds > BEHIND:
+        return [("SIEM", f"is behind by {backlog.events:,} event{pluralize(backlog.events)}", "warn")]
+    return [("SIEM", "works", "good")]
 
 
 def _name(late: Late) -> str:

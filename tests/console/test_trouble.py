@@ -7,6 +7,7 @@ import pytest
 import redis
 
 from audit.names import TypedName
+from audit.siem import Backlog
 from console.toolkit.trouble import Trouble
 from keys.models import Stop
 from keys.services.signature_counts import Ending, count
@@ -55,6 +56,21 @@ def test_pages_name_the_missing_peer_and_the_failure(django_capture_on_commit_ca
 def test_health_shows_a_stop() -> None:
     Stop.objects.create()
     assert "stopped: this vertex signs nothing" in visible(client_of("operator").get("/console/"))
+
+
+@pytest.mark.parametrize(
+    ("backlog", "text"),
+    [
+        (None, None),
+        (Backlog(2, 0.4, ""), "works"),
+        (Backlog(8, 27.0, "it answered 401"), "fails, because it answered 401"),
+        (Backlog(1200, 61.0, ""), "is behind by 1,200 events"),
+    ],
+)
+def test_health_shows_a_siem_if_there_is_one(monkeypatch: pytest.MonkeyPatch, backlog, text) -> None:
+    monkeypatch.setattr("audit.siem.backlog", lambda: backlog)
+    page = visible(client_of("operator").get("/console/"))
+    assert f"SIEM{text}" in page if text else "SIEM" not in page
 
 
 def test_typed_name_does_not_pass_for_a_peer() -> None:
