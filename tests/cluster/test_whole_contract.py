@@ -1,7 +1,7 @@
 """Tests of all answers that clients received while the tests of this folder ran. Every route and every error type must
 have occurred, and only as documented.
 
-These tests need all files of the folder. The file's name makes them run last.
+These tests need all files of the folder, except those with a stage of their own. The file's name makes them run last.
 """
 
 from pathlib import Path
@@ -20,6 +20,7 @@ from tests.cluster.contract import (
     documented_errors,
     routes,
 )
+from tests.stages import STAGES
 
 BAD_REQUEST = 400
 FOLDER = Path(__file__).parent
@@ -29,7 +30,8 @@ FOLDER = Path(__file__).parent
 def require_the_whole_folder(request: pytest.FixtureRequest) -> None:
     ran = {item.path for item in request.session.items}
     clients = {path for path in FOLDER.glob("test_*.py") if "tests.cluster.outside" in path.read_text()}
-    missing = sorted(path.name for path in clients - ran)
+    apart = {FOLDER.parent / stage.path for stage in STAGES}
+    missing = sorted(path.name for path in clients - ran - apart)
     assert not missing, f"run the whole folder: this check needs the answers of {', '.join(missing)}"
 
 
