@@ -86,6 +86,8 @@ VERTEX_RULE_HOSTS: list[str] = env("VERTEX_RULE_HOSTS")
 VERTEX_ETHEREUM_NODES: dict[int, str] = env("VERTEX_ETHEREUM_NODES")
 # The most that one transaction may cost if the node proposes its gas or its price, in wei.
 VERTEX_ETHEREUM_MAX_FEE: int = env("VERTEX_ETHEREUM_MAX_FEE")
+# The network whose form Bitcoin's addresses and extended keys have. A signature is the same on all networks.
+VERTEX_BITCOIN_NETWORK: str = env("VERTEX_BITCOIN_NETWORK")
 # The URL to which `listen` posts all events (empty: none), and further headers of these posts. Both are secrets.
 VERTEX_SIEM_URL: str = env("VERTEX_SIEM_URL")
 VERTEX_SIEM_HEADER: dict[str, str] = env("VERTEX_SIEM_HEADER")

@@ -123,6 +123,7 @@ SETTINGS = {
     # Wallets
     "VERTEX_ETHEREUM_NODES": optional(chain_settings.nodes_by_chain, {}, secret=True),
     "VERTEX_ETHEREUM_MAX_FEE": optional(chain_settings.fee, chain_settings.COIN // 20),
+    "VERTEX_BITCOIN_NETWORK": Setting(Choice(("main", "test", "signet", "regtest")), "main"),
     # SIEM
     "VERTEX_SIEM_URL": optional(chain_settings.secret_url, secret=True),
     "VERTEX_SIEM_HEADER": optional(siem_settings.http_headers, {}, secret=True),
