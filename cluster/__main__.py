@@ -18,6 +18,7 @@ from vertex_input.values import switch
 
 # Environment variables that a user can set for all vertices. The cluster sets all others itself.
 TUNABLE = (
+    "VERTEX_BITCOIN_NETWORK",
     "VERTEX_CLEAN_BY",
     "VERTEX_COMPLETE_BY",
     "VERTEX_ETHEREUM_MAX_FEE",

@@ -29,6 +29,10 @@ _TOKEN = optional(Secret(MIN_SECRET), secret=True)
 _CREDENTIAL = optional(one_line, secret=True)
 _RESHARE_TIME = Seconds(most_days=3_650)  # the protocol and the database keep these times in 31 bits
 _BACKUPS = Choice(("off", "encrypted", "plaintext"), dict.fromkeys((*values.OFF, "none", "disabled"), "off"))
+_BITCOIN_NETWORKS = Choice(
+    ("main", "test", "signet", "regtest"),
+    {"mainnet": "main"} | dict.fromkeys(("testnet", "testnet3", "testnet4"), "test"),
+)
 _LEVELS = Choice(
     ("DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL"), {"warn": "WARNING", "fatal": "CRITICAL", "notset": "NOTSET"}
 )
@@ -123,7 +127,7 @@ SETTINGS = {
     # Wallets
     "VERTEX_ETHEREUM_NODES": optional(chain_settings.nodes_by_chain, {}, secret=True),
     "VERTEX_ETHEREUM_MAX_FEE": optional(chain_settings.fee, chain_settings.COIN // 20),
-    "VERTEX_BITCOIN_NETWORK": Setting(Choice(("main", "test", "signet", "regtest")), "main"),
+    "VERTEX_BITCOIN_NETWORK": optional(_BITCOIN_NETWORKS, "main"),
     # SIEM
     "VERTEX_SIEM_URL": optional(chain_settings.secret_url, secret=True),
     "VERTEX_SIEM_HEADER": optional(siem_settings.http_headers, {}, secret=True),

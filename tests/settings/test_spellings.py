@@ -97,6 +97,12 @@ def test_defaults_of_numbers_are_within_their_ranges():
             assert meaning(name, {name: str(setting.default)}) == setting.default
 
 
+def test_bitcoin_network_takes_the_names_that_wallets_use():
+    name = "VERTEX_BITCOIN_NETWORK"
+    table = {"Mainnet": "main", "testnet": "test", "testnet3": "test", "testnet4": "test", "liquid": NO}
+    assert {text: meaning(name, {name: text}) for text in table} == table
+
+
 def test_provider_can_grant_all_groups_except_emergency():
     assert set(variables.PROVIDED_GROUPS) == GROUPS.keys() - {EMERGENCY}
 
