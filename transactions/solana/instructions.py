@@ -1,0 +1,111 @@
+"""What one instruction can take from the signer.
+
+A program can use the signer's signature only if its instruction lists the signer's account. So an instruction has no
+effect only if it is known in full, with every place in which that account appears. Any other is an `other`.
+"""
+
+from typing import NamedTuple
+
+from transactions.chains import SOLANA
+from transactions.effects import Effect
+from transactions.solana import programs
+from transactions.solana.addresses import token_account
+from transactions.solana.messages import Instruction
+from transactions.texts import visible_text
+
+_TRANSFER, _ADVANCE_NONCE = b"\2\0\0\0", b"\4\0\0\0"  # of the System program
+_TRANSFER_CHECKED = b"\x0c"
+_CREATE = (b"", b"\0", b"\1")  # Create in its old and its new form, and CreateIdempotent
+# A Token-2022 account grows with its mint's extensions. With all that a mint can demand today it has 195 bytes.
+_MAX_ACCOUNT_SIZE = {programs.TOKEN: 165, programs.TOKEN_2022: 256}
+_ACCOUNT_OVERHEAD, _RENT_PER_BYTE = 128, 6960  # bytes, lamports
+
+
+class Outcome(NamedTuple):
+    """What an instruction adds to the reading of its transaction."""
+
+    effect: Effect | None = None
+    rent: int = 0  # the most lamports that the signer pays for a new account
+    owner: tuple[str, str] | None = None  # a token account and its owner. The transaction fails if it has another
+    memo: str | None = None
+
+
+def outcome_of(instruction: Instruction, signer: str) -> Outcome:
+    """Return what an instruction does to the signer. Raise Unreadable if it is a known one, but can't be read."""
+    program, data = instruction.program, instruction.data
+    if program == programs.SYSTEM and data.startswith(_TRANSFER):
+        return _transfer(instruction, signer)
+    if program == programs.SYSTEM and data.startswith(_ADVANCE_NONCE) and instruction.number == 1:
+        return _durable_nonce(instruction)
+    if program in programs.TOKEN_PROGRAMS and data.startswith(_TRANSFER_CHECKED):
+        return _token_transfer(instruction, signer)
+    if program == programs.ASSOCIATED_TOKEN and data in _CREATE:
+        return _new_token_account(instruction, signer)
+    if program in (programs.MEMO, programs.MEMO_1):
+        return _memo(instruction)
+    if program == programs.COMPUTE_BUDGET or program in programs.PRECOMPILES:
+        return Outcome()  # they only change the fee
+    return _other(instruction, signer)
+
+
+def _other(instruction: Instruction, signer: str) -> Outcome:
+    owner, selector = signer if signer in instruction.accounts else "", f"0x{instruction.data[:8].hex()}"
+    return Outcome(Effect(kind="other", chain=SOLANA, contract=instruction.program, selector=selector, owner=owner))
+
+
+def _transfer(instruction: Instruction, signer: str) -> Outcome:
+    """Read a transfer of SOL. The program ignores further accounts, such as the references of Solana Pay."""
+    instruction.require("Transfer", size=12, accounts=2)
+    if instruction.accounts[0] != signer:
+        return Outcome()
+    amount = int.from_bytes(instruction.data[4:], "little")
+    return Outcome(Effect(kind="transfer", chain=SOLANA, amount=amount, to=instruction.account(1, "the recipient")))
+
+
+def _durable_nonce(instruction: Instruction) -> Outcome:
+    """Read the first instruction of a transaction that never expires, whichever account is the nonce's authority."""
+    instruction.require("AdvanceNonceAccount", size=4, accounts=1)
+    return Outcome(Effect(kind="durable_nonce", chain=SOLANA, contract=instruction.account(0, "the nonce account")))
+
+
+def _token_transfer(instruction: Instruction, signer: str) -> Outcome:
+    """Read TransferChecked, whose accounts are source, mint, destination and authority.
+
+    The program verifies that the source has this mint, so the effect doesn't depend on the source. Further accounts
+    are the members of a multisig, or go to a mint's transfer hook, which gets the authority without its signature.
+    """
+    instruction.require("TransferChecked", size=10, accounts=4)
+    if instruction.accounts[3] != signer:
+        return _other(instruction, signer) if signer in instruction.accounts else Outcome()
+    destination = instruction.account(2, "the recipient's token account")
+    transfer = Effect(
+        kind="transfer",
+        chain=SOLANA,
+        asset=instruction.account(1, "the mint"),
+        amount=int.from_bytes(instruction.data[1:9], "little"),
+        to=destination,
+        contract=instruction.program,
+        token_account=destination,
+    )
+    return Outcome(transfer)
+
+
+def _new_token_account(instruction: Instruction, signer: str) -> Outcome:
+    """Read the creation of an associated token account: payer, account, owner, mint, System and the token program."""
+    instruction.require("Create", size=len(instruction.data), accounts=6)
+    payer, account, owner, mint, *rest = instruction.accounts
+    # The token program decides the account's size, and so its rent.
+    program = instruction.account(5, "the token program") if payer == signer else rest[1]
+    if program not in _MAX_ACCOUNT_SIZE or signer in (account, mint, *rest):
+        return _other(instruction, signer)
+    rent = (_ACCOUNT_OVERHEAD + _MAX_ACCOUNT_SIZE[program]) * _RENT_PER_BYTE if payer == signer else 0
+    if owner and mint and account == token_account(owner, mint, program):
+        return Outcome(rent=rent, owner=(account, owner))
+    return Outcome(rent=rent)
+
+
+def _memo(instruction: Instruction) -> Outcome:
+    memo = visible_text(instruction.data)
+    if memo is None:
+        raise instruction.refusal("is not UTF-8, or has a character that a person can't see")
+    return Outcome(memo=memo)
