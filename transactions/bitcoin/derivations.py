@@ -17,17 +17,14 @@ def claimed_path(fields: Fields, kinds: type[In] | type[Out], wallet: Wallet) ->
 
     The derivation's public key is the child at that path. The caller must still check the script.
     """
-    fingerprint = wallet.fingerprint
-    claims = []
-    for name, origin in fields.items():
-        if name[0] == kinds.TAP_BIP32_DERIVATION:
-            if not origin.startswith(b"\0"):  # the number of leaves that use the key
-                raise Unreadable(SCRIPT_TREE)
-            origin = origin[1:]
-        elif name[0] != kinds.BIP32_DERIVATION:
-            continue
-        if origin.startswith(fingerprint):
-            claims.append((name[1:], origin[len(fingerprint) :]))
+    fingerprint, claims = wallet.fingerprint, []
+    # A taproot derivation begins with the number of the leaves that use its key.
+    starts: dict[int, bytes] = {kinds.BIP32_DERIVATION: fingerprint, kinds.TAP_BIP32_DERIVATION: b"\0" + fingerprint}
+    for name, value in fields.items():
+        if name[0] == kinds.TAP_BIP32_DERIVATION and not value.startswith(b"\0"):
+            raise Unreadable(SCRIPT_TREE)
+        if name[0] in starts and value.startswith(starts[name[0]]):
+            claims.append((name[1:], value.removeprefix(starts[name[0]])))
     if not claims:
         return None
     if len({steps for _, steps in claims}) > 1:
