@@ -9,12 +9,17 @@ from zoneinfo import available_timezones
 
 from rest_framework import serializers
 
-from keys.request_fields import HexField, StrictCharField, StrictChoiceField, StrictListField
+from keys.request_fields import HexField, StrictCharField, StrictChoiceField, StrictIntegerField, StrictListField
+from transactions.addresses import canonical_address
+from transactions.chains import BITCOIN, CHAINS, SOLANA
+from transactions.effects import ChainId, Unreadable
 from transactions.ethereum import checksum_address
 from vertex_input.names import near_miss
 
 MAX_LIST = 1000  # items of one list in a rule
+MAX_CHAIN = 2**63 - 1
 _ADDRESS = 20
+_LIKE_HEX = re.compile(r"0[xX].*|[0-9a-fA-F]*", re.DOTALL)
 _CLOCK = re.compile(r"([01][0-9]|2[0-3]):[0-5][0-9]|24:00")
 
 
@@ -50,6 +55,43 @@ class ChecksumAddressField(AddressField):
         return checksum_address(super().to_internal_value(text))
 
 
+class AnyAddressField(serializers.Field[str, Any, str, Any]):
+    """An address of Ethereum, Bitcoin or Solana, which is stored in its canonical form."""
+
+    def to_internal_value(self, data: Any) -> str:
+        try:
+            return canonical_address(data.strip() if isinstance(data, str) else data)[1]
+        except Unreadable as error:
+            if isinstance(data, str) and _LIKE_HEX.fullmatch(data.strip()):  # Ethereum's may lack its `0x` here
+                return ChecksumAddressField().to_internal_value(data)
+            raise serializers.ValidationError(f"{str(error)[:1].upper()}{str(error)[1:]}.") from error
+
+    def to_representation(self, value: str) -> str:
+        return value
+
+
+class ChainField(serializers.Field[ChainId, Any, ChainId, Any]):
+    """The number of an Ethereum chain, "bitcoin" or "solana"."""
+
+    default_error_messages = {
+        "meant": 'Write "{chain}". It stands for all of its networks, because a signature names none.',
+        "unknown": 'It must be "bitcoin", "solana" or the number of a chain like Ethereum, such as 1 for Ethereum.',
+    }
+
+    def to_internal_value(self, data: Any) -> ChainId:
+        if not isinstance(data, str) or data.strip().isdecimal():
+            return int(StrictIntegerField(min_value=1, max_value=MAX_CHAIN).run_validation(data))
+        for chain in (BITCOIN, SOLANA):
+            if data == chain:
+                return chain
+            if {chain, CHAINS[chain].coin.lower()} & set(re.split("[^a-z]", data.lower())):
+                self.fail("meant", chain=chain)
+        self.fail("unknown")
+
+    def to_representation(self, value: ChainId) -> ChainId:
+        return value
+
+
 class FixedHexField(HexField):
     """Exactly `length` bytes, which are stored as `0x` and hex in lower case."""
 
@@ -70,6 +112,14 @@ def read_address(text: str) -> str:
     """Return an address as `ChecksumAddressField` does. Raise ValueError with that field's message."""
     try:
         return str(ChecksumAddressField().run_validation(text))
+    except serializers.ValidationError as error:
+        raise ValueError(error.detail[0]) from error  # type: ignore[index]
+
+
+def read_any_address(text: str) -> str:
+    """Return an address as `AnyAddressField` does. Raise ValueError with that field's message."""
+    try:
+        return str(AnyAddressField().run_validation(text))
     except serializers.ValidationError as error:
         raise ValueError(error.detail[0]) from error  # type: ignore[index]
 
