@@ -6,24 +6,31 @@ from contextlib import suppress
 from typing import Any
 
 from keys.models import KeyShare
-from keys.shares.addresses import ethereum_address
+from keys.reading import read_ethereum, read_request
+from keys.shares.addresses import account_address
+from transactions.chains import BITCOIN
 from transactions.effects import Effect, Reading, Unreadable
-from transactions.ethereum import read
 
 _MAX_LABEL = 100  # stored characters of a text that the caller has chosen, so that all effects fit into an event
 _UNLIMITED = (2**256 - 1, 2**160 - 1)  # the largest allowances of ERC-20 and of Permit2
 _UNSTORABLE = re.compile(r"[\0\ud800-\udfff]")
 
 
-def reading_of(request: Mapping[str, Any]) -> Reading | None:
-    """Return what a signing request would cause, or None if it is no request for an Ethereum signature.
+def reading_of(request: Mapping[str, Any], key: KeyShare | None = None) -> Reading | None:
+    """Return what a signing request would cause, or None if it is for no chain that has a reader.
 
-    `msg` is bytes or hex. Raise Unreadable if the message can't be read.
+    `msg` is bytes or hex. Only Ethereum's messages can be read without the `key`. Raise Unreadable if a PSBT or an
+    Ethereum message can't be read. Ed25519 signs for many chains, so anything but a Solana transaction gives None.
     """
-    if request.get("hash_algo") != "keccak256" or "msg" not in request:
+    if key is not None and "psbt" in request:
+        return read_request(key, request)
+    if "msg" not in request:
         return None
-    message = bytes.fromhex(request["msg"]) if isinstance(request["msg"], str) else request["msg"]
-    return read(message, None if request.get("document") is None else request["document"].encode())
+    if key is not None and key.scheme == "ed25519":
+        with suppress(Unreadable):
+            return reading if (reading := read_request(key, request)).form == "transaction" else None
+        return None
+    return read_ethereum(request) if request.get("hash_algo") == "keccak256" else None
 
 
 def is_unlimited(effect: Effect) -> bool:
@@ -43,10 +50,10 @@ def effects_in(data: Mapping[str, Any]) -> list[Effect]:
     return list(map(Effect.from_json, stored)) if isinstance(stored, list) else []
 
 
-def effect_params(request: Mapping[str, Any]) -> dict[str, Any]:
+def effect_params(request: Mapping[str, Any], key: KeyShare | None = None) -> dict[str, Any]:
     """Return `effects` and `recipient_path` for the parameters of a signing session. Empty if nothing can be read."""
     try:
-        reading = reading_of(request)
+        reading = reading_of(request, key)
     except Unreadable:
         return {}
     if reading is None:
@@ -58,15 +65,15 @@ def effect_params(request: Mapping[str, Any]) -> dict[str, Any]:
 def effects_for_log(key: KeyShare, params: Mapping[str, Any], path: Iterable[int]) -> dict[str, Any]:
     """Return `effects`, `sender` and `recipient_path` for an event. `params` contain a result of `effect_params`."""
     data = {name: params[name] for name in ("effects", "recipient_path") if name in params}
-    if data:
-        with suppress(ValueError):  # a refusal must be recorded also for a key that has no such account
-            data["sender"] = ethereum_address(bytes(key.public_key or b""), bytes(key.chain_code or b""), tuple(path))
+    is_bitcoin = any(effect.get("chain") == BITCOIN for effect in data.get("effects", ()))  # each input has an address
+    if data and not is_bitcoin and (sender := account_address(key, tuple(path))):
+        data["sender"] = sender
     return data
 
 
 def refused_effects(key: KeyShare, request: Mapping[str, Any]) -> dict[str, Any]:
     """Return the result of `effects_for_log` for a request that has no session."""
-    return effects_for_log(key, effect_params(request), request.get("derivation_path") or ())
+    return effects_for_log(key, effect_params(request, key), request.get("derivation_path") or ())
 
 
 def _label(text: str) -> str:

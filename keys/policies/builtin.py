@@ -47,7 +47,7 @@ class HashAlgorithms(BuiltIn):
         algorithms = choices_field(sorted(HASH_ALGOS))
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
-        used = call.request.get("hash_algo")
+        used = call.hash_algo
         if call.action != "sign" or used is None or used in parameters["algorithms"]:
             return None
         return f"{used} is not among the allowed hash algorithms"
@@ -70,6 +70,8 @@ class MessagePrefix(BuiltIn):
         message = call.message
         if message is None:
             return None
+        if call.is_psbt:
+            return "a PSBT has no message whose prefix could be checked: use a rule of the kind transfers"
         # Refuse hashes, because anybody can search for a message whose hash begins with an allowed prefix.
         if call.request.get("hash_algo") == "none":
             return "msg must be the message itself, not its hash"

@@ -10,11 +10,12 @@ import msgspec
 
 from keys.message_digest import HASH_ALGOS, digest_of
 from keys.models import KeyShare
-from keys.shares.addresses import ethereum_address
+from keys.reading import read_request, spend_of
+from keys.shares.addresses import account_address
 from mpc.hashing import TH
 from mpc.schemes import scheme_of
 from transactions.effects import Reading, Unreadable
-from transactions.ethereum import Unsigned, keccak256, read
+from transactions.ethereum import Unsigned, keccak256
 
 Action = Literal["sign", "reshare", "refresh", "export", "backup", "delete"]
 ACTIONS: tuple[Action, ...] = get_args(Action)
@@ -99,6 +100,8 @@ class GuardedCall:
         content = self.without_room
         if self._payment_terms is not None:
             content = {"payment": self._payment_terms, "path": content.get("derivation_path") or []}
+        elif self.is_psbt:
+            content = {"inputs": self.signature_id.hex()}
         elif self.message is not None:
             algorithm = self.request.get("hash_algo")
             signed = digest_of(self.message, algorithm) if algorithm else self.message
@@ -114,10 +117,20 @@ class GuardedCall:
         Unlike `digest`, it stays the same after a reshare. It covers the chain code if there is a path, because two
         imports of one private key can have different children.
         """
+        if self.is_psbt:
+            return TH("inputs", self._signer[0], bytes(self.key.chain_code or b""), self._signed_inputs)
         signed = self.message or b""
         if scheme_of(self.key.scheme).pairwise:
             signed = HASH_ALGOS[self.request.get("hash_algo", "none")](signed)
         return TH("signature", *self._signer, signed)
+
+    @property
+    def _signed_inputs(self) -> bytes:
+        """The paths and signature hashes of a PSBT's inputs. A wallet may change the PSBT's other fields."""
+        try:
+            return msgspec.json.encode([(each.path, each.sighash) for each in spend_of(self.key, self.request).inputs])
+        except Unreadable:  # in a dry run
+            return str(self.request["psbt"]).encode()
 
     @cached_property
     def approval_id(self) -> bytes:
@@ -145,20 +158,31 @@ class GuardedCall:
         return [*terms, keccak256(sent.data).hex()]
 
     @property
+    def is_psbt(self) -> bool:
+        """True if the call signs the inputs of a Bitcoin payment, and so has no `msg`."""
+        return self.action == "sign" and "psbt" in self.request
+
+    @property
     def message(self) -> bytes | None:
-        """The message to sign, before it is hashed. None for other actions."""
-        return bytes.fromhex(self.request["msg"]) if self.action == "sign" else None
+        """The message to sign, before it is hashed. None for other actions. Empty for a PSBT, which has no prefix."""
+        if self.action != "sign":
+            return None
+        return b"" if self.is_psbt else bytes.fromhex(self.request["msg"])
+
+    @property
+    def hash_algo(self) -> str | None:
+        """The hash algorithm of an ECDSA signature. None for other calls."""
+        return "sha256d" if self.is_psbt and self.key.scheme == "ecdsa" else self.request.get("hash_algo")
 
     def read(self) -> Reading:
-        """Return what the call's message does on Ethereum. Raise Unreadable with the reason if that is unknown."""
-        if self.action != "sign" or self.request.get("hash_algo") != "keccak256":
-            raise Unreadable("hash_algo must be keccak256, because only Ethereum messages may be signed")
-        document = self.request.get("document")
-        return read(self.message or b"", None if document is None else document.encode())
+        """Return what the call's signatures can cause. Raise Unreadable with the reason if that is unknown."""
+        if self.action != "sign":
+            raise Unreadable("the call signs nothing")
+        return read_request(self.key, self.request)
 
     @cached_property
     def reading(self) -> Reading | None:
-        """The reading of the call's message, or None if it is no readable Ethereum message."""
+        """The reading of the call's message, or None if it can't be read."""
         try:
             return self.read()
         except Unreadable:
@@ -166,14 +190,9 @@ class GuardedCall:
 
     @cached_property
     def sender(self) -> str:
-        """The checksummed Ethereum address of the account that signs. Empty if the key has no such account."""
-        return self.address_at(self.request.get("derivation_path") or ())
+        """The address of the Ethereum or Solana account that signs. Empty for a PSBT, and if there is no account."""
+        return "" if self.is_psbt else self.address_at(self.request.get("derivation_path") or ())
 
     def address_at(self, path: Sequence[int]) -> str:
-        """Return the checksummed Ethereum address at a derivation path below the key, or empty text if it has none."""
-        if self.key.scheme != "ecdsa":
-            return ""
-        try:
-            return ethereum_address(self.key.public_key or b"", self.key.chain_code or b"", path)
-        except ValueError:
-            return ""
+        """Return the Ethereum or Solana address at a derivation path below the key, or empty text if it has none."""
+        return account_address(self.key, path)

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from keys.effects import reading_of, stored_effects
 from keys.models import KeyShare
 from keys.policies.request import GuardedCall
+from keys.reading import spend_of
 from keys.selectors import public_key_hex
 from transactions.effects import Unreadable
 from transactions.ethereum import NotATransaction, Unsigned, describe, parse_transaction
@@ -23,7 +24,7 @@ _COVERS = "one transaction with these effects and any nonce. Nothing is signed u
 def shown_arguments(call: GuardedCall) -> dict[str, Any]:
     """Return the argument `shown` of a new decision: the effects of its message. Empty if there are none."""
     try:
-        reading = reading_of(call.request) if call.action == "sign" else None
+        reading = reading_of(call.request, call.key) if call.action == "sign" else None
     except Unreadable:
         return {}
     if reading is None:
@@ -32,6 +33,8 @@ def shown_arguments(call: GuardedCall) -> dict[str, Any]:
     if "payment" in call.request:
         effects = (*effects[:-1], replace(effects[-1], amount=int(call.request["payment"]["max_fee"])))
         more = {"data": f"0x{Unsigned.decode(call.message or b'').data.hex()}", "approval_covers": _COVERS}
+    if call.is_psbt:
+        more = {"txid": spend_of(call.key, call.request).txid}
     if call.request.get("derivation_path") and call.sender:
         more["derived_account"] = call.sender
     return {"shown": {"effects": stored_effects(effects), **more}}

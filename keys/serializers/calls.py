@@ -20,7 +20,7 @@ from keys.request_fields import (
     TweakField,
 )
 from keys.request_names import OFF, RequestSerializer, Unsupported
-from keys.serializers.ethereum import EthereumFields
+from keys.serializers.ethereum import EthereumFields, RecipientPathField
 from keys.serializers.rooms import NO_POLICY, NOT_COMPARED, IdListMixin, QuorumField, RoomSerializer, RoomSizeField
 from vertex.errors import ApiError
 
@@ -96,9 +96,15 @@ class EcdsaSignSerializer(EthereumFields, SignSerializer):
 
 class Ed25519SignSerializer(SignSerializer):
     msg = HexField(max_bytes=MAX_MESSAGE)
+    recipient_path = RecipientPathField(
+        required=False,
+        allow_null=True,
+        help_text="On Solana: the recipient's path below this key. At most 5 indices, each below 100,000.",
+    )
 
 
-class Bip340SignSerializer(Ed25519SignSerializer):
+class Bip340SignSerializer(SignSerializer):
+    msg = HexField(max_bytes=MAX_MESSAGE)
     tweak = TweakField(required=False, allow_null=True)
 
 

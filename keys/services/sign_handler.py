@@ -3,6 +3,7 @@
 If a session fails after its protocol has begun, no worker runs it again. The client must repeat the call.
 """
 
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any, ClassVar, cast
 
@@ -31,6 +32,8 @@ from keys.sessions.signing_requests import (
     params_without_messages,
     releases_for_log,
     request_of,
+    requests_with,
+    results_of,
     signature_answer,
 )
 from keys.shares.bans import ban, is_banned
@@ -95,7 +98,7 @@ class SignHandler(SessionHandler):
         if isinstance(checkpoint, PairCheck):
             return pair_check(session.share, checkpoint)
         if isinstance(checkpoint, Release):
-            return release(session, lease, checkpoint)
+            return release(session, lease, replace(checkpoint, items=requests_with(session, checkpoint.items)))
         return super().checkpoint(session, lease, checkpoint)
 
     def error(self, session: ProtocolSession, error: ApiError) -> ApiError:
@@ -108,7 +111,7 @@ class SignHandler(SessionHandler):
         return may_be_signed_error([session], why) if session.round == RELEASED else error
 
     def finish(self, session: ProtocolSession, lease: Lease, result: Any) -> None:
-        results = list(result) if is_batch(session) else [result]
+        results = results_of(session, result) if is_batch(session) else [result]
         missed = [index for index, each in enumerate(results) if isinstance(each, Abort)]
         signed = [index for index in range(len(results)) if index not in missed]
         with transaction.atomic():
@@ -212,7 +215,7 @@ def pair_check(key: KeyShare, check: PairCheck) -> Any:
 def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None:
     """Check for the last time that this party may send its signature share, and record the permission.
 
-    From now on the signature counts for the limits of policies.
+    From now on the signature counts for the limits of policies. `checkpoint.items` are the indices of requests.
     """
     event_data = releases_for_log(session, checkpoint.items)
     with denials_recorded(), transaction.atomic():

@@ -16,6 +16,7 @@ from keys.selectors import key_of
 from keys.serializers.ethereum import check_ethereum_fields
 from keys.services.sign_handler import RELEASED
 from keys.services.signature_counts import counting_errors
+from keys.sessions.psbts import psbt_params
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import session_cancel, session_open
 from keys.sessions.signing_requests import (
@@ -49,19 +50,24 @@ def check_request(
 
     `policy_check` describes the last three arguments.
     """
-    signed = signed_data(key.scheme, fields)
+    signed = signed_data(key, fields)
     require(key, "sign")
     permit = policy_check(key=key, action="sign", fields=fields, planned=planned, peer=peer, not_after=not_after)
     return Checked(signed | {"permit": permit.to_data()})
 
 
-def signed_data(scheme: str, fields: dict[str, Any]) -> dict[str, Any]:
+def signed_data(key: KeyShare, fields: dict[str, Any]) -> dict[str, Any]:
     """Return the parameters of a session that state what a request signs. Raise ApiError if its fields don't fit."""
+    signed = psbt_params(key, fields) if "psbt" in fields else message_params(key.scheme, fields)
+    return signed | effect_params(fields, key)
+
+
+def message_params(scheme: str, fields: dict[str, Any]) -> dict[str, Any]:
+    """Return the parameters of the one signature of a request's `msg`. Raise ApiError if its fields don't fit."""
     message, path = fields["msg"], list(fields.get("derivation_path") or ())
     if scheme_of(scheme).pairwise:
         check_ethereum_fields(fields)
-        digest = digest_of(message, fields["hash_algo"])
-        return {"digest": digest.hex(), "path": path} | effect_params(fields)
+        return {"digest": digest_of(message, fields["hash_algo"]).hex(), "path": path}
     asked = {"message": message.hex(), "tweak": plain(fields.get("tweak"))}
     return {"digest": hashlib.sha256(message).hexdigest(), "path": path} | asked
 

@@ -1,14 +1,17 @@
 """Conversion of stored signing requests for the protocol, and of the protocol's results for the API.
 
 ``session.params`` contains the parameters of a single request, or ``{"items": […]}`` for a batch. Each item has the
-parameters of one request, or ``{"error": …}`` if this vertex refused that request.
+parameters of one request, or ``{"error": …}`` if this vertex refused that request. A request has one signature,
+except that of a PSBT (`psbts`). The protocol gets one list of all signatures.
 """
 
 from collections.abc import Collection, Iterable, Sequence
+from itertools import accumulate, pairwise
 from typing import Any
 
 from keys.effects import effects_for_log
 from keys.models import ProtocolSession
+from keys.sessions.psbts import SignedPsbt, signed_psbt
 from mpc.batch import NOT_AGREED, BatchRequest, Request, Result
 from mpc.errors import Abort
 from mpc.frost.signing import FrostRequest
@@ -29,8 +32,13 @@ def items_of(session: ProtocolSession) -> list[Item]:
     return list(session.params["items"]) if is_batch(session) else [session.params]
 
 
+def signatures_of(item: Item) -> list[Item]:
+    """Return the parameters of each signature that a request needs."""
+    return list(item.get("inputs", [item]))
+
+
 def request_of(session: ProtocolSession, item: Item, index: int = 0) -> Request:
-    """Return one signing request in the form that the protocol takes."""
+    """Return the request for one signature in the form that the protocol takes."""
     common: dict[str, Any] = {
         "room": session.room,
         "size": session.room_size or 0,
@@ -45,14 +53,43 @@ def request_of(session: ProtocolSession, item: Item, index: int = 0) -> Request:
 
 def batch_of(session: ProtocolSession) -> BatchRequest:
     """Return a batch of signing requests in the form that the protocol takes."""
-    requests = [
-        None if "error" in item else request_of(session, item, index) for index, item in enumerate(items_of(session))
-    ]
+    asked = (None if "error" in item else each for item in items_of(session) for each in signatures_of(item))
+    requests = [None if each is None else request_of(session, each, index) for index, each in enumerate(asked)]
     return BatchRequest(room=session.room, size=session.room_size or 0, items=tuple(requests))
 
 
-def signature_answer(result: Signature | bytes) -> dict[str, Any]:
+def _places(session: ProtocolSession) -> list[range]:
+    """Return for each request of a session the indices of its signatures in the protocol."""
+    ends = accumulate((len(signatures_of(item)) for item in items_of(session)), initial=0)
+    return [range(*pair) for pair in pairwise(ends)]
+
+
+def requests_with(session: ProtocolSession, signatures: Collection[int]) -> tuple[int, ...]:
+    """Return the indices of the requests that have these signatures of the protocol.
+
+    Raise Abort if a request needs further ones, because all inputs of a PSBT are signed, or none.
+    """
+    agreed = set(signatures)
+    begun = {index: place for index, place in enumerate(_places(session)) if not agreed.isdisjoint(place)}
+    if not all(map(agreed.issuperset, begun.values())):
+        raise Abort("another signer agreed to only some inputs of the PSBT")
+    return tuple(begun)
+
+
+def results_of(session: ProtocolSession, signatures: Sequence[Result]) -> list[Result | SignedPsbt]:
+    """Return the result of each request in a batch, for the results of the protocol."""
+    return [
+        signed_psbt(session.share, item, signatures[place.start : place.stop])
+        if "inputs" in item
+        else signatures[place.start]
+        for item, place in zip(items_of(session), _places(session), strict=True)
+    ]
+
+
+def signature_answer(result: Signature | bytes | SignedPsbt) -> dict[str, Any]:
     """Return a signature as JSON data for the API."""
+    if isinstance(result, dict):
+        return result
     if isinstance(result, bytes):
         return {"signature": result.hex()}
     return {"r": f"{result.r:064x}", "s": f"{result.s:064x}", "v": result.v, "der": result.der.hex()}
@@ -77,7 +114,7 @@ def may_be_signed(digests: Sequence[str], why: str) -> ApiError:
     return ApiError("may_be_signed", text, digests=digests)
 
 
-def batch_answer(session: ProtocolSession, results: Sequence[Result]) -> list[dict[str, Any]]:
+def batch_answer(session: ProtocolSession, results: Sequence[Result | SignedPsbt]) -> list[dict[str, Any]]:
     """Return the API's answer for a batch: the signature or the error of each request."""
     answers: list[dict[str, Any]] = []
     for index, (item, result) in enumerate(zip(items_of(session), results, strict=True)):
@@ -111,6 +148,6 @@ def releases_for_log(session: ProtocolSession, indices: Sequence[int]) -> list[d
 
 def params_without_messages(session: ProtocolSession) -> dict[str, Any]:
     """Return an ended session's parameters without the signed messages. The messages' digests are kept."""
-    calls = {"message", "permit", "sizes", "token"}
+    calls = {"message", "inputs", "permit", "sizes", "token"}
     kept = [{name: value for name, value in item.items() if name not in calls} for item in items_of(session)]
     return {"items": kept} if is_batch(session) else kept[0]

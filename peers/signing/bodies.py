@@ -5,12 +5,13 @@ from typing import Any
 import msgspec
 
 from keys.models import KeyShare
+from keys.serializers.bitcoin import PsbtSerializer
 from keys.serializers.calls import SIGNED
 from keys.views.base import valid
 from vertex.errors import ApiError, as_api_error
 
 FIELDS = frozenset(
-    {"msg", "hash_algo", "derivation_path", "tweak", "extra_data", "document", "recipient_path", "payment"}
+    {"msg", "hash_algo", "derivation_path", "tweak", "extra_data", "document", "recipient_path", "payment", "psbt"}
 )
 MAX_BODIES = 700_000  # bytes of all bodies in one letter, which its encoding makes a third longer
 _BESIDE_BODY = 180  # bytes of a request's other fields
@@ -33,6 +34,6 @@ def fields_of(key: KeyShare, body: dict[str, Any]) -> dict[str, Any]:
     if not body.keys() <= FIELDS:  # a field of a later release may change what is signed
         raise ApiError("bad_request_params", "the request has a field that this vertex doesn't know")
     try:
-        return valid(SIGNED[key.scheme], body | {"key_id": str(key.id)})
+        return valid(PsbtSerializer if "psbt" in body else SIGNED[key.scheme], body | {"key_id": str(key.id)})
     except Exception as error:
         raise as_api_error(error) from error

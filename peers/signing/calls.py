@@ -17,7 +17,7 @@ from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
 from keys.selectors import key_of
 from keys.services.signature_counts import Ending, count, counting_errors, outcome_of
-from keys.services.signing import check_request, signed_data
+from keys.services.signing import check_request, message_params, signed_data
 from keys.sessions.signing_requests import may_be_signed
 from keys.stopping import check_running
 from peers.models import SigningRequest
@@ -27,6 +27,7 @@ from peers.signing.history import History
 from peers.signing.holders import Holders
 from peers.signing.outcomes import no_signature
 from peers.signing.planning import plan, store_due
+from peers.signing.psbts import check_psbt
 from peers.signing.requests import Request
 from vertex.errors import ApiError
 from vertex.postgres.rows import new
@@ -106,6 +107,8 @@ class SigningCall:
         """Return the row for a request that passes, or that waits for an operator. Raise ApiError otherwise."""
         key, named, decision = about.key, fields.pop("signers", None), None
         fields["key_id"] = key.id
+        if "psbt" in fields:
+            check_psbt(key, fields, has_peers=bool(about.holders.names))
         if not about.holders.names:
             text = "room_uuid: it is required, because this vertex has no peers. Name a room, or exchange cards first"
             raise ApiError("bad_request_params", text)
@@ -120,7 +123,7 @@ class SigningCall:
             if not denied.waits:
                 raise
             unchecked = Permit(GuardedCall.from_fields(key, "sign", fields), servers=True)
-            item, decision = signed_data(key.scheme, fields) | {"permit": unchecked.to_data()}, denied.decision_id
+            item, decision = signed_data(key, fields) | {"permit": unchecked.to_data()}, denied.decision_id
         item |= {"not_after": int(deadline.timestamp()), "may_wait": self.may_wait}
         item |= {"only_asks": True} if self.only_asks else {}
         row = {"item": item, "signers": signers, "may_wait": self.may_wait, "deadline": deadline, "decision": decision}
@@ -166,8 +169,13 @@ class SigningCall:
         digests = []
         for fields in self.asked:
             try:
-                digests.append(signed_data(self.scheme, fields)["digest"])
+                digests.append(self._digest(fields))
             except ApiError:
                 continue  # this request was refused
         why = f"signing was not finished in time, and goes on: see /operations/{operation_id}"
         return may_be_signed(digests, why)
+
+    def _digest(self, fields: Fields) -> str:
+        if "psbt" not in fields:
+            return str(message_params(self.scheme, fields)["digest"])
+        return str(signed_data(key_of(user=self.user, key_id=fields["key_id"], scheme=self.scheme), fields)["digest"])

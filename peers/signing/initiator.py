@@ -18,7 +18,7 @@ from keys.sessions.attendance import describe, room_attendance
 from keys.sessions.faults import TIMED_OUT, Attendance, PartyFault
 from keys.sessions.lease import Lease
 from keys.sessions.services import session_fail
-from keys.sessions.signing_requests import Item, items_of, signature_answer
+from keys.sessions.signing_requests import Item, items_of, signature_answer, signatures_of
 from keys.stopping import check_running
 from mpc.batch import NOT_AGREED
 from mpc.errors import Abort
@@ -35,7 +35,7 @@ from peers.signing.signers import check_signers
 from vertex.errors import ApiError
 
 SILENT = "silent"
-PRODUCTS_A_TIMEOUT = 50  # requests times counterparties for which a round may take one more VERTEX_PEER_TIMEOUT
+PRODUCTS_A_TIMEOUT = 50  # signatures times counterparties for which a round may take one more VERTEX_PEER_TIMEOUT
 # The errors after which another attempt may succeed. All others are this vertex's refusals.
 _MISHAPS = ("executor_result", "not_ready", "internal_problem", "bad_request_params")
 
@@ -68,7 +68,7 @@ class InitiatorHandler(SignHandler):
 
     def round_wait(self, session: ProtocolSession, round: int) -> float | None:
         """Return the time for a round. The first keeps the usual time, because a peer may ask a rule server."""
-        products = len(items_of(session)) * len(session.params["peers"])
+        products = sum(len(signatures_of(item)) for item in items_of(session)) * len(session.params["peers"])
         return (
             None
             if round == HELLO_ROUND

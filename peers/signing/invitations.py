@@ -25,6 +25,7 @@ from peers.signing import queries
 from peers.signing.bodies import body_of, fields_of
 from peers.signing.calls import LONGEST_OPEN
 from peers.signing.counting import count_invited
+from peers.signing.psbts import check_inputs
 from peers.signing.unfinished import check_unsigned
 from vertex.errors import ApiError
 from vertex.requests import bound_request_id, common_request_id, valid_request_id
@@ -92,6 +93,8 @@ def _key_of(received: Received, invitation: Invitation) -> KeyShare:
         raise ApiError("bad_request_params", "the signers are no quorum of this key")
     if len(ids) > 1 and len(ids) * (len(signers) - 1) > MAX_SHARED:
         raise ApiError("batch_too_large", "the requests don't fit into one room")
+    if len(ids) > 1 and any("psbt" in asked.body for asked in invitation.requests):
+        raise ApiError("batch_too_large", "a PSBT needs a room of its own")
     if found.is_stopped:
         raise ApiError("vertex_stopped", "this vertex is stopped")
     if found.open_sessions >= MAX_SESSIONS:
@@ -132,6 +135,8 @@ class _Checked:
             raise ApiError("executor_result", "the request has expired")
         not_after = int((self.received.now + self._left(asked)).timestamp()) if asked.may_wait else None
         fields, peer = fields_of(self.key, asked.body), self.received.peer.name
+        if "psbt" in fields:
+            check_inputs(self.key, fields, signers=len(self.invitation.signers))
         return check_request(key=self.key, fields=fields, planned=planned, peer=peer, not_after=not_after).params
 
     def _reply(self, asked: Asked, error: ApiError) -> Reply:

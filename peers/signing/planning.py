@@ -80,7 +80,8 @@ class _Plan:
         for request in requests:
             step, peers = self._next_step(request)
             if peers:
-                alone = step == Step.ROOM and request.history.alone
+                # A peer that can't read a PSBT doesn't know how many signatures it takes in a shared room.
+                alone = "inputs" in request.row.item or (step == Step.ROOM and request.history.alone)
                 together[step, tuple(peers), request.id if alone else None].append(request)
         for (step, names, alone_id), alike in together.items():
             for chunk in self._chunks(alike):

@@ -205,7 +205,7 @@ def test_page_of_a_key_shows_the_payments_that_it_signed(key: KeyShare) -> None:
     )
     list_token(key)
     record_signature(key, approved)
-    record_signature(key, direct, signed_data("ecdsa", signing(direct)))
+    record_signature(key, direct, signed_data(key, signing(direct)))
     record_signature(
         key, old, {"payment": {"chain": "1", "to": TO.hex(), "value": str(3 * 10**18), "bytes_of_data": 0}}
     )
@@ -242,7 +242,7 @@ def test_only_a_derived_account_is_named_as_the_sender(key: KeyShare) -> None:
 
 @pytest.mark.parametrize(("requests", "more"), [(1, ""), (3, " and 2 more in its batch")])
 def test_failed_signature_shows_its_payment(key: KeyShare, requests: int, more: str) -> None:
-    item = signed_data("ecdsa", signing(dynamic(**PAY)))
+    item = signed_data(key, signing(dynamic(**PAY)))
     place = {"room": "r", "relay": "http://relay", "deadline": "2030-01-01T00:00Z"}
     params = {"items": [item] * requests} if more else item
     session = ProtocolSession.objects.create(kind="sign", share=key, params=params, **place)
@@ -261,7 +261,7 @@ def test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments(key: Key
     }
     for nonce, (state, fields) in enumerate(states.items()):
         message = dynamic(**PAY, nonce=nonce)
-        record_signature(key, message, signed_data("ecdsa", signing(message)))
+        record_signature(key, message, signed_data(key, signing(message)))
         stored = {"chain": 1, "sender": SENDER, "nonce": nonce, "message": message, "signed": state.encode()}
         Payment.objects.create(user=key.user, fingerprint=b"", due_at=now, **stored | fields)
     page = signed_lately(key)

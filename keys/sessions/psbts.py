@@ -1,0 +1,43 @@
+"""The request to sign a PSBT, in a session. It is one request that has a signature for each input.
+
+Its `digest` is the transaction's id, which is never signed. `inputs` has the parameters of each signature.
+"""
+
+from base64 import b64decode, b64encode
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from transactions.bitcoin import with_signatures
+
+from keys.models import KeyShare
+from keys.reading import spend_of
+from keys.shares.addresses import bitcoin_wallet
+from mpc.batch import NOT_AGREED, Result
+from mpc.errors import Abort
+from mpc.schemes import scheme_of
+from mpc.signature import Signature
+from transactions.effects import Unreadable
+from vertex.errors import ApiError
+
+SignedPsbt = dict[str, str]  # the API's answer
+
+
+def psbt_params(key: KeyShare, fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the parameters of a session that sign a request's `psbt`. Raise ApiError if it can't be read."""
+    try:
+        spend = spend_of(key, fields)
+    except Unreadable as error:
+        raise ApiError("bad_request_params", f"psbt: {error}") from error
+    # The empty tweak is that of an output without a script tree (BIP86).
+    name, more = ("digest", {}) if scheme_of(key.scheme).pairwise else ("message", {"tweak": ""})
+    inputs = [{name: each.sighash.hex(), "path": list(each.path), **more} for each in spend.inputs]
+    return {"digest": spend.txid, "path": [], "inputs": inputs}
+
+
+def signed_psbt(key: KeyShare, item: Mapping[str, Any], results: Sequence[Result]) -> SignedPsbt | Abort:
+    """Return a request's PSBT with the signatures of all its inputs, or the reason why one is missing."""
+    signatures = [each.der if isinstance(each, Signature) else each for each in results if not isinstance(each, Abort)]
+    if missing := [each for each in results if isinstance(each, Abort)]:
+        return next((each for each in missing if each.reason != NOT_AGREED), missing[0])
+    psbt = with_signatures(b64decode(item["permit"]["asked"]["request"]["psbt"]), bitcoin_wallet(key), signatures)
+    return {"psbt": b64encode(psbt).decode(), "txid": item["digest"]}
