@@ -5,10 +5,8 @@ from typing import NamedTuple
 import wallycore as wally
 
 from transactions.bitcoin.fields import AGAIN, Fields, In, key
-from transactions.bitcoin.psbt import Psbt, Tx, at, transaction
+from transactions.bitcoin.psbt import MAX_MONEY, Psbt, Tx, at, transaction
 from transactions.effects import Unreadable
-
-MAX_MONEY = 21_000_000 * 10**8  # satoshi
 
 
 class Coin(NamedTuple):
@@ -19,6 +17,11 @@ class Coin(NamedTuple):
     amount: int
     script: bytes
     proven: bool  # whether amount and script come from the transaction that has this id
+
+    @property
+    def name(self) -> str:
+        """Return the coin as wallets name it."""
+        return f"{self.txid}:{self.number}"
 
 
 def txid_of(tx: Tx) -> str:

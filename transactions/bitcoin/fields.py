@@ -46,6 +46,8 @@ class In(IntEnum):
     FINAL_SCRIPTWITNESS = 0x08
     PREVIOUS_TXID = 0x0E
     OUTPUT_INDEX = 0x0F
+    REQUIRED_TIME = 0x11
+    REQUIRED_HEIGHT = 0x12
     TAP_KEY_SIG = 0x13
     TAP_SCRIPT_SIG = 0x14
     TAP_LEAF_SCRIPT = 0x15
@@ -75,6 +77,11 @@ def key(kind: int, data: bytes = b"") -> bytes:
 def has(fields: Fields, *kinds: int) -> bool:
     """Return whether a map has a field of one of these types."""
     return any(name[0] in kinds for name in fields)
+
+
+def version_of(header: Fields) -> int:
+    """Return the version that a PSBT's global map states."""
+    return int.from_bytes(header.get(key(Global.VERSION), b""), "little")
 
 
 def split(psbt: bytes) -> list[Fields]:

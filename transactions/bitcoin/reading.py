@@ -22,7 +22,7 @@ TX_VERSIONS = (1, 2, 3)
 
 @dataclass(frozen=True)
 class Input:
-    """What the key signs for one input: the child at `path` signs `sighash` (32 bytes), for taproot with its tweak."""
+    """An input of the key. The child at `path` signs `sighash` (32 bytes), for taproot with its tweak."""
 
     path: Path
     sighash: bytes
@@ -44,9 +44,7 @@ def read(psbt: bytes, wallet: Wallet) -> Spend:
     """Return a transfer for each output that is not change, then the fee, and what to sign. Raise only Unreadable."""
     parsed = parse(psbt)
     if not parsed.inputs or not parsed.outputs:
-        raise Unreadable(
-            f"the transaction has no {'outputs' if parsed.inputs else 'inputs'}: complete it in the wallet"
-        )
+        raise Unreadable(f"the PSBT has no {'outputs' if parsed.inputs else 'inputs'}: complete it in the wallet")
     if (version := wally.tx_get_version(parsed.tx)) not in TX_VERSIONS:
         raise Unreadable(f"the transaction has the unknown version {version}: use version 1, 2 or 3")
     coins = coins_of(parsed)
@@ -57,10 +55,7 @@ def read(psbt: bytes, wallet: Wallet) -> Spend:
     if paid > available:
         raise Unreadable(f"the outputs have {paid:,} satoshi, and the inputs only {available:,}: add an input")
     fee = Effect(kind="fee", chain=BITCOIN, amount=available - paid)
-    lowest = min(coins)
-    reading = Reading(
-        form="transaction", effects=(*transfers, fee), chain=BITCOIN, coin=f"{lowest.txid}:{lowest.number}"
-    )
+    reading = Reading(form="transaction", effects=(*transfers, fee), chain=BITCOIN, coin=min(coins).name)
     return Spend(reading, txid_of(parsed.tx), inputs)
 
 
@@ -110,10 +105,8 @@ def _transfers(psbt: Psbt, wallet: Wallet) -> list[Effect]:
         with at(f"output {index}"):
             if not _is_change(fields, script, wallet):
                 transfers.append(Effect(kind="transfer", chain=BITCOIN, amount=amount, to=_recipient(script, wallet)))
-    if len(transfers) > MAX_RECIPIENTS:
-        raise Unreadable(
-            f"the PSBT has {len(transfers)} recipients, and the limit is {MAX_RECIPIENTS}: split the payment"
-        )
+    if (count := len(transfers)) > MAX_RECIPIENTS:
+        raise Unreadable(f"the PSBT has {count} recipients, and the limit is {MAX_RECIPIENTS}: split the payment")
     return transfers
 
 

@@ -32,11 +32,7 @@ class Sighashes:
         return self._hash(index, None, sighash_type, wally.WALLY_SIGTYPE_SW_V1)
 
     def _hash(self, index: int, script_code: bytes | None, sighash_type: int, kind: int) -> bytes:
-        assets = annex = genesis = None
-        spent = (self._scripts, assets, self._amounts)
+        assets = annex = genesis = None  # only Liquid has the first and the last
+        spent = (self._tx, index, self._scripts, assets, self._amounts)
         script = (script_code, 0, _NO_CODESEPARATOR, annex)
-        return bytes(
-            wally.tx_get_input_signature_hash(
-                self._tx, index, *spent, *script, genesis, sighash_type, kind, self._cache
-            )
-        )
+        return bytes(wally.tx_get_input_signature_hash(*spent, *script, genesis, sighash_type, kind, self._cache))

@@ -15,7 +15,7 @@ RECEIVE, CHANGE = 0, 1  # the first step of a path
 
 @dataclass(frozen=True)
 class Wallet:
-    """A key of secp256k1 as the root of a wallet. Its scripts are P2WPKH, or with `taproot` P2TR without a tree (BIP86).
+    """A secp256k1 key as the root of a wallet. Its scripts are P2WPKH, or with `taproot` P2TR without a tree (BIP86).
 
     `public_key` has 33 bytes and `chain_code` 32. `network` only chooses the form of addresses and extended keys.
     """
