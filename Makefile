@@ -4,6 +4,7 @@ PARTIES ?= 5
 MINUTES ?= 30
 EXAMPLES ?= 30
 SEED ?= 1
+READERS ?= ethereum bitcoin solana
 VENV := .venv
 PY := $(VENV)/bin/python
 INSTALLED := $(VENV)/.installed
@@ -93,10 +94,11 @@ soak: $(INSTALLED)
 fuzz: $(INSTALLED)
 	VERTEX_FUZZ_EXAMPLES=$(EXAMPLES) VERTEX_FUZZ_SEED=$(SEED) $(PY) -m pytest -q --timeout=3600 tests/fuzz
 
-# Fuzzes transactions/ for MINUTES, guided by coverage. Atheris is not in the lock, because few platforms have its wheels.
+# Fuzzes each of READERS for MINUTES, guided by coverage. Atheris is not in the lock, because few platforms have its wheels.
 fuzz-readers: $(INSTALLED)
 	test -d $(VENV)/atheris || $(PY) -m pip install --quiet --only-binary :all: --target $(VENV)/atheris atheris==3.0.0
-	PYTHONPATH=$(VENV)/atheris $(PY) -m tests.transactions.fuzz $(VENV)/corpus --minutes $(MINUTES) --seed $(SEED)
+	for reader in $(READERS); do PYTHONPATH=$(VENV)/atheris $(PY) -m tests.transactions.fuzz $(VENV)/corpus \
+		--reader $$reader --minutes $(MINUTES) --seed $(SEED) || exit; done
 
 # Measures progress while a thousand calls wait.
 load: $(INSTALLED)

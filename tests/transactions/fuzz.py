@@ -1,7 +1,8 @@
 """`make fuzz-readers`: fuzzes the readers with Atheris. Any error but Unreadable, or a slow input, ends the run.
 
-An input that begins with `{` is typed data, one with `T` a text, and any other a message. The corpus is kept between
-runs, and an input that fails is written beside it.
+For Ethereum, an input that begins with `{` is typed data, one with `T` a text, and any other a message. Each other
+reader has a module `fuzzing` in its folder, with MAX_SIZE, WORDS, `seeds`, `check` and `mutate`. The corpus is kept
+between runs, and an input that fails is written beside it.
 """
 
 import argparse
@@ -10,7 +11,9 @@ import random
 import sys
 import time
 from contextlib import suppress
+from importlib import import_module
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import atheris
@@ -105,30 +108,40 @@ def _changed(value: Any, rng: random.Random, others: list[Any]) -> Any:
     return value
 
 
+def reader_of(name: str) -> Any:
+    """Return what the fuzzer needs to know about a chain's reader."""
+    if name != "ethereum":
+        with atheris.instrument_imports(include=["transactions"]):
+            return import_module(f"tests.transactions.{name}.fuzzing")
+    words = [*(word.encode() for word in WORDS), *map(s.raw, (s.TRANSFER, s.TRANSFER_FROM, s.APPROVE)), b"\x19\x01"]
+    return SimpleNamespace(MAX_SIZE=ethereum.MAX_SIZE, WORDS=words, seeds=seeds, check=check, mutate=mutate)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", type=Path)
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--reader", choices=("ethereum", "bitcoin", "solana"), default="ethereum")
     options = parser.parse_args()
-    inputs, dictionary = options.folder / "inputs", options.folder / "dictionary"
+    reader, folder = reader_of(options.reader), options.folder / options.reader
+    inputs, dictionary = folder / "inputs", folder / "dictionary"
     inputs.mkdir(parents=True, exist_ok=True)
-    for index, seed in enumerate(seeds()):
+    for index, seed in enumerate(reader.seeds()):
         (inputs / f"seed-{index}").write_bytes(seed)
-    words = [*(word.encode() for word in WORDS), *map(s.raw, (s.TRANSFER, s.TRANSFER_FROM, s.APPROVE)), b"\x19\x01"]
-    dictionary.write_text("".join('"' + "".join(f"\\x{byte:02x}" for byte in word) + '"\n' for word in words))
+    dictionary.write_text("".join('"' + "".join(f"\\x{byte:02x}" for byte in word) + '"\n' for word in reader.WORDS))
     flags = {
         "dict": dictionary,
-        "artifact_prefix": f"{options.folder}/",
+        "artifact_prefix": f"{folder}/",
         "max_total_time": round(options.minutes * 60),
-        "max_len": ethereum.MAX_SIZE + 100,
+        "max_len": reader.MAX_SIZE + 100,
         "timeout": SECONDS_FOR_A_HANG,
         "seed": options.seed,
         "entropic_scale_per_exec_time": 1,
         "print_final_stats": 1,
     }
     arguments = [sys.argv[0], str(inputs), *(f"-{name}={value}" for name, value in flags.items())]
-    atheris.Setup(arguments, check, custom_mutator=mutate)
+    atheris.Setup(arguments, reader.check, custom_mutator=reader.mutate)
     atheris.Fuzz()
 
 
