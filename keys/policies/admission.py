@@ -18,7 +18,7 @@ from mpc.wire import MAX_RULES_BYTES
 from vertex.errors import ApiError
 
 Content = Mapping[str, Any]  # a policy's name and rules
-_ANY_SCHEME = "ecdsa"  # for a policy without keys, because all kinds of rules apply to this scheme
+_ANY_SCHEME = None  # for a policy without keys
 _GONE = (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED, KeyShare.State.DISCARDED)
 
 
@@ -34,7 +34,7 @@ def check_added_rule(policy: Policy, rule: Rule) -> None:
     before = content_of(policy)
     after = before | {"rules": [*before["rules"], content_of_rule(rule)]}
     keys = KeyShare.objects.filter(Q(policy=policy) | Q(user__default_policy=policy))
-    cases: list[tuple[list[Content], str, str]] = [([], _ANY_SCHEME, "a key with this policy")]
+    cases: list[tuple[list[Content], str | None, str]] = [([], _ANY_SCHEME, "a key with this policy")]
     for key in _one_of_each_kind(keys):
         others = _contents({key.policy_id, key.user.default_policy_id} - {policy.id})
         cases.append((others, key.scheme, f"key {key.id}"))
@@ -72,7 +72,7 @@ def check_default_policy(user: ApiUser, policy: Policy | None) -> None:
 
 def check_new_key(user: ApiUser, scheme: str) -> None:
     """Raise ApiError if the user's default policy lets keys sign, but no key of this scheme."""
-    if scheme == _ANY_SCHEME or user.default_policy_id is None:
+    if user.default_policy_id is None:
         return
     default = _contents([user.default_policy_id])
     if not conflict(_rules(default), _ANY_SCHEME) and (reason := conflict(_rules(default), scheme)):
@@ -95,7 +95,7 @@ def _check_size(policies: Sequence[Content], holder: str) -> None:
         raise ApiError("bad_request_params", f"{text}. Use fewer rules or shorter lists, or a rule server")
 
 
-def _check_signs(before: Sequence[Content], after: Sequence[Content], scheme: str, holder: str) -> None:
+def _check_signs(before: Sequence[Content], after: Sequence[Content], scheme: str | None, holder: str) -> None:
     if (reason := conflict(_rules(after), scheme)) and not conflict(_rules(before), scheme):
         text = f"{holder} could never sign: {reason}. A call must pass every rule, so change or leave out one"
         raise ApiError("bad_request_params", text)

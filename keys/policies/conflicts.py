@@ -14,32 +14,74 @@ from keys.message_digest import HASH_ALGOS
 from keys.policies.request import ACTIONS
 from keys.policies.transfers.allowed import Allowed
 from keys.policies.windows import overlap
+from transactions.addresses import ETHEREUM_FAMILY, FAMILY_NAMES
+from transactions.chains import BITCOIN, SOLANA
 
 Rules = Sequence[Mapping[str, Any]]  # each with its name, kind and parameters
 _NAMED = 5  # maximum number of rules that a message names
 # The beginnings of Ethereum's messages, in hex. A transaction is an RLP list, with or without a type before it.
 _LISTS, _TYPES = {f"{first:x}" for first in range(0xC0, 0x100)}, ("01", "02", "03")
 _TEXT, _TYPED_DATA = b"\x19Ethereum Signed Message:\n".hex(), "1901"
+# A Solana transaction begins with its number of signatures, or with its version.
+_SOLANA_TRANSACTIONS = {f"{first:02x}" for first in range(0x01, 0x82)}
+# The families of chains for which the keys of each scheme sign.
+FAMILIES = {"ecdsa": (ETHEREUM_FAMILY, BITCOIN), "bip340": (BITCOIN,), "ed25519": (SOLANA,)}
 
 
-def conflict(rules: Iterable[Mapping[str, Any]], scheme: str) -> str | None:
-    """Return the reason why a key of this scheme can't sign anything under all these rules, or None if it can."""
+def conflict(rules: Iterable[Mapping[str, Any]], scheme: str | None) -> str | None:
+    """Return the reason why a key of this scheme can't sign anything under all these rules, or None if it can.
+
+    Without a scheme, judge the keys for the chains of the rules `transfers`. If there is none, judge an ECDSA key,
+    because all other kinds of rules apply to it.
+    """
     kinds: defaultdict[str, list[Mapping[str, Any]]] = defaultdict(list)
     for rule in {rule["name"]: rule for rule in rules}.values():
         kinds[rule["kind"]].append(rule)
-    ethereum, hashes, prefixes = kinds["ethereum"], kinds["hash_algorithms"], kinds["message_prefix"]
-    transfers = kinds["transfers"]
+    ethereum, transfers = kinds["ethereum"], kinds["transfers"]
+    listed = [Allowed.of(rule["parameters"]).families for rule in transfers]
+    schemes = [scheme] if scheme else list(FAMILIES) if transfers and not ethereum else ["ecdsa"]
+    ways = [
+        (each, family)
+        for each in schemes
+        for family in FAMILIES[each]
+        if all(family in families for families in listed) and (family == ETHEREUM_FAMILY or not ethereum)
+    ]
+    if not ways:
+        return _no_family(scheme, ethereum, transfers)
+    reasons = [next(_of_family(kinds, *way), None) for way in ways]
+    return reasons[0] if all(reasons) else None
+
+
+def _no_family(scheme: str | None, ethereum: Rules, transfers: Rules) -> str:
+    """Return the reason for rules that have no family of chains in common with each other and with a scheme."""
     reading = [*ethereum, *transfers]
-    if reading and scheme != "ecdsa":
-        return f"only ecdsa keys sign Ethereum transactions, and {scheme} keys can't pass {_names(reading)}"
-    found = (
-        *(_of_hashes(hashes, reading, prefixes) if scheme == "ecdsa" else ()),
-        *_of_transactions(ethereum),
-        *_of_prefixes(prefixes, ethereum),
-        *_of_transfers(transfers, ethereum, prefixes),
-        *_of_windows(kinds["time_window"]),
-    )
-    return next(iter(found), None)
+    if scheme is None:
+        return f"no chain passes {_names(reading)}"
+    own = FAMILIES[scheme]
+    lacking = [rule for rule in transfers if Allowed.of(rule["parameters"]).families.isdisjoint(own)]
+    of_ethereum = [rule for rule in lacking if Allowed.of(rule["parameters"]).families == {ETHEREUM_FAMILY}]
+    if scheme != "ecdsa" and (only := [*ethereum, *of_ethereum]):
+        return f"only ecdsa keys sign Ethereum transactions, and {scheme} keys can't pass {_names(only)}"
+    if lacking:
+        chains = " and ".join(FAMILY_NAMES[family] for family in own)
+        return f"{scheme} keys sign for {chains}, and so can't pass {_names(lacking)}, whose assets are of other chains"
+    return f"no chain passes {_names(reading)}"
+
+
+def _of_family(kinds: Mapping[str, Rules], scheme: str, family: str) -> Iterator[str]:
+    """Yield each reason why no message for this family passes. Without rules that read it, any message counts."""
+    ethereum, transfers = kinds["ethereum"], kinds["transfers"]
+    hashes, prefixes = kinds["hash_algorithms"] if scheme == "ecdsa" else [], kinds["message_prefix"]
+    yield from _of_hashes(hashes, [*ethereum, *transfers] if family == ETHEREUM_FAMILY else [], prefixes)
+    yield from _of_transactions(ethereum)
+    yield from _of_prefixes(prefixes, ethereum)
+    if transfers and family == ETHEREUM_FAMILY:
+        yield from _of_transfers(transfers, ethereum, prefixes)
+    elif transfers and family == BITCOIN:
+        yield from _of_psbts(transfers, hashes, prefixes)
+    elif transfers:
+        yield from _of_solana(transfers, prefixes)
+    yield from _of_windows(kinds["time_window"])
 
 
 def _of_hashes(hashes: Rules, ethereum: Rules, prefixes: Rules) -> Iterator[str]:
@@ -73,9 +115,7 @@ def _of_prefixes(prefixes: Rules, ethereum: Rules) -> Iterator[str]:
 
 
 def _of_transfers(transfers: Rules, ethereum: Rules, prefixes: Rules) -> Iterator[str]:
-    """Yield a conflict if no transaction, no text and no typed data passes all these rules."""
-    if not transfers:
-        return
+    """Yield a conflict if no Ethereum transaction, no text and no typed data passes all these rules."""
     allowed = [Allowed.of(rule["parameters"]) for rule in transfers]
     chains = set.intersection(
         *(each.transaction_chains for each in allowed), *(set(rule["parameters"]["chain_ids"]) for rule in ethereum)
@@ -91,6 +131,19 @@ def _of_transfers(transfers: Rules, ethereum: Rules, prefixes: Rules) -> Iterato
         yield f"no chain passes {_names([*ethereum, *transfers])}"
     elif prefixes and not _under_both(beginnings, _common_prefixes(prefixes)):
         yield f"no Ethereum message has an allowed prefix, so none passes {_names([*transfers, *prefixes])}"
+
+
+def _of_psbts(transfers: Rules, hashes: Rules, prefixes: Rules) -> Iterator[str]:
+    if any("sha256d" not in rule["parameters"]["algorithms"] for rule in hashes):
+        yield f"Bitcoin transactions need sha256d, so no hash algorithm passes {_names([*transfers, *hashes])}"
+    if prefixes:
+        yield f"a PSBT has no message with a prefix, so none passes {_names([*transfers, *prefixes])}"
+
+
+def _of_solana(transfers: Rules, prefixes: Rules) -> Iterator[str]:
+    has_texts = all(rule["parameters"]["texts"] != "none" for rule in transfers)
+    if prefixes and not has_texts and not _under_both(_SOLANA_TRANSACTIONS, _common_prefixes(prefixes)):
+        yield f"no Solana transaction has an allowed prefix, so none passes {_names([*transfers, *prefixes])}"
 
 
 def _common_prefixes(prefixes: Rules) -> set[str]:

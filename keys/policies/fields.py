@@ -81,12 +81,11 @@ class ChainField(serializers.Field[ChainId, Any, ChainId, Any]):
     def to_internal_value(self, data: Any) -> ChainId:
         if not isinstance(data, str) or data.strip().isdecimal():
             return int(StrictIntegerField(min_value=1, max_value=MAX_CHAIN).run_validation(data))
-        for chain in (BITCOIN, SOLANA):
-            if data == chain:
-                return chain
-            if {chain, CHAINS[chain].coin.lower()} & set(re.split("[^a-z]", data.lower())):
-                self.fail("meant", chain=chain)
-        self.fail("unknown")
+        if data not in (BITCOIN, SOLANA):
+            words = set(re.split("[^a-z]", data.lower()))
+            meant = next((each for each in (BITCOIN, SOLANA) if words & {each, CHAINS[each].coin.lower()}), None)
+            self.fail("meant" if meant else "unknown", chain=meant)
+        return data
 
     def to_representation(self, value: ChainId) -> ChainId:
         return value

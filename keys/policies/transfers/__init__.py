@@ -1,1 +1,1 @@
-"""The rule `transfers`, which judges what an Ethereum message does to the signer's assets."""
+"""The rule `transfers`, which judges what a message of Ethereum, Bitcoin or Solana does to the signer's assets."""

@@ -5,16 +5,18 @@ from dataclasses import dataclass
 from typing import Any
 
 from transactions import chains
+from transactions.addresses import ETHEREUM_FAMILY, family_of
 from transactions.amounts import amount_text
+from transactions.effects import ChainId
 
-Named = tuple[int | None, str, str, str]  # the chain, contract, domain and type of typed data
+Named = tuple[ChainId | None, str, str, str]  # the chain, contract, domain and type of typed data
 
 
 @dataclass(frozen=True)
 class Asset:
     """A listed asset and its limits, in its smallest unit. `contract` is empty for a chain's own coin."""
 
-    chain: int
+    chain: ChainId
     contract: str
     decimals: int
     max_amount: int | None
@@ -41,13 +43,14 @@ class Asset:
 class Allowed:
     """All that one rule allows. `assets` are by chain and contract. `recipients` is None if any recipient passes."""
 
-    assets: dict[tuple[int | None, str], Asset]
+    assets: dict[tuple[ChainId | None, str], Asset]
     recipients: list[str] | None
     own_accounts: bool
-    calls: set[tuple[int | None, str, str]]
+    calls: set[tuple[ChainId | None, str, str]]
     typed_data: set[Named]
     deploys: list[str]
     texts: str
+    durable_nonces: bool
 
     @classmethod
     def of(cls, parameters: Mapping[str, Any]) -> "Allowed":
@@ -63,19 +66,31 @@ class Allowed:
             },
             deploys=parameters.get("deploys", []),
             texts=parameters["texts"],
+            durable_nonces=parameters.get("durable_nonces", False),
         )
 
-    def tokens_on(self, chain: int | None) -> set[str]:
-        """Return the listed tokens that a signature for this chain can move. Without a chain, these are all."""
-        return {contract for on, contract in self.assets if contract and chain in (on, None)}
+    @property
+    def families(self) -> set[str]:
+        """The families of chains whose messages can pass. Bitcoin and Solana need a listed asset."""
+        listed = {family_of(chain) for chain, _ in self.assets}
+        return listed | {ETHEREUM_FAMILY} if self.typed_data or not listed else listed
 
     @property
-    def transaction_chains(self) -> set[int | None]:
-        """The chains on which a transaction can pass, because its fee has a limit."""
-        return {chain for chain, contract in self.assets if not contract}
+    def ethereum_assets(self) -> list[Asset]:
+        """The listed assets of all chains like Ethereum."""
+        return [each for each in self.assets.values() if isinstance(each.chain, int)]
+
+    def tokens_on(self, chain: ChainId | None) -> set[str]:
+        """Return the listed tokens that an Ethereum signature for this chain can move. Without one, these are all."""
+        return {each.contract for each in self.ethereum_assets if each.contract and chain in (each.chain, None)}
 
     @property
-    def typed_data_chains(self) -> set[int | None]:
+    def transaction_chains(self) -> set[ChainId | None]:
+        """The chains on which an Ethereum transaction can pass, because its fee has a limit."""
+        return {each.chain for each in self.ethereum_assets if not each.contract}
+
+    @property
+    def typed_data_chains(self) -> set[ChainId | None]:
         """The chains for which typed data can pass, with None for a domain that names no chain."""
-        named = {each[0] for each in self.calls} | {each[0] for each in self.typed_data}
-        return named | {chain for chain, _ in self.assets}
+        named = {each[0] for each in self.calls if each[0] != chains.SOLANA} | {each[0] for each in self.typed_data}
+        return named | {each.chain for each in self.ethereum_assets}

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from keys.effects import is_unlimited
 from keys.policies.request import GuardedCall
 from keys.policies.transfers.allowed import Allowed, Asset
-from transactions.chains import chain_name
+from keys.policies.transfers.recipients import recipient_faults
+from transactions.chains import SOLANA, chain_name
 from transactions.effects import Effect, Reading
 from transactions.ethereum import PERMIT2, keccak256
 
@@ -30,7 +31,7 @@ _QUOTED = 100  # characters of a caller's text in a refusal
 
 @dataclass(frozen=True)
 class Judgement:
-    """A readable message, the call that would sign it, and what a rule allows."""
+    """A readable message, the call that would sign it, and what a rule allows. The rule has the message's family."""
 
     call: GuardedCall
     reading: Reading
@@ -69,7 +70,8 @@ class Judgement:
 
     def _of_text(self) -> Iterator[str]:
         if self.allowed.texts == "none":
-            yield "the message is a text (EIP-191), and `texts` is none"
+            form = "" if self.call.key.scheme == "ed25519" else " (EIP-191)"
+            yield f"the message is a text{form}, and `texts` is none"
         elif self.allowed.texts != "any" and any(effect.kind != "text" for effect in self.reading.effects):
             yield "the text (EIP-191) is not readable, and may be the hash of a payment: only `texts` any allows it"
 
@@ -80,26 +82,34 @@ class Judgement:
                 yield f"the transaction deploys a contract: to allow it, add {effect.code_hash} to `deploys`"
         elif effect.kind == "fee":
             yield from self._of_fee(effect, asset)
+        elif effect.kind == "durable_nonce":
+            if not self.allowed.durable_nonces:
+                yield "the transaction has a durable nonce, so it never expires: only `durable_nonces` true allows it"
         elif asset is not None:
             if not self._needs_no_recipient(effect):
-                yield from self._of_recipient(effect.to, "spender" if effect.kind == "approval" else "recipient")
-        elif effect.kind == "transfer" and not effect.asset:
+                role = "spender" if effect.kind == "approval" else "recipient"
+                yield from recipient_faults(self.call, self.allowed, effect, role)
+        elif effect.chain == SOLANA and effect.kind == "other":
+            yield from self._of_instruction(effect)
+        elif effect.chain == SOLANA or (effect.kind == "transfer" and not effect.asset):
             yield _unlisted(effect)
         else:
             yield from self._of_other(effect)
 
     def _of_fee(self, fee: Effect, asset: Asset | None) -> Iterator[str]:
-        if not fee.amount and self.reading.form != "transaction":
-            return  # a Safe's transaction without a refund
+        if not fee.amount and (self.reading.form != "transaction" or fee.chain == SOLANA):
+            return  # a Safe's transaction without a refund, or a Solana transaction for which another account pays
         if asset is None:
             yield _unlisted(fee)
         elif asset.contract:  # the caller has chosen its amount and its receiver, as in a transfer
-            yield from self._of_recipient(fee.to, "refund's receiver")
+            yield from recipient_faults(self.call, self.allowed, fee, "refund's receiver")
         elif fee.amount > (most := asset.max_fee or 0):
             yield f"the fee may be {asset.text(fee.amount)}, which is above `max_fee`, {asset.text(most)}"
 
     def _needs_no_recipient(self, effect: Effect) -> bool:
         """Return whether an effect revokes an approval, fills a gap of nonces, or is the value of a named call."""
+        if isinstance(effect.chain, str):  # only Ethereum has these
+            return False
         if effect.kind == "approval":
             return not effect.amount
         if effect.asset:
@@ -114,19 +124,20 @@ class Judgement:
             for each in self.reading.effects
         )
 
-    def _of_recipient(self, address: str, role: str) -> Iterator[str]:
-        recipients = self.allowed.recipients
-        if recipients is None or address in recipients or (self.allowed.own_accounts and self._is_own(address)):
-            return
-        own = ", nor the key's account at `recipient_path`" if self.allowed.own_accounts else ""
-        yield f"the {role} {address or 'can be anybody, and'} is not in `recipients`{own}"
-
-    def _is_own(self, address: str) -> bool:
-        paths = (self.call.request.get("derivation_path"), None, self.call.request.get("recipient_path"))
-        return bool(address) and any(address == self.call.address_at(path or ()) for path in paths)
+    def _of_instruction(self, effect: Effect) -> Iterator[str]:
+        """Judge a Solana instruction that the reader doesn't know. It passes only by its name."""
+        data = effect.selector.removeprefix("0x")
+        what = f"the instruction {f'0x{data}' if data else 'without data'} of the program {effect.contract} on Solana"
+        if effect.owner:
+            yield f"{what} gets the signer's account and could evade all limits, so this rule can't allow it"
+        elif not any(
+            (chain, program) == (SOLANA, effect.contract) and effect.selector.startswith(beginning)
+            for chain, program, beginning in self.allowed.calls
+        ):
+            yield f"{what} is not in `calls`"
 
     def _of_other(self, effect: Effect) -> Iterator[str]:
-        """Judge an effect that moves no listed asset in a known way. It passes only by its name."""
+        """Judge an Ethereum effect that moves no listed asset in a known way. It passes only by its name."""
         chain = chain_name(effect.chain)
         if effect.selector or not effect.type:
             what, place = f"the call of {effect.selector or 'no function'} at {effect.contract} on {chain}", "calls"
@@ -151,7 +162,7 @@ class Judgement:
             return False
         # An old Safe's inner call is unknown. A Safe's call to itself can add an owner or a module that has no limits.
         if effect.type in SAFE_TYPES or (effect.owner and effect.owner == effect.contract):
-            return bool(self.allowed.assets)
+            return bool(self.allowed.ethereum_assets)
         is_witness = any(each.kind == "approval" for each in self.reading.effects)  # its tokens are effects too
         return effect.contract == PERMIT2 and bool(tokens) and not is_witness
 

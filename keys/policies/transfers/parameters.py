@@ -6,10 +6,19 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.policies.fields import MAX_LIST, AmountField, ChecksumAddressField, FixedHexField
+from keys.policies.fields import (
+    MAX_CHAIN,
+    MAX_LIST,
+    AmountField,
+    AnyAddressField,
+    ChainField,
+    ChecksumAddressField,
+    FixedHexField,
+)
 from keys.policies.rule_kind import RuleParameters
 from keys.request_fields import (
     MAX_NAME,
+    HexField,
     StrictBooleanField,
     StrictCharField,
     StrictChoiceField,
@@ -17,13 +26,12 @@ from keys.request_fields import (
     StrictListField,
 )
 from keys.request_names import RequestSerializer
-from transactions.chains import COIN_DECIMALS
+from transactions.addresses import FAMILY_NAMES, family_of, family_of_address
+from transactions.chains import BITCOIN, CHAINS, ETHEREUM, SOLANA, chain_name, coin_decimals
 
 MAX_DECIMALS = 36
-
-
-def _chain(**kwargs: Any) -> StrictIntegerField:
-    return StrictIntegerField(min_value=1, max_value=2**63 - 1, **kwargs)
+_MAX_SELECTOR = 8  # bytes of a Solana instruction's data
+_ZEROS = ("0x" + "0" * 40, "1" * 32)  # the addresses that some programs use for a chain's own coin
 
 
 class _Item(RequestSerializer):
@@ -33,7 +41,7 @@ class _Item(RequestSerializer):
     synonyms = {
         "approve_above": "above threshold approval_above",
         "chain": "chain_id chain_ids chains network",
-        "contract": "address token token_address verifying_contract to",
+        "contract": "address token token_address verifying_contract to mint program program_id",
         "domain": "name domain_name",
         "max_amount": "limit amount max_value value",
         "max_fee": "fee_limit max_gas_fee",
@@ -44,24 +52,30 @@ class _Item(RequestSerializer):
 
 
 class _Asset(_Item):
-    chain = _chain()
-    contract = ChecksumAddressField(required=False)
+    chain = ChainField()
+    contract = AnyAddressField(required=False)
     decimals = StrictIntegerField(min_value=0, max_value=MAX_DECIMALS, required=False)
     max_amount = AmountField(required=False)
     max_per_day = AmountField(required=False)
     approve_above = AmountField(required=False)
     max_fee = AmountField(required=False)
 
+    def to_internal_value(self, data: Any) -> Any:
+        if isinstance(data, Mapping) and data.get("chain") in (BITCOIN, SOLANA) and "contract" not in data:
+            coin = CHAINS[data["chain"]]
+            for name, field in self.fields.items():
+                if isinstance(field, AmountField) and "." in str(data.get(name)):
+                    one = f'1 {coin.coin} is "{10**coin.decimals}" {coin.unit}'
+                    raise serializers.ValidationError({name: [f"Give it in the smallest unit, as a string: {one}."]})
+        return super().to_internal_value(data)
+
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         if "contract" not in attrs:
-            if attrs.get("decimals", COIN_DECIMALS) != COIN_DECIMALS:
-                text = f"A chain's own coin has {COIN_DECIMALS}. For a token, add its `contract`."
-                raise serializers.ValidationError({"decimals": text})
-            if "max_fee" not in attrs:
-                text = "It is required for a chain's own coin, because a fee could take all. Give it in wei."
-                raise serializers.ValidationError({"max_fee": text})
-            return attrs | {"decimals": COIN_DECIMALS}
-        if not int(attrs["contract"], 16):
+            return self._coin(attrs)
+        if attrs["chain"] == BITCOIN:
+            raise serializers.ValidationError({"contract": "Bitcoin has no tokens. Leave it out."})
+        _check_contract(attrs)
+        if attrs["contract"] in _ZEROS:
             raise serializers.ValidationError({"contract": "For the chain's own coin, leave it out."})
         if "decimals" not in attrs:
             raise serializers.ValidationError({"decimals": "It is required for a token. USDC has 6, for example."})
@@ -70,15 +84,47 @@ class _Asset(_Item):
             raise serializers.ValidationError({"max_fee": text})
         return attrs
 
+    @staticmethod
+    def _coin(attrs: dict[str, Any]) -> dict[str, Any]:
+        chain = attrs["chain"]
+        decimals = coin_decimals(chain)
+        if attrs.get("decimals", decimals) != decimals:
+            coin = CHAINS[chain].coin if isinstance(chain, str) else "A chain's own coin"
+            advice = "Leave it out." if chain == BITCOIN else "For a token, add its `contract`."
+            raise serializers.ValidationError({"decimals": f"{coin} has {decimals}. {advice}"})
+        if "max_fee" not in attrs:
+            unit = CHAINS.get(chain, CHAINS[ETHEREUM]).unit
+            text = f"It is required for a chain's own coin, because a fee could take all. Give it in {unit}."
+            raise serializers.ValidationError({"max_fee": text})
+        return attrs | {"decimals": decimals}
+
 
 class _Call(_Item):
-    chain = _chain()
-    contract = ChecksumAddressField()
-    selector = FixedHexField(length=4)
+    chain = ChainField()
+    contract = AnyAddressField()
+    selector = HexField()
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        if attrs["chain"] == BITCOIN:
+            raise serializers.ValidationError({"chain": "Bitcoin has no calls. Leave this item out."})
+        _check_contract(attrs)
+        length = len(attrs["selector"])
+        if attrs["chain"] == SOLANA and not 1 <= length <= _MAX_SELECTOR:
+            text = f"It must be the first 1 to {_MAX_SELECTOR} bytes of the instruction's data."
+            raise serializers.ValidationError({"selector": text})
+        if attrs["chain"] != SOLANA and length != 4:
+            raise serializers.ValidationError({"selector": "It must have 4 bytes, which are 8 hex digits."})
+        return attrs | {"selector": f"0x{attrs['selector'].hex()}"}
+
+
+def _check_contract(attrs: Mapping[str, Any]) -> None:
+    if (family := family_of_address(attrs["contract"])) != family_of(attrs["chain"]):
+        text = f"This is an address of {FAMILY_NAMES[family]}, but `chain` is {chain_name(attrs['chain'])}."
+        raise serializers.ValidationError({"contract": text})
 
 
 class _TypedData(_Item):
-    chain = _chain(required=False)
+    chain = StrictIntegerField(min_value=1, max_value=MAX_CHAIN, required=False)
     contract = ChecksumAddressField(required=False)
     domain = StrictCharField(max_length=MAX_NAME, trim_whitespace=False, required=False)
     type = StrictCharField(max_length=MAX_NAME)
@@ -89,18 +135,20 @@ class TransfersParameters(RuleParameters):
         "assets": "tokens coins currencies",
         "calls": "functions methods selectors",
         "deploys": "deployments code_hashes",
+        "durable_nonces": "durable_nonce",
         "texts": "messages",
         "typed_data": "eip712",
     }
 
     assets = StrictListField(child=_Asset(), max_length=MAX_LIST)
-    recipients = StrictListField(child=ChecksumAddressField(), max_length=MAX_LIST, required=False)
+    recipients = StrictListField(child=AnyAddressField(), max_length=MAX_LIST, required=False)
     own_accounts = StrictBooleanField(default=False)
     daily_limit_of = StrictChoiceField(("key", "policy"), default="key")
     calls = StrictListField(child=_Call(), max_length=MAX_LIST, required=False)
     typed_data = StrictListField(child=_TypedData(), max_length=MAX_LIST, required=False)
     deploys = StrictListField(child=FixedHexField(length=32), max_length=MAX_LIST, required=False)
     texts = StrictChoiceField(("readable", "none", "any"), default="readable")
+    durable_nonces = StrictBooleanField(required=False)
 
     def check_names(self, data: Mapping[str, Any]) -> None:
         of_assets = _Asset().known
@@ -115,3 +163,7 @@ class TransfersParameters(RuleParameters):
                 asset = f"The token {contract}" if contract else "The coin"
                 raise serializers.ValidationError(f"{asset} of chain {chain} is listed twice. Give all limits once.")
         return assets
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        # It is stored only if it is true, because a vertex of an older release refuses a rule that has it.
+        return {name: value for name, value in attrs.items() if name != "durable_nonces" or value}

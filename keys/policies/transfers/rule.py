@@ -11,11 +11,13 @@ from keys.policies.transfers.judging import Judgement
 from keys.policies.transfers.mistakes import mistakes
 from keys.policies.transfers.parameters import TransfersParameters
 from mpc.hashing import TH
+from transactions.addresses import ETHEREUM_FAMILY, FAMILY_NAMES
+from transactions.chains import BITCOIN, SOLANA
 from transactions.effects import Reading, Unreadable
 
 
 class Transfers(BuiltIn):
-    """A rule that allows signatures only of Ethereum messages whose effects are within its limits, or named in it."""
+    """A rule that allows signatures only of messages whose effects are within its limits, or named in it."""
 
     name = "transfers"
     Parameters = TransfersParameters  # type: ignore[assignment]
@@ -26,13 +28,16 @@ class Transfers(BuiltIn):
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
         if call.action != "sign":
             return None
+        allowed, family = Allowed.of(parameters), _family(call)
+        if family not in allowed.families:
+            return _unlisted(family, allowed)
         try:
             reading = call.reading or call.read()
         except Unreadable as error:
             return str(error)
-        if not call.sender:
-            return "the key has no Ethereum account at this derivation path"
-        return next(Judgement(call, reading, Allowed.of(parameters)).faults(), None)
+        if not call.sender and family != BITCOIN:
+            return f"the key has no {FAMILY_NAMES[family]} account at this derivation path"
+        return next(Judgement(call, reading, allowed).faults(), None)
 
     def claims(self, call: GuardedCall, parameters: dict[str, Any]) -> list[Claim]:
         if call.action != "sign":
@@ -54,6 +59,19 @@ class Transfers(BuiltIn):
         return True
 
 
+def _family(call: GuardedCall) -> str:
+    """Return the only family of chains as whose message a call to sign can be read."""
+    if call.is_psbt or call.key.scheme == "bip340":
+        return BITCOIN
+    return SOLANA if call.key.scheme == "ed25519" else ETHEREUM_FAMILY
+
+
+def _unlisted(family: str, allowed: Allowed) -> str:
+    if family == ETHEREUM_FAMILY and BITCOIN in allowed.families:
+        return "`assets` has nothing of Ethereum, and a Bitcoin payment passes only as a PSBT"
+    return f"this is a signature for {FAMILY_NAMES[family]}, but `assets` has nothing of {FAMILY_NAMES[family]}"
+
+
 def _subject(holder: str, asset: Asset) -> str:
     """Return the name of an asset's count. `holder` is a key's subject, or empty for all keys that have the rule."""
     return TH("asset", holder.encode(), str(asset.chain).encode(), asset.contract.encode()).hex()
@@ -61,4 +79,6 @@ def _subject(holder: str, asset: Asset) -> str:
 
 def _slot(call: GuardedCall, reading: Reading) -> bytes:
     """Return the bytes that are equal for transactions of which a chain runs only one. Other messages have none."""
-    return f"{reading.chain} {call.sender} {reading.nonce}".encode() if reading.form == "transaction" else b""
+    if reading.coin:
+        return f"{reading.chain} {reading.coin}".encode()
+    return b"" if reading.nonce is None else f"{reading.chain} {call.sender} {reading.nonce}".encode()
