@@ -28,6 +28,7 @@ from keys.request_fields import (
     UrlField,
 )
 from keys.request_names import RequestSerializer, Unsupported
+from keys.serializers.bitcoin import PsbtField, PsbtSerializer
 from keys.serializers.ethereum import EthereumFields, check_ethereum_fields
 
 MAX_URL, MAX_PEM, MAX_RULES = 2000, 8000, 100
@@ -151,8 +152,26 @@ class EvaluatedSignSerializer(EthereumFields):
         return attrs
 
 
+class EvaluatedEd25519Serializer(EvaluatedSignSerializer):
+    """The fields that rules read in a call to sign with Ed25519, whose `recipient_path` needs no hash."""
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        check_ethereum_fields(attrs | {"recipient_path": None})
+        return attrs
+
+
+class EvaluatedPsbtSerializer(RequestSerializer):
+    """The fields of a call to sign a PSBT that rules read."""
+
+    harmless = ("dry_run",)
+    unsupported = PsbtSerializer.unsupported
+
+    psbt = PsbtField()
+    extra_data = HexField(required=False, allow_null=True)
+
+
 class EvaluateSerializer(RequestSerializer):
-    inside = {"request": tuple(EvaluatedSignSerializer().fields)}
+    inside = {"request": (*EvaluatedSignSerializer().fields, "psbt")}
     harmless = ("dry_run",)
 
     key_id = KeyIdField()

@@ -13,15 +13,18 @@ from keys import selectors
 from keys.address_book.vocabulary import vocabulary_of
 from keys.address_book.wording import Wording
 from keys.calls import performing
-from keys.effects import reading_of, stored_effects
+from keys.effects import stored_effects
 from keys.key_ids import parse_public_key
 from keys.models import KeyShare, Policy, Rule, Scheme
 from keys.policies import attaching, editing, received_rules
 from keys.policies.check import explain
+from keys.reading import read_request
 from keys.selectors import fields_of
 from keys.serializers.policies import (
     BuiltInRuleSerializer,
     EvaluateAnswer,
+    EvaluatedEd25519Serializer,
+    EvaluatedPsbtSerializer,
     EvaluatedSignSerializer,
     EvaluateSerializer,
     ExternalRuleSerializer,
@@ -247,7 +250,7 @@ class Evaluate(ApiView):
         if public_key := parse_public_key(str(asked.get("key_id")).strip()):  # rules see the UUID, as in a real call
             asked["key_id"] = selectors.share_id_of(principal_in(request), public_key)
         if fields["action"] == "sign":
-            asked |= valid(EvaluatedSignSerializer, asked)
+            asked |= valid(_serializer_of(key, asked), asked)
         with performing.waiting_places.take(principal_in(request).actor):  # rule servers may answer slowly
             found = explain(key=key, action=fields["action"], fields=asked)
         results = [
@@ -264,14 +267,21 @@ class Evaluate(ApiView):
         return Response({"passes": all(each["passes"] for each in results), "verdicts": results} | described)
 
 
+def _serializer_of(key: KeyShare, asked: dict[str, Any]) -> type[Serializer[Any]]:
+    if "psbt" in asked:
+        return EvaluatedPsbtSerializer
+    return EvaluatedEd25519Serializer if key.scheme == Scheme.ED25519 else EvaluatedSignSerializer
+
+
 def _described(key: KeyShare, asked: dict[str, Any], for_user: bool) -> dict[str, Any]:
-    """Return the effects of an Ethereum message, also in words, or the reason why it is unreadable."""
+    """Return the effects of a PSBT or of an Ethereum or Solana message, also in words, or why it is unreadable."""
+    is_ethereum = key.scheme == Scheme.ECDSA and asked.get("hash_algo") == "keccak256"
+    if not (is_ethereum or key.scheme == Scheme.ED25519 or "psbt" in asked):
+        return {}
     try:
-        reading = reading_of(asked) if key.scheme == Scheme.ECDSA else None
+        reading = read_request(key, asked)
     except Unreadable as error:
         return {"unreadable": str(error)}
-    if reading is None:
-        return {}
     vocabulary = vocabulary_of(str(key.id), reading.effects)
     wording = Wording(reading.effects, vocabulary.for_users() if for_user else vocabulary, reading.text)
     return {"effects": stored_effects(reading.effects), **wording.to_json()}
