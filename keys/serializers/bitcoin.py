@@ -5,12 +5,12 @@ from typing import Any
 
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
-from transactions.bitcoin import MAX_PSBT
 
 from keys.request_fields import HexField, KeyIdField
 from keys.request_names import OFF, RequestSerializer, Unsupported
 from keys.serializers.calls import SignersField
 from keys.serializers.rooms import NOT_COMPARED
+from transactions.bitcoin import MAX_PSBT
 
 _IN_PSBT = Unsupported("The PSBT decides what is signed, and with which child of the key. Leave this out.")
 _NO_ROOM = Unsupported("This route signs with the vertex's peers, and takes no room. Leave this out.")

@@ -7,8 +7,6 @@ from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from transactions.bitcoin import with_signatures
-
 from keys.models import KeyShare
 from keys.reading import spend_of
 from keys.shares.addresses import bitcoin_wallet
@@ -16,6 +14,7 @@ from mpc.batch import NOT_AGREED, Result
 from mpc.errors import Abort
 from mpc.schemes import scheme_of
 from mpc.signature import Signature
+from transactions.bitcoin import with_signatures
 from transactions.effects import Unreadable
 from vertex.errors import ApiError
 

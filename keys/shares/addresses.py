@@ -6,12 +6,12 @@ from functools import lru_cache
 from coincurve import PublicKey
 from Crypto.Hash import keccak
 from django.conf import settings
-from transactions.bitcoin import Wallet
 
 from keys.models import KeyShare
 from mpc.derive import child
 from mpc.schemes import scheme_of
 from transactions import solana
+from transactions.bitcoin import Wallet
 from transactions.ethereum import checksum_address
 
 
