@@ -36,6 +36,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "POST /{scheme}/import/key-importer",
             "POST /{scheme}/import/import-key-share-recipient",
             "POST /{scheme}/backup/import-key-share",
+            "POST /wallets/bitcoin/psbt",
             "POST /wallets/ethereum/{chain_id}",
             "POST /wallets/ethereum/{chain_id}/geth",
             "POST /api-keys",

@@ -2,10 +2,11 @@
 
 from django.urls import URLPattern, path
 
-from wallets.views import accounts, ethereum
+from wallets.views import accounts, bitcoin, ethereum
 
 urlpatterns: list[URLPattern] = [
     path("wallets/ethereum/<str:chain_id>", ethereum.Ethereum.as_view()),
     path("wallets/ethereum/<str:chain_id>/geth", ethereum.EthereumAsGeth.as_view()),
+    path("wallets/bitcoin/psbt", bitcoin.Psbt.as_view()),
     path("keys/<str:key_id>/accounts", accounts.Accounts.as_view()),
 ]

@@ -198,7 +198,7 @@ def _running() -> list[dict[str, Any]]:
 
 def _signed() -> dict[str, Any]:
     """Return the number of successful signature calls in the last day, and a chart with a bar for each hour."""
-    calls = [f"{scheme}.{call}" for scheme in Scheme.values for call in ("sign", "batch-sign")]
+    calls = ["bitcoin.sign", *(f"{scheme}.{call}" for scheme in Scheme.values for call in ("sign", "batch-sign"))]
     now = timezone.now()
     start = now.replace(minute=0, second=0, microsecond=0) - timedelta(hours=_HOURS - 1)
     done = Operation.objects.filter(finished_at__gte=start, state=Operation.State.DONE, action__in=calls, parent=None)

@@ -88,7 +88,23 @@ class SuspensionAnswer(serializers.Serializer[Any]):
     proposed_by = serializers.CharField(allow_null=True)
 
 
+class KeyAddressesAnswer(serializers.Serializer[Any]):
+    """The key's addresses, by chain. A new key has none until all parties have stored it."""
+
+    ethereum = serializers.CharField(required=False, help_text="Of an ECDSA key.")
+    bitcoin = serializers.CharField(required=False, help_text="At m/0/0: P2WPKH for ECDSA, and P2TR for BIP340.")
+    solana = serializers.CharField(required=False, help_text="Of an Ed25519 key.")
+
+
 class KeyDetailAnswer(KeyAnswer):
+    addresses = KeyAddressesAnswer()
+    xpub = serializers.CharField(allow_null=True, help_text="The extended public key (BIP32). Not for Ed25519.")
+    zpub = serializers.CharField(allow_null=True, help_text="An ECDSA key's `xpub` in Electrum's form (SLIP-132).")
+    descriptors = serializers.ListField(
+        child=serializers.CharField(),
+        allow_null=True,
+        help_text="Bitcoin's output descriptors (BIP380): the first for receiving, the second for change.",
+    )
     bans = BansAnswer()
     restored = SuspensionAnswer(allow_null=True)
     received_policies = serializers.ListField(

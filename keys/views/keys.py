@@ -29,6 +29,7 @@ from keys.services import keygen_receipts, reactivation
 from keys.services.create import key_rename
 from keys.shares import bans
 from keys.shares.permissions import possible_errors, require
+from keys.shares.wallet_facts import wallet_facts
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, OperatorDecision, UserView, operator_answer, paged, parse_key_id, valid
 from mpc.frost.keys import signing_key
@@ -57,6 +58,7 @@ def _detail(key: KeyShare) -> dict[str, Any]:
         "bans": bans.describe_bans(key),
         "restored": reactivation.pending_reactivation(key),
         "received_policies": key.received_policies,
+        **wallet_facts(key),
     }
     add_party_names([answer], keygen_ids_in)
     return answer
@@ -68,7 +70,7 @@ class Key(ApiView):
     @refuses("key_id_not_exists")
     @extend_schema(responses=KeyDetailAnswer)
     def get(self, request: Request, key_id: str) -> Response:
-        """Get a key's state. The answer has its quorum, lineage and bans, but no secrets."""
+        """Get a key's state. The answer has its quorum, lineage, bans and addresses, but no secrets."""
         return Response(_detail(selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id))))
 
 

@@ -43,6 +43,12 @@ def test_command_calls_one_vertex_with_its_admin_token(command: str, run: Any) -
     assert isinstance(json.loads(run(Cluster(a=ROUTES), "--json", *command.split()).stdout), dict | list)
 
 
+def test_payment_is_shown_in_words_with_its_warnings(run: Any) -> None:
+    payment = DECISION | {"sentence": "Pay 1 SOL", "warnings": ["It never expires\n"], "effects": [{"kind": "fee"}]}
+    lines = run(Cluster(a={"/decisions/own": payment}), "decisions", "show", "own").stdout.splitlines()
+    assert lines[1:3] == ["  in words: Pay 1 SOL", "  warning: It never expires?"]
+
+
 # The body that each choice of terms sends.
 TERMS = {
     "": {},

@@ -87,6 +87,11 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
         "POST /ecdsa/batch-sign",
         {"sign_requests": [TO_SIGN.body()] * 2},
     ),
+    "sign_psbt": (
+        Vertex.sign_psbt("K", b"psbt\xff", signers=["b"], extra_data=b"\x01"),
+        "POST /wallets/bitcoin/psbt",
+        {"key_id": "K", "psbt": "cHNidP8=", "signers": ["b"], "extra_data": "01"},
+    ),
     "derive_ecdsa": (
         Vertex.derive_ecdsa("K", [1]),
         "POST /ecdsa/derive-pubkey",

@@ -73,7 +73,7 @@ def test_vertex_answers_as_its_openapi_document_says(case: schemathesis.Case, ta
         if isinstance(part, dict):
             part.update({field: with_existing_id(field, value, target.ids) for field, value in part.items()})
     headers = {"Authorization": target.tokens[role]}
-    in_json_rpc = case.path.startswith("/wallets/")  # its refusals have the status 200
+    in_json_rpc = case.path.startswith("/wallets/ethereum/")  # its refusals have the status 200
     checks = [check for check in CHECKS if not (in_json_rpc and check is negative_data_rejection)]
     try:
         case.call_and_validate(base_url=target.url, headers=headers, checks=checks, timeout=30)

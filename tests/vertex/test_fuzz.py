@@ -30,7 +30,9 @@ from tests import contract
 from tests.api import Api, error_of
 from tests.life import MemoryRelay
 from tests.peers.made import new_keys, new_own_card, new_peer
+from tests.transactions.bitcoin import samples
 from tests.vertex.nasty import BODIES, HEADERS, TEXTS, VALUES, example, with_field
+from transactions.bitcoin import Wallet
 from vertex.celery import app
 
 ONE = bytes([1, *bytes(31)])
@@ -74,7 +76,7 @@ def ways_of(method: str, path: str) -> list[Any]:
     return [set(way().fields) for way in (body.with_rooms, body.by_names)] if hasattr(body, "by_names") else [None]
 
 
-WALLETS = [name for name, (_, path) in WITH_BODY.items() if path.startswith("/wallets/")]  # they answer in JSON-RPC
+WALLETS = [name for name, (_, path) in WITH_BODY.items() if path.startswith("/wallets/ethereum/")]  # in JSON-RPC
 WAYS = [(name, way) for name, at in WITH_BODY.items() if name not in WALLETS for way in range(len(ways_of(*at)))]
 
 
@@ -124,6 +126,7 @@ class World:
             "operation_id": str(self.operation.id),
             "user_id": str(uuid.uuid4()),
             "pubkey": PEM,
+            "psbt": samples.text(samples.psbt(Wallet(POINTS["ecdsa"], bytes(32), False, "main"))),
             "card": self.card,
             "parties": [configured.VERTEX_NAME, "gamma"],
             "from": configured.VERTEX_NAME,

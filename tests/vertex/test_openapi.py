@@ -39,7 +39,7 @@ CREATING = (
         )
     }
     | {"post /keys/{key_id}/agree"}
-    | {"post /party-list", "post /moves"}
+    | {"post /party-list", "post /moves", "post /wallets/bitcoin/psbt"}
 )
 # Operations that return a secret. They never answer 202, because no later call may return the secret.
 RETURNING_SECRETS = {

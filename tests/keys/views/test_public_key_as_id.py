@@ -102,6 +102,7 @@ VALUES: dict[str, Any] = {
     "num_parties": 3,
     "parties": ["a", "b"],
     "private_key": "01" * 32,
+    "psbt": "cHNidP8=",
     "receipts": [],
     "room_uuid": str(uuid.uuid4()),
     "threshold": 2,

@@ -42,6 +42,7 @@ from vertex_client.answers.keys import (
     SchnorrPublicKey,
     SchnorrSignature,
     Signature,
+    SignedPsbt,
 )
 from vertex_client.answers.peers import Card, Counts, Peer, PeerChange, Peers, StandingApproval, StandingApprovals
 from vertex_client.answers.policies import (
@@ -138,6 +139,7 @@ __all__ = [
     "SchnorrSignature",
     "Segment",
     "Signature",
+    "SignedPsbt",
     "StandingApproval",
     "StandingApprovals",
     "StopState",

@@ -93,6 +93,14 @@ Signature = EcdsaSignature | SchnorrSignature
 
 
 @dataclass(frozen=True)
+class SignedPsbt:
+    """A Bitcoin payment in base64, with a signature for each input. A wallet must finalise and broadcast it."""
+
+    psbt: str
+    txid: str
+
+
+@dataclass(frozen=True)
 class EcdsaPublicKey:
     """An ECDSA public key in both of its encodings, with 33 and with 65 bytes."""
 
@@ -126,7 +134,10 @@ class Backup:
 class KeyShare:
     """A share without its secret. `public_key`, `threshold` and `num_parties` are None before key generation.
 
-    `party_names` has the names of the vertex and its peers, by keygen id. Other parties are absent from it."""
+    `party_names` has the names of the vertex and its peers, by keygen id. Other parties are absent from it.
+
+    `addresses` are by chain. Bitcoin wallets import `xpub`, `zpub` (Electrum) or `descriptors` (for receiving, and for
+    change). Lists have none of these four."""
 
     key_id: str
     keygen_id: str
@@ -147,6 +158,11 @@ class KeyShare:
     erased_at: datetime | None
     name: str = ""
     party_names: dict[str, str] = field(default_factory=dict, hash=False)
+    # A share from a list equals the same share from `key`, so these are not compared.
+    addresses: dict[str, str] = field(default_factory=dict, compare=False)
+    xpub: str | None = field(default=None, compare=False)
+    zpub: str | None = field(default=None, compare=False)
+    descriptors: tuple[str, ...] | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)

@@ -80,7 +80,8 @@ class Verdict(JsonDict):
 class Evaluation(JsonDict):
     """The results of all rules for a call. `passes` is True if the call passes every rule.
 
-    An Ethereum message also has `effects`, a `sentence` and `warnings`, or else the reason why it is `unreadable`."""
+    A chain's message also has `effects`, a `sentence` and `warnings`, or else the reason why it is `unreadable`.
+    docs/policies.md lists the kinds and fields of effects."""
 
     passes: bool
     verdicts: tuple[Verdict, ...]
@@ -92,7 +93,9 @@ class Evaluation(JsonDict):
 
 @dataclass(frozen=True)
 class Decision(metaclass=AlsoDecisionOption):
-    """A decision of operators. `state` is `proposed` until operators approve the decision, then `taken`."""
+    """A decision of operators. `state` is `proposed` until operators approve the decision, then `taken`.
+
+    A decision about a readable signature has `effects`, a `sentence` and `warnings`, as an Evaluation does."""
 
     decision_id: str
     kind: str
@@ -106,6 +109,9 @@ class Decision(metaclass=AlsoDecisionOption):
     decided_at: datetime | None
     created_at: datetime
     party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
+    effects: tuple[dict[str, Any], ...] | None = field(default=None, kw_only=True)
+    sentence: str | None = field(default=None, kw_only=True)
+    warnings: tuple[str, ...] | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ import typer
 from vertex_client.cli import decisions, keys, peers, reshares, signing, watching
 from vertex_client.cli.cancelling import cancel
 from vertex_client.cli.importing import import_key
+from vertex_client.cli.psbt import psbt
 from vertex_client.cli.session import NameLists, session_of
 from vertex_client.cli.users import users_create
 from vertex_client.version import VERSION
@@ -33,6 +34,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     keys.keygen,
     keys.rename,
     signing.sign,
+    psbt,
     cancel,
     reshares.refresh,
     reshares.reshare,

@@ -6,6 +6,7 @@ import typer
 
 from vertex_client.answers import SCHEMES, Scheme
 from vertex_client.cli import plans
+from vertex_client.cli.addresses import print_addresses
 from vertex_client.cli.session import (
     At,
     IdempotencyKey,
@@ -25,10 +26,21 @@ from vertex_client.cli.through import chosen_vertex, goes_through_one
 from vertex_client.quorum import Key
 
 
-def keys(context: typer.Context) -> None:
-    """List all keys of the vertices."""
+def keys(
+    context: typer.Context,
+    public_key: Annotated[
+        str | None, typer.Argument(help="The public key, or its first digits. Through one vertex also the key's id")
+    ] = None,
+    through: Annotated[str | None, typer.Option(help="For one key: ask only this vertex")] = None,
+) -> None:
+    """List all keys of the vertices. Of one key, show its addresses, and what Bitcoin wallets import."""
     session: Session = context.obj
     with session.quorum() as quorum:
+        if public_key is not None:
+            print_addresses(session, quorum, public_key, through)
+            return
+        if through is not None:
+            raise ValueError("--through is only for one key: name the key, or leave it out")
         found = quorum.keys()
         if session.json:
             session.line(as_json(found))

@@ -115,6 +115,12 @@ KeyName = Annotated[str | None, typer.Option(help="A name for the key, shown in 
 By = Annotated[str | None, typer.Option(help="The vertices that sign: a b, or a,b", metavar=NAMES)]
 AtOne = Annotated[str | None, typer.Option(help="The vertex to call, if there are several")]
 Through = Annotated[str | None, typer.Option(help="Call only this vertex, which asks its peers")]
+Signers = Annotated[
+    list[str] | None, typer.Option(help="The peers that sign, by default any: b c, or b,c", metavar=NAMES)
+]
+Wait = Annotated[
+    float | None, typer.Option(help="Wait this long for approvals: 90, or 2h", parser=parse_seconds, metavar="TIME")
+]
 IdempotencyKey = Annotated[
     str | None, typer.Option(help="A name for this call. A repetition with it gets the same outcome")
 ]

@@ -10,13 +10,13 @@ from vertex_client import arguments
 from vertex_client.answers import Signature
 from vertex_client.cli import through as one
 from vertex_client.cli.session import (
-    NAMES,
     By,
     IdempotencyKey,
     Session,
+    Signers,
     Through,
+    Wait,
     one_of,
-    parse_seconds,
     refuse_without_through,
     split_names,
 )
@@ -45,12 +45,8 @@ def sign(
     path: Annotated[str | None, typer.Option(help="The path of a derived key, such as m/0/1")] = None,
     tweak: Annotated[str | None, typer.Option(help="For BIP340: the taproot tweak, 32 bytes in hex or empty")] = None,
     through: Through = None,
-    signer: Annotated[
-        list[str] | None, typer.Option(help="The peers that sign, by default any: b c, or b,c", metavar=NAMES)
-    ] = None,
-    wait: Annotated[
-        float | None, typer.Option(help="Wait this long for approvals: 90, or 2h", parser=parse_seconds, metavar="TIME")
-    ] = None,
+    signer: Signers = None,
+    wait: Wait = None,
     idempotency_key: IdempotencyKey = None,
 ) -> None:
     """Sign a message. A single vertex asks its peers. Of several, as many are called as the key needs."""

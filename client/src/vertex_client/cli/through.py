@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 
 import typer
 
 from vertex_client import arguments
 from vertex_client.answers import SCHEMES, Scheme, Signature
-from vertex_client.calls import new_idempotency_key
+from vertex_client.calls import Call, new_idempotency_key
 from vertex_client.cli.failures import FAILED, NEXT_STEPS, PEER_STEPS, TIMEOUT, error_console, print_failure
 from vertex_client.cli.session import SHORTEST_KEY, Session, one_of, one_vertex
 from vertex_client.config import example_of
@@ -23,6 +23,8 @@ from vertex_client.quorum.keys import group_by_generation
 from vertex_client.routes.signing import ToSign
 from vertex_client.vertex import Vertex
 from vertex_input.values import items, unquoted
+
+T = TypeVar("T")
 
 KEY_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 WHOLE_KEY = re.compile(r"(0[23])?[0-9a-f]{64}")
@@ -80,7 +82,7 @@ def chosen_keys(
         if first is None:
             yield None
             return
-        keys, listed = [first], cache(partial(_listed, first.vertex))
+        keys, listed = [first], cache(partial(listed_keys, first.vertex))
         for each in others:
             with _example(session, each) as example:
                 if example is not None and example.vertex.access != first.vertex.access:
@@ -102,7 +104,7 @@ def chosen_key(
             raise ValueError("--by calls several vertices, but this signature goes through one: use --signer PEER")
         if example is None:
             chosen = chosen_vertex(quorum, "--through", through)
-            yield replace(_find(chosen.vertex, typed, partial(_listed, chosen.vertex)), at=chosen.at)
+            yield replace(_find(chosen.vertex, typed, partial(listed_keys, chosen.vertex)), at=chosen.at)
             return
         if through is not None and one_vertex(quorum, "--through", through) != (first := next(iter(quorum.vertices))):
             raise ValueError(f"the owner of the example keys has an API key only at {first}: use --through {first}")
@@ -134,7 +136,8 @@ def _example(session: Session, typed: str) -> Iterator[ChosenKey | None]:
             raise NoSuchKey(f"{error}. This cluster also has example keys: {EXAMPLES}") from None
 
 
-def _listed(vertex: Vertex) -> list[Key]:
+def listed_keys(vertex: Vertex) -> list[Key]:
+    """Return all generations of the keys at a vertex."""
     return group_by_generation({"this vertex": vertex.each(Vertex.keys(limit=1000))})
 
 
@@ -165,15 +168,33 @@ def sign(
     idempotency_key: str | None,
 ) -> Signature:
     """Sign through the key's vertex. `fields` are those of ToSign. If that fails, print the next steps and exit."""
-    names = None if signers is None else [name for each in signers for name in items(each)]
+    only_ecdsa = {} if key.scheme == "ecdsa" else {"hash_algo": None}
+    request = ToSign(key.key_id, signers=signer_names(signers), **{**fields, **only_ecdsa})
+    return send(
+        session, key, lambda name: Vertex.sign(key.scheme, request, idempotency_key=name), wait, idempotency_key
+    )
+
+
+def signer_names(words: Sequence[str] | None) -> list[str] | None:
+    """Return the peers that `--signer` names, or None for any. Raises ValueError if it is empty."""
+    names = None if words is None else [name for each in words for name in items(each)]
     if names == []:
         raise ValueError("--signer names no peer: see `vertex-client peers list`")
+    return names
+
+
+def send(
+    session: Session,
+    key: ChosenKey,
+    call_named: Callable[[str], Call[T]],
+    wait: float | None,
+    idempotency_key: str | None,
+) -> T:
+    """Send a call that signs. `call_named` makes it for an Idempotency-Key. If it fails, print advice and exit."""
     if wait == 0:
         raise ValueError("--wait must be more than 0: give a time such as 2h, or leave it out")
     name = arguments.idempotency_key("--idempotency-key", idempotency_key) or new_idempotency_key()
-    only_ecdsa = {} if key.scheme == "ecdsa" else {"hash_algo": None}
-    request = ToSign(key.key_id, signers=names, **{**fields, **only_ecdsa})
-    call = Vertex.sign(key.scheme, request, idempotency_key=name)
+    call = call_named(name)
     resume = f"repeat the command with --idempotency-key {shlex.quote(name)}"
     unknown = f"the vertex may have signed, or may still sign: {resume}, and sign nothing in its place"
     operation_id = None
@@ -232,6 +253,8 @@ def _steps(error: VertexError, idempotency_key: str | None, *, waited: bool) -> 
         return [*own, f"{again} after the approvals, or with --wait 2h to wait for them"]
     if error.err_type in ("executor_result", "policy_validation_failed"):
         return [f"nothing was signed: once the cause is removed, {again}"]
+    if error.err_type == "not_found":
+        return ["this vertex is too old for this call: upgrade it, or check its url"]
     if re.search(r"room_uuid\W.*required", error.err_msg):
         return ["this vertex is too old to ask peers: upgrade it, or add the other signers to the configuration"]
     return [NEXT_STEPS[error.err_type]] if error.err_type in NEXT_STEPS else []

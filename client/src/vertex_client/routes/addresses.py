@@ -16,9 +16,9 @@ class AddressRoutes:
 
     @Route
     def name_address(
-        self, name: str, address: str, *, chain: int | None = None, decimals: int | None = None
+        self, name: str, address: str, *, chain: int | str | None = None, decimals: int | None = None
     ) -> Call[NamedAddress]:
-        """Name a recipient, or with `chain` and `decimals` a token."""
+        """Name a recipient, or with `chain` and `decimals` a token. `chain` is a number, "bitcoin" or "solana"."""
         body = without_none(name=name, address=address, chain=chain, decimals=decimals)
         return Call("POST", "/address-book", read(NamedAddress), body, as_admin=True, creates=True)
 

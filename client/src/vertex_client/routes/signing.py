@@ -1,5 +1,6 @@
 """Routes for signatures, batches of them, and derived public keys. Messages are bytes; the client sends them as hex."""
 
+from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypeVar
@@ -13,6 +14,7 @@ from vertex_client.answers import (
     Scheme,
     SchnorrPublicKey,
     SchnorrSignature,
+    SignedPsbt,
 )
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.compat.errors import EmptyRoom
@@ -42,7 +44,9 @@ class ToSign:
 
     Three fields describe an Ethereum message, and need "keccak256". `document` is the typed data (EIP-712) that hashes
     to `msg`, as a dictionary or JSON text. `recipient_path` is the recipient's path below this key. `payment` has `id`
-    (a UUID) and `max_fee` (wei): an approval then passes one nonce, with any fee up to that."""
+    (a UUID) and `max_fee` (wei): an approval then passes one nonce, with any fee up to that.
+
+    An Ed25519 request with a Solana transaction takes `recipient_path` too."""
 
     key_id: str
     msg: bytes
@@ -171,6 +175,27 @@ class SigningRoutes:
             raise InputError("signers is only for requests without a room: leave out signers or room_uuid")
         body = without_none(sign_requests=bodies, signers=_signers(signers))
         return _call(path(scheme, "batch-sign"), _batch(kind), body, idempotency_key)
+
+    @Route
+    def sign_psbt(
+        self,
+        key_id: str,
+        psbt: bytes | str,
+        *,
+        signers: Sequence[str] | None = None,
+        extra_data: bytes | None = None,
+        idempotency_key: str | None = None,
+    ) -> Call[SignedPsbt]:
+        """Sign all inputs of a Bitcoin payment through this vertex. `psbt` is binary, or text in base64.
+
+        An ECDSA key spends P2WPKH outputs, and a BIP340 key P2TR outputs. `signers` names the peers that sign."""
+        body = without_none(
+            key_id=key_id,
+            psbt=psbt if isinstance(psbt, str) else b64encode(bytes.fromhex(arguments.to_hex("psbt", psbt))).decode(),
+            signers=_signers(signers),
+            extra_data=None if extra_data is None else arguments.to_hex("extra_data", extra_data),
+        )
+        return _call("/wallets/bitcoin/psbt", read(SignedPsbt), body, idempotency_key)
 
     @Route
     def derive_ecdsa(self, key_id: str, derivation_path: Path) -> Call[EcdsaPublicKey]:

@@ -1,0 +1,42 @@
+"""/wallets/bitcoin/psbt: the signatures for all inputs of a Bitcoin payment."""
+
+from typing import Any
+
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from keys.models import Scheme
+from keys.selectors import key_of
+from keys.serializers.answer_fields import Hex
+from keys.serializers.bitcoin import PsbtSerializer
+from keys.views.authentication import principal_in, user_in
+from keys.views.base import UserView, perform_call, preference_in, valid
+from keys.views.protocols import SIGN_REFUSALS
+from peers.signing.calls import SigningCall
+from vertex.errors import ApiError
+from vertex.openapi import protocol_call
+
+
+class PsbtAnswer(serializers.Serializer[Any]):
+    psbt = serializers.CharField(help_text="The PSBT in base64, with a signature for each input. It is not finalised.")
+    txid = Hex(32, help_text="The transaction's id, as wallets show it.")
+
+
+class Psbt(UserView):
+    """POST /wallets/bitcoin/psbt"""
+
+    @protocol_call(PsbtSerializer, PsbtAnswer, "batch_too_large", *SIGN_REFUSALS)
+    def post(self, request: Request) -> Response:
+        """Sign all inputs of a Bitcoin payment (PSBT). An ECDSA key spends P2WPKH outputs, and a BIP340 key P2TR
+        outputs. This vertex asks its peers, and each signer reads the PSBT itself. Nothing is broadcast."""
+        fields, user = valid(PsbtSerializer, request.data), user_in(request)
+        key = key_of(user=user, key_id=fields["key_id"])
+        if key.scheme == Scheme.ED25519:
+            text = "key_id: this is a key for ed25519, but Bitcoin needs an ECDSA key (P2WPKH) or a BIP340 key (P2TR)"
+            raise ApiError("bad_request_params", text)
+        may_wait = preference_in(request).respond_async
+        call = SigningCall(user, key.scheme, [fields], False, may_wait, principal_in(request).time)
+        return perform_call(
+            request, action="bitcoin.sign", start=call.start, cancel=call.cancel, unfinished=call.unfinished
+        )
