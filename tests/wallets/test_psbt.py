@@ -132,7 +132,7 @@ def test_keys_that_can_not_sign_for_bitcoin_are_refused(quorum: Quorum, bob: Api
 
 
 def test_payment_counts_once_for_all_inputs_and_repetitions(quorum: Quorum) -> None:
-    quorum.limit(per_day=2 * 51_000, recipients=[BOB])
+    quorum.limit(max_per_day=2 * 51_000, recipients=[BOB])
     assert error_of(quorum.call(draft(SEGWIT, [(CAROL, 1_000)]))) == REFUSED
     assert error_of(quorum.call(draft(SEGWIT, fee=1_001))) == REFUSED
     payments = [PAYMENT, PAYMENT, PAYMENT, draft(SEGWIT, seed=1)]
