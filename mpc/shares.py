@@ -232,5 +232,5 @@ class PairState(Confidential):
 
 
 def chain_code_hash(chain_code: bytes) -> bytes:
-    """Return the hash of the chain code, for public statements. Only the parties may know the chain code itself."""
+    """Return the hash of the chain code, for public statements. The relay must not learn the chain code itself."""
     return TH("chain-code", chain_code)

@@ -92,7 +92,7 @@ def refused_error(err_type: str, party: str | None = None) -> PartyRefused:
 
 
 def group_of(share: KeyShare, room: str) -> str:
-    """Return a secret for this room (hex) that only the parties of the key can compute.
+    """Return a secret for this room (hex) that needs the key's chain code, which its parties and its xpub have.
 
     The relay lets only parties with the same secret sign together. So strangers can't take part, even if they know the
     room's id. Other kinds of calls have no such secret, because some of their parties don't know the key yet.
