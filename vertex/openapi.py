@@ -90,6 +90,9 @@ class ErrorSerializer(serializers.Serializer[Any]):
         help_text="Perhaps signed already: repeat only the same call.",
     )
     peers = PeerOutcomeSerializer(many=True, required=False)
+    errors = serializers.ListField(  # type: ignore[assignment]
+        child=serializers.CharField(), required=False, help_text="At /wallets/transit: type and text, as Vault has it."
+    )
 
 
 @cache
@@ -298,6 +301,30 @@ class WalletTokenScheme(TokenScheme):
     def get_security_definition(self, auto_schema: Any) -> dict[str, str]:
         text = "API key of a user: raw, as `Bearer`, or as the password of `Basic` with any user name."
         return super().get_security_definition(auto_schema) | {"description": text}
+
+
+class VaultTokenScheme(TokenScheme):
+    """The description of the API key in the header of Vault's clients."""
+
+    target_class = "wallets.views.authentication.VaultAuthentication"
+    name = "vault"
+
+    def get_security_definition(self, auto_schema: Any) -> dict[str, str]:
+        text = "API key of a user. The header `Authorization` works too."
+        return super().get_security_definition(auto_schema) | {"name": "X-Vault-Token", "description": text}
+
+
+class AppRoleScheme(OpenApiAuthenticationExtension):
+    """The description of a login. Its API key is in the body, for which OpenAPI has no security scheme."""
+
+    target_class = "wallets.views.authentication.AppRoleAuthentication"
+    name: list[str] = []
+
+    def get_security_requirement(self, auto_schema: Any) -> dict[str, list[Any]]:
+        return {}
+
+    def get_security_definition(self, auto_schema: Any) -> list[dict[str, Any]]:
+        return []
 
 
 class MetricsTokenScheme(TokenScheme):

@@ -2,11 +2,15 @@
 
 from django.urls import URLPattern, path
 
-from wallets.views import accounts, bitcoin, ethereum
+from wallets.views import accounts, bitcoin, ethereum, transit
 
 urlpatterns: list[URLPattern] = [
     path("wallets/ethereum/<str:chain_id>", ethereum.Ethereum.as_view()),
     path("wallets/ethereum/<str:chain_id>/geth", ethereum.EthereumAsGeth.as_view()),
     path("wallets/bitcoin/psbt", bitcoin.Psbt.as_view()),
+    path("wallets/transit/v1/transit/keys/<str:key>", transit.Key.as_view()),
+    path("wallets/transit/v1/transit/sign/<str:key>", transit.Sign.as_view()),
+    path("wallets/transit/v1/transit/sign/<str:key>/<str:hash>", transit.Sign.as_view()),
+    path("wallets/transit/v1/auth/approle/login", transit.Login.as_view()),
     path("keys/<str:key_id>/accounts", accounts.Accounts.as_view()),
 ]

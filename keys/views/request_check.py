@@ -48,7 +48,7 @@ def declared(view: type[APIView], method: str) -> Declared:
     parameters = schema.get_override_parameters()
     query = next((each for each in parameters if isinstance(each, type)), None)
     # A DELETE that has fields takes them from its body or its query.
-    body = schema.get_request_serializer() if method == "POST" or (method == "DELETE" and query) else None
+    body = schema.get_request_serializer() if method in ("POST", "PUT") or (method == "DELETE" and query) else None
     headers = frozenset(each.name for each in (IDEMPOTENCY_KEY, PREFER) if each in parameters)
     return Declared(body() if isinstance(body, type) else None, query() if query else None, headers)
 

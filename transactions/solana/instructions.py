@@ -1,4 +1,4 @@
-"""What one instruction can take from the signer.
+"""The effects of single instructions.
 
 A program can use the signer's signature only if its instruction lists the signer's account. So an instruction has no
 effect only if it is known in full, with every place in which that account appears. Any other is an `other`.
@@ -22,7 +22,7 @@ _ACCOUNT_OVERHEAD, _RENT_PER_BYTE = 128, 6960  # bytes, lamports
 
 
 class Outcome(NamedTuple):
-    """What an instruction adds to the reading of its transaction."""
+    """The part of a transaction's reading that comes from one instruction."""
 
     effect: Effect | None = None
     rent: int = 0  # the most lamports that the signer pays for a new account

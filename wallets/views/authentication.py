@@ -1,6 +1,7 @@
 """The ways in which wallets send an API key."""
 
 from base64 import b64decode
+from typing import cast
 
 from rest_framework.request import Request
 
@@ -18,3 +19,18 @@ class WalletAuthentication(TokenAuthentication):
             return b64decode(token[6:].strip(), validate=True).decode().partition(":")[2] or token
         except ValueError:
             return token
+
+
+class VaultAuthentication(TokenAuthentication):
+    """Authentication that also takes the token from `X-Vault-Token`. As in Vault, that header has precedence."""
+
+    def token_in(self, request: Request) -> str:
+        return str(request.META.get("HTTP_X_VAULT_TOKEN", "")).strip() or super().token_in(request)
+
+
+class AppRoleAuthentication(TokenAuthentication):
+    """Authentication by `secret_id` in the body. Headers are ignored, because a client may still send an old token."""
+
+    def token_in(self, request: Request) -> str:
+        secret = cast("dict[str, object]", request.data).get("secret_id")
+        return secret.strip() if isinstance(secret, str) else ""

@@ -1,0 +1,106 @@
+"""/wallets/transit: the part of Vault's API with which programs sign, such as those for Solana."""
+
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework.exceptions import AuthenticationFailed, NotAuthenticated
+from rest_framework.parsers import BaseParser
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from keys.calls.performing import waiting_places
+from keys.shares.permissions import possible_errors
+from keys.views.authentication import principal_in, user_in
+from keys.views.base import UserView, valid
+from keys.views.protocols import SIGN_REFUSALS
+from vertex.errors import ApiError
+from vertex.http import OneRendererNegotiation
+from vertex.openapi import refuses
+from wallets.signing import Asker
+from wallets.transit import keys, signatures
+from wallets.views.authentication import AppRoleAuthentication, VaultAuthentication
+from wallets.views.transit_serializers import (
+    HASHES,
+    TransitKeyAnswer,
+    TransitLoginAnswer,
+    TransitLoginSerializer,
+    TransitSignAnswer,
+    TransitSignSerializer,
+)
+
+_signs = extend_schema(request=TransitSignSerializer, responses={200: TransitSignAnswer})
+_logs_in = extend_schema(request=TransitLoginSerializer, responses={200: TransitLoginAnswer})
+
+
+class AnyContentType(OneRendererNegotiation):
+    """Negotiation that reads every body as JSON, as Vault does. Its examples with curl declare a form."""
+
+    def select_parser(self, request: Request, parsers: list[BaseParser]) -> BaseParser:  # type: ignore[override]
+        return parsers[0]
+
+
+class TransitView(UserView):
+    """A call of Vault's API. Vault takes POST and PUT alike, and its client for Go sends PUT."""
+
+    authentication_classes = (VaultAuthentication,)
+    content_negotiation_class = AnyContentType  # type: ignore[assignment]
+    http_method_names = ["get", "post", "put"]
+    place_of_token = "the header X-Vault-Token"  # noqa: S105
+
+    def handle_exception(self, exc: Exception) -> Response:
+        """Add `errors` to the API's error, because Vault's clients show only that."""
+        if isinstance(exc, AuthenticationFailed | NotAuthenticated):
+            exc = ApiError("access_denied", f"no valid API key was given: send it as {self.place_of_token}")
+        response = super().handle_exception(exc)
+        response.data["errors"] = ["{err_type}: {err_msg}".format_map(response.data)]
+        return response
+
+
+class Key(TransitView):
+    """GET /wallets/transit/v1/transit/keys/{key}"""
+
+    @refuses("key_id_not_exists", *possible_errors("derive"))
+    @extend_schema(responses=TransitKeyAnswer)
+    def get(self, request: Request, key: str) -> Response:
+        """Describe an Ed25519 key as Vault Transit does. `key` is its public key in base58 or hex, or its name."""
+        return Response({"data": keys.described(keys.key_named(user_in(request), key), key)})
+
+
+class Sign(TransitView):
+    """POST, PUT /wallets/transit/v1/transit/sign/{key}"""
+
+    @refuses(*SIGN_REFUSALS)
+    @_signs
+    def post(self, request: Request, key: str, hash: str = "sha2-256") -> Response:
+        """Sign with an Ed25519 key as Vault Transit does. `key` is its public key in base58 or hex, or its name."""
+        if hash not in HASHES:
+            raise ApiError("bad_request_params", f"after the key, the path may only have one of {', '.join(HASHES)}")
+        message = valid(TransitSignSerializer, request.data)["input"]
+        principal = principal_in(request)
+        asker = Asker(user_in(request), principal.token_id or "", principal.time)
+        with waiting_places.take(principal.actor):
+            return Response({"data": signatures.sign(asker, keys.key_named(asker.user, key), message)})
+
+    @refuses(*SIGN_REFUSALS)
+    @_signs
+    def put(self, request: Request, **path: Any) -> Response:
+        """Sign as with POST."""
+        return self.post(request, **path)
+
+
+class Login(TransitView):
+    """POST, PUT /wallets/transit/v1/auth/approle/login"""
+
+    authentication_classes = (AppRoleAuthentication,)
+    place_of_token = "secret_id"  # noqa: S105
+
+    @_logs_in
+    def post(self, request: Request) -> Response:
+        """Check an API key as Vault checks the login of an AppRole. The token in the answer is the same API key."""
+        token = valid(TransitLoginSerializer, request.data)["secret_id"]
+        return Response({"auth": {"client_token": token, "lease_duration": 0, "renewable": False, "policies": []}})
+
+    @_logs_in
+    def put(self, request: Request) -> Response:
+        """Log in as with POST."""
+        return self.post(request)
