@@ -80,9 +80,10 @@ def _sanitized(raw: bytes) -> VersionedMessage:
     with _refused_as("the message is neither a Solana transaction (legacy, v0 or v1) nor a readable text"):
         message = from_bytes_versioned(raw)
         encoded = to_bytes_versioned(message)
-    if encoded != raw:
-        fault = "is followed by other bytes" if raw.startswith(encoded) else "has an unknown field or an unusual form"
-        raise Unreadable(f"the transaction's message {fault}")
+    if not raw.startswith(encoded):
+        raise Unreadable("the transaction's message has an unknown field or an unusual form")
+    if len(raw) > len(encoded):
+        raise Unreadable("the transaction's message is followed by other bytes: send it alone, without signatures")
     signatures = [Signature.default()] * message.header.num_required_signatures
     size = len(raw) + Signature.LENGTH * len(signatures)
     # Before format v1 the signatures are preceded by their number.
