@@ -30,9 +30,9 @@ class Answer:
     @property
     def error(self) -> tuple[int, str]:
         """The status and `err_type` of an error answer. Reading this fails if the answer does not have the documented
-        form of errors.
+        form of errors. Transit's routes add `errors`.
         """
-        assert set(self.body) - {"decision_id", "digests"} == {"err_msg", "err_type"}, self.body
+        assert set(self.body) - {"decision_id", "digests", "errors"} == {"err_msg", "err_type"}, self.body
         return self.status, self.body["err_type"]
 
 

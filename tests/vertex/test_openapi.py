@@ -219,7 +219,7 @@ def test_sign_requests_are_documented_for_each_scheme(document: dict[str, Any]) 
         "recipient_path",
         "payment",
     }
-    assert set(schemas["Ed25519SignRequest"]["properties"]) == shared
+    assert set(schemas["Ed25519SignRequest"]["properties"]) == shared | {"recipient_path"}
     assert set(schemas["Bip340SignRequest"]["properties"]) == shared | {"tweak"}
     assert set(schemas["Bip340SignRequest"]["required"]) == {"key_id", "msg"}
     assert set(schemas["Bip340DeriveRequest"]["properties"]) == {"key_id", "derivation_path", "tweak"}

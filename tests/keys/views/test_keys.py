@@ -128,6 +128,7 @@ def test_metadata_names_predecessor_and_successors(alice: Api) -> None:
     answer = alice.call(f"GET /keys/{old.id}").json()
     assert answer.pop("bans")["parties"] == []
     assert (answer.pop("restored"), answer.pop("received_policies")) == (None, [])
+    assert all(answer.pop(name) for name in ("addresses", "xpub", "zpub", "descriptors"))  # too slow for lists
     assert found[str(old.id)] == answer
     assert found[str(old.id)]["new_key_ids"] == [str(key.id) for key in newer]
     assert {found[str(key.id)]["old_key_id"] for key in newer} == {str(old.id)}
