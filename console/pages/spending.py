@@ -12,9 +12,11 @@ from keys.address_book.phrases import capitalized
 from keys.address_book.vocabulary import Vocabulary
 from keys.address_book.wording import Wording
 from keys.models import ApiUser, KeyShare, Rule, Scheme
+from keys.policies.conflicts import FAMILIES
 from keys.shares import addresses
+from transactions.addresses import family_of
 from transactions.chains import ETHEREUM, amount, chain_name
-from transactions.effects import Effect
+from transactions.effects import ChainId, Effect
 from transactions.ethereum import checksum_address
 from wallets.models import Account
 
@@ -58,9 +60,12 @@ def daily_limits(share: KeyShare) -> list[Text]:
 
 
 def _asset_limits(share: KeyShare, rules: Sequence[Rule]) -> Iterator[Text]:
-    """Yield a heading and the totals for each asset that all of these rules `transfers` list. Others are refused."""
+    """Yield a heading and the totals for each of the key's assets that all of these rules `transfers` list."""
     listed = [{(each["chain"], each.get("contract", "")): each for each in rule.parameters["assets"]} for rule in rules]
-    assets = [asset for asset in (listed[0] if listed else ()) if all(asset in each for each in listed)]
+    common = [asset for asset in (listed[0] if listed else ()) if all(asset in each for each in listed)]
+    assets = [asset for asset in common if family_of(asset[0]) in FAMILIES[share.scheme]]
+    if common and not assets:
+        yield "nothing, because its rules list only assets that a key of this scheme can't hold"
     decimals = {asset: {each[asset]["decimals"] for each in listed} for asset in assets if asset[1]}
     wording = Wording((), Vocabulary(Book.of(contract for _, contract in assets), decimals))
     for asset in assets:
@@ -83,7 +88,7 @@ def _asset_limits(share: KeyShare, rules: Sequence[Rule]) -> Iterator[Text]:
             yield "Other keys with this rule use up the same limit"
 
 
-def _amount(wording: Wording, chain: int, contract: str, units: int) -> Text:
+def _amount(wording: Wording, chain: ChainId, contract: str, units: int) -> Text:
     return html(wording.amount(Effect(kind="transfer", chain=chain, asset=contract, amount=units)))
 
 

@@ -6,23 +6,29 @@ from typing import Any, Self
 
 from keys.address_book.book import Book
 from transactions.amounts import amount_text, number, smallest_units
-from transactions.chains import CHAINS, COIN_DECIMALS, chain_name
+from transactions.chains import BITCOIN, CHAINS, ETHEREUM, SOLANA, chain_name, coin_decimals
+from transactions.effects import ChainId
 from vertex_input.amounts import WEI_UNITS
+
+_SMALL_UNITS: dict[ChainId, dict[str, int]] = {
+    BITCOIN: dict.fromkeys(("satoshi", "sat", "sats"), 0),
+    SOLANA: dict.fromkeys(("lamports", "lamport"), 0),
+}
 
 
 @dataclass(frozen=True)
 class Asset:
     """A token, or a chain's coin if `contract` is empty. `symbol` is empty if this vertex has no name for it."""
 
-    chain: int
+    chain: ChainId
     contract: str
     decimals: int
     symbol: str
 
     @classmethod
-    def coin(cls, chain: int) -> Self:
+    def coin(cls, chain: ChainId) -> Self:
         """Return the coin of a chain."""
-        return cls(chain, "", COIN_DECIMALS, CHAINS[chain].coin if chain in CHAINS else "")
+        return cls(chain, "", coin_decimals(chain), CHAINS[chain].coin if chain in CHAINS else "")
 
     @classmethod
     def of(cls, stored: Mapping[str, Any], book: Book) -> Self:
@@ -54,7 +60,13 @@ class Asset:
         """The decimals of each unit that a person may type after an amount."""
         if self.contract:
             return {self.unit: self.decimals}
-        return dict.fromkeys((self.unit, self.unit.removeprefix("test ")), self.decimals) | WEI_UNITS
+        small = _SMALL_UNITS.get(self.chain, WEI_UNITS)
+        return dict.fromkeys((self.unit, self.unit.removeprefix("test ")), self.decimals) | small
+
+    @property
+    def smallest_unit(self) -> str:
+        """The name of the smallest unit of the chain's coin."""
+        return CHAINS.get(self.chain, CHAINS[ETHEREUM]).unit
 
     def amount(self, units: int) -> str:
         """Return an amount as text. Without a symbol the decimals are unchecked, so add the smallest units."""
@@ -63,4 +75,4 @@ class Asset:
 
     def exact(self, units: int) -> str:
         """Return an amount in the smallest unit as text."""
-        return smallest_units(units) if self.contract else f"{number(units)} wei"
+        return smallest_units(units) if self.contract else f"{number(units)} {self.smallest_unit}"

@@ -10,18 +10,21 @@ from django.http import QueryDict
 
 from console.toolkit import transfer_fields as typed
 from console.toolkit.assets import Asset
+from console.toolkit.fee_warnings import fee_warning
 from console.toolkit.rule_form_base import RuleForm
 from console.toolkit.typed_fields import Amount, Text, Tick
 from keys.address_book.book import Book
 from keys.models import NamedAddress
-from transactions.amounts import number
-from transactions.chains import chain_name
-from vertex_input.amounts import WEI_UNITS
+from transactions.chains import BITCOIN, SOLANA, chain_name
+from transactions.effects import ChainId
 
-_BY_ADDRESS = {"new_chain": typed.chain_id, "new_contract": typed.address, "new_decimals": typed.decimals}
+_BY_ADDRESS = {"new_chain": typed.any_chain, "new_contract": typed.address, "new_decimals": typed.decimals}
 _NEW = ("new_asset", *_BY_ADDRESS)
-_LEAST_GAS = 21_000  # of a plain transfer
-_LOW_PRICE = 10**8  # wei for one gas. Rollups can be cheaper, so a fee below it gets only a warning.
+_USUAL_FEES: dict[ChainId, str] = {BITCOIN: "0.0002", SOLANA: "0.003"}
+_FEE_HINTS: dict[ChainId, str] = {
+    BITCOIN: "The whole fee, not the rate for a byte. You can write satoshi, such as 5000 sat.",
+    SOLANA: "It includes the priority fee, and about 0.0021 SOL of rent for each new token account.",
+}
 # For each limit of an asset: its label, and that of its tick.
 _LIMITS = {
     "max_amount": ("Most for one payment", "No limit for one payment"),
@@ -44,8 +47,14 @@ class AssetsForm(RuleForm):
 
     assets = typed.Carried(required=False)
     new_asset = forms.Field(label="Add an asset", required=False, widget=forms.Select(attrs={"class": "vx-input"}))
-    new_chain = Text(label="The chain's id", help_text="Such as 1 for Ethereum, or 8453 for Base.", required=False)
-    new_contract = Text(label="The token's address", help_text="Leave it empty for the chain's coin.", required=False)
+    new_chain = Text(
+        label="The chain's id", help_text="Such as 1 for Ethereum, 8453 for Base, or solana.", required=False
+    )
+    new_contract = Text(
+        label="The token's address",
+        help_text="On Solana, its mint. Leave it empty for the chain's coin.",
+        required=False,
+    )
     new_decimals = Text(label="The token's decimals", help_text="A block explorer shows them.", required=False)
 
     def __init__(self, data: QueryDict | None = None) -> None:
@@ -70,7 +79,7 @@ class AssetsForm(RuleForm):
             self.fields[f"max_amount_{added}"].widget.attrs["autofocus"] = True
 
     @property
-    def chains(self) -> list[int]:
+    def chains(self) -> list[ChainId]:
         """The chains of the chosen assets."""
         return list(dict.fromkeys(stored["chain"] for stored in self._chosen.values()))
 
@@ -81,16 +90,10 @@ class AssetsForm(RuleForm):
             yield group, [[self[name] for name in pair if name in self.fields] for pair in pairs]
 
     def fee_warnings(self) -> Iterator[str]:
-        """Yield a warning for each highest fee that is so low that it is probably a price of gas."""
+        """Yield a warning for each highest fee that is probably in another unit than its author means."""
         for group in self.fees:
-            if 0 < (fee := int(self.cleaned_data.get(group.names["max_fee"]) or 0)) < _LEAST_GAS * _LOW_PRICE:
-                typed_fee, price = (number(wei, WEI_UNITS["gwei"]) for wei in (fee, fee // _LEAST_GAS))
-                yield (
-                    f"{group.title}: a transaction needs at least {_LEAST_GAS:,} gas, so none passes while gas costs "
-                    f"more than {price} gwei. Only the cheapest chains ask so little. If {typed_fee} gwei is the price "
-                    f"of gas, write the whole fee: {group.asset.amount(fee * _LEAST_GAS)} for a plain transfer, "
-                    "and several times as much for tokens."
-                )
+            if warning := fee_warning(group.asset, int(self.cleaned_data.get(group.names["max_fee"]) or 0)):
+                yield f"{group.title}: {warning}"
 
     def full_clean(self) -> None:
         super().full_clean()
@@ -129,6 +132,11 @@ class AssetsForm(RuleForm):
                 read[name] = _BY_ADDRESS.get(name, typed.stored_of)(text)
             except ValidationError as error:
                 self._mistakes[name] = error
+        if {"new_chain", "new_contract"} <= set(read):
+            try:
+                typed.contract(read["new_contract"], read["new_chain"])
+            except ValidationError as error:
+                self._mistakes["new_contract"] = error
         if self._mistakes or (stored := self._new_asset(read)) is None:
             return ""
         if any(_place(each) == _place(stored) for each in self._chosen.values()):
@@ -171,9 +179,9 @@ class AssetsForm(RuleForm):
             self.fields[f"no_{name}_{key}"] = Tick(tick)
         return Group(asset.title, asset, {name: f"{name}_{key}" for name in _LIMITS}, key)
 
-    def _fees_of(self, chain: int) -> Group:
+    def _fees_of(self, chain: ChainId) -> Group:
         coin, names = Asset.coin(chain), {"max_fee": f"max_fee_{chain}"}
-        hint = "The whole fee, not the price of gas."
+        hint = _FEE_HINTS.get(chain, "The whole fee, not the price of gas.")
         self.fields[names["max_fee"]] = Amount(f"Highest fee of a transaction, in {coin.unit}", hint, asset=coin)
         if str(chain) not in self._chosen:
             names["max_per_day"] = f"fees_per_day_{chain}"
@@ -186,7 +194,8 @@ class AssetsForm(RuleForm):
             if f"no_{name}" in self.fields:
                 self.check_limit(name)
             elif name in self.cleaned_data and self.cleaned_data[name] is None:
-                self.add_error(name, "Write the most that a transaction may cost, such as 0.002.")
+                example = _USUAL_FEES.get(group.asset.chain, "0.002")
+                self.add_error(name, f"Write the most that a transaction may cost, such as {example}.")
         return {parameter: text for parameter, name in group.names.items() if (text := self.cleaned_data.get(name))}
 
     def _check_asset(self, group: Group, stored: dict[str, Any]) -> None:
@@ -198,5 +207,5 @@ class AssetsForm(RuleForm):
             self.add_error(group.names["approve_above"], f"{never} Write a lower amount, or raise that limit.")
 
 
-def _place(stored: dict[str, Any]) -> tuple[int, str | None]:
+def _place(stored: dict[str, Any]) -> tuple[ChainId, str | None]:
     return stored["chain"], stored.get("contract")

@@ -43,7 +43,7 @@ class EthereumForm(RuleForm):
     title = "Ethereum transactions"
     purpose = "Sign only transactions, and limit their chains, recipients and amounts. Only for ECDSA keys."
 
-    chains = Several("Chains", {chain: chain_name(chain) for chain in CHAINS}, required=False)
+    chains = Several("Chains", {chain: chain_name(chain) for chain in CHAINS if isinstance(chain, int)}, required=False)
     chain_ids = Lines(label="Other chains", help_text="One chain id on each line.", required=False)
     to = forms.ChoiceField(
         label="Recipients",

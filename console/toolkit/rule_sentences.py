@@ -20,7 +20,7 @@ from vertex.errors import ApiError
 from vertex_input.repeated_rules import RepeatedRules
 
 KNOWN_KINDS = {*SENTENCES, TRANSFERS}
-_ADDRESS = re.compile(r'"(0x[0-9a-fA-F]{40})"')
+_ADDRESS = re.compile(r'"(0x[0-9a-fA-F]{40}|(?:bc|tb|bcrt)1[0-9a-z]{39,59}|[1-9A-HJ-NP-Za-km-z]{26,44})"')
 _OPEN_VALUES, _OPEN_CHARACTERS = 5, 240  # a longer list is folded
 _MALFORMED = (ApiError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
 

@@ -10,33 +10,54 @@ from django.core.exceptions import ValidationError
 from console.toolkit.assets import Asset
 from console.toolkit.typed_fields import Lines, whole_number
 from keys.models import NamedAddress
-from keys.policies.fields import read_address
+from keys.policies.fields import MAX_CHAIN, read_any_address
 from keys.policies.transfers.parameters import MAX_DECIMALS
-from transactions.chains import CHAINS, chain_name
+from transactions.addresses import FAMILY_NAMES, family_of, family_of_address
+from transactions.chains import BITCOIN, CHAINS, ETHEREUM, SOLANA, chain_name
+from transactions.effects import ChainId
 
 MAX_ASSETS = 50  # their fields must fit into the 1,000 that Django accepts in a form
-_MAX_CHAIN = 2**63 - 1
+# Ethereum's hex, a long word with a digit, or a word that is as long as Solana's addresses.
+_LIKE_ADDRESS = re.compile(r"0x|[0-9a-f]{30}|(?=[a-z]*[0-9])[0-9a-z]{26,}$|[a-z]{43,44}$", re.IGNORECASE)
 _TYPED_DATA = re.compile(r"(?P<type>[^\s=]+)(?: +chain=(?P<chain>\S+))?(?: +contract=(?P<contract>\S+))?")
 
 
 def address(text: str) -> str:
-    """Return an address with its checksum. Raise ValidationError if the text is no address."""
+    """Return an address of any chain in its canonical form. Raise ValidationError if the text is no address."""
     try:
-        return read_address(text)
+        return read_any_address(text)
     except ValueError as error:
         raise ValidationError(f"“{text[:100]}”: {error}") from error
 
 
+def contract(text: str, chain: ChainId) -> str:
+    """Return the address of a contract, token or program. Raise ValidationError if this chain can't have it."""
+    if chain == BITCOIN:
+        raise ValidationError("Bitcoin has no tokens and no contracts.")
+    if (family := family_of_address(found := address(text))) != family_of(chain):
+        raise ValidationError(f"“{found}” is an address of {FAMILY_NAMES[family]}, not of {chain_name(chain)}.")
+    return found
+
+
 def is_like_address(text: str) -> bool:
     """Return whether a text is meant as an address, and so must never be looked up as a name."""
-    return re.match(r"0x|[0-9a-f]{30}", text, re.IGNORECASE) is not None
+    return _LIKE_ADDRESS.match(text) is not None
 
 
 def chain_id(text: str) -> int:
-    """Return the id of a chain. Raise ValidationError if the text is none."""
-    if not 1 <= (chain := whole_number(text)) <= _MAX_CHAIN:
+    """Return the id of a chain like Ethereum. Raise ValidationError if the text is none."""
+    if not 1 <= (chain := whole_number(text)) <= MAX_CHAIN:
         raise ValidationError(f"No chain has the id {chain}.")
     return chain
+
+
+def any_chain(text: str) -> ChainId:
+    """Return "bitcoin", "solana" or the id of a chain like Ethereum. Raise ValidationError for any other text."""
+    if text.lower() in (BITCOIN, SOLANA):
+        return text.lower()
+    if text[:1].isalpha():
+        raise ValidationError(f"“{text[:60]}” is no chain. Write bitcoin, solana or an id, such as 1 for Ethereum.")
+    return chain_id(text)
 
 
 def decimals(text: str) -> int:
@@ -53,20 +74,19 @@ def key_of(stored: Mapping[str, Any]) -> str:
 
 def stored_of(key: str) -> dict[str, Any]:
     """Return chain, contract and decimals for a result of `key_of`. Raise ValidationError for any other text."""
-    chain, *token = key.split("_", 2)
+    named, *token = key.split("_", 2)
     if len(token) == 1:
         raise ValidationError("This is no asset. Choose one of the list.")
-    return {"chain": chain_id(chain)} | (
-        {"contract": address(token[0]), "decimals": decimals(token[1])} if token else {}
-    )
+    chain = any_chain(named)
+    return {"chain": chain} | ({"contract": contract(token[0], chain), "decimals": decimals(token[1])} if token else {})
 
 
 def offered_assets(tokens: Iterable[NamedAddress]) -> list[Any]:
     """Return the choices of a list: for each chain its coin, and its tokens of the address book."""
     of_chain = {chain: [Asset.coin(chain)] for chain in CHAINS}
     for token in tokens:
-        if token.chain.isdecimal() and token.decimals is not None:
-            asset = Asset(int(token.chain), token.address, token.decimals, token.name)
+        if token.chain_id is not None and token.decimals is not None:
+            asset = Asset(token.chain_id, token.address, token.decimals, token.name)
             of_chain.setdefault(asset.chain, [Asset.coin(asset.chain)]).append(asset)
     groups = [
         (chain_name(chain), [(key_of(vars(each)), each.title) for each in listed]) for chain, listed in of_chain.items()
@@ -81,7 +101,7 @@ class Carried(forms.Field):
 
 
 class Calls(Lines):
-    """Calls of contracts, each as a chain's id, an address and a selector."""
+    """Calls of contracts or of Solana's programs, each as a chain, an address and a selector."""
 
     def clean(self, value: Any) -> list[Any]:
         return [self._call(line) for line in super().clean(value)]
@@ -90,7 +110,8 @@ class Calls(Lines):
     def _call(line: str) -> dict[str, Any]:
         if len(parts := line.split()) != 3:
             raise ValidationError(f"“{line[:100]}”: Write a chain's id, an address and a selector.")
-        return {"chain": chain_id(parts[0]), "contract": address(parts[1]), "selector": parts[2]}
+        chain = any_chain(parts[0])
+        return {"chain": chain, "contract": contract(parts[1], chain), "selector": parts[2]}
 
 
 class TypedData(Lines):
@@ -108,5 +129,5 @@ class TypedData(Lines):
         if found["chain"]:
             allowed["chain"] = chain_id(found["chain"])
         if found["contract"]:
-            allowed["contract"] = address(found["contract"])
+            allowed["contract"] = contract(found["contract"], ETHEREUM)
         return allowed | ({"domain": domain} if named else {})

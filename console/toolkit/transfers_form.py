@@ -23,12 +23,13 @@ from console.toolkit.typed_fields import Lines, Several, Tick
 from keys.models import NamedAddress
 from keys.policies.builtin import KINDS
 from mpc.hashing import TH
+from transactions.chains import chain_name
 from vertex.errors import ApiError
 from vertex_input.amounts import written
 
 OFFERED = 30  # recipients of the address book that have a checkbox
 _PERMISSIONS = ("calls", "typed_data", "deploys")
-_RARE = (*_PERMISSIONS, "texts")
+_RARE = (*_PERMISSIONS, "texts", "durable_nonces")
 _UNCOUNTED = "No limit counts the tokens that these move."
 
 
@@ -58,7 +59,7 @@ def _choice(label: str, choices: dict[str, str], **kwargs: Any) -> forms.ChoiceF
 class TransfersForm(AssetsForm):
     kind = TRANSFERS
     title = "Payments"
-    purpose = "Limit which coins and tokens may be paid, how much, and to whom. For Ethereum and chains like it."
+    purpose = "Limit which coins and tokens may be paid, how much, and to whom. For Ethereum, Bitcoin and Solana."
     template = "console/parts/transfers_form.html"
 
     daily_limit_of = _choice(
@@ -74,7 +75,9 @@ class TransfersForm(AssetsForm):
     own_accounts = Tick("Accounts of the same key, such as its deposit addresses")
     calls = typed.Calls(
         label="Other calls of contracts",
-        help_text=f"On each line a chain's id, an address and a selector: 1 0xC02a… 0xd0e30db0. {_UNCOUNTED}",
+        help_text=f"On each line a chain's id, an address and a selector: 1 0xC02a… 0xd0e30db0. {_UNCOUNTED} "
+        "For Solana, write solana, a program and the first 1 to 8 bytes of its data. "
+        "The program must not get the signer's account.",
         required=False,
     )
     typed_data = typed.TypedData(
@@ -94,6 +97,10 @@ class TransfersForm(AssetsForm):
             "any": "Any bytes, which can move a Safe's funds",
         },
     )
+    durable_nonces = Tick(
+        "Solana transactions with a durable nonce",
+        "They never expire, so signatures of many days can be collected and sent at once.",
+    )
 
     def __init__(self, data: QueryDict | None = None) -> None:
         super().__init__(data)
@@ -106,13 +113,13 @@ class TransfersForm(AssetsForm):
         self.fields["named"].choices = [(each, self._label(each)) for each in offered]  # type: ignore[attr-defined]
 
     def _label(self, address: str) -> SafeString:
-        names = [f"{each} (chain {each.chain})" if each.chain else each.name for each in self._entries[address]]
+        names = [f"{each} ({_chains_of(each)})" if each.chain else each.name for each in self._entries[address]]
         return format_html("<bdi>{}</bdi> {}", ", ".join(names) or "No name any more", whole(address))
 
     def clean_named(self) -> list[str]:
         for address in self.cleaned_data["named"]:
             if (entries := self._entries[address]) and self.chains and not any(map(self._holds, entries)):
-                only = f"The address book has “{entries[0]}” only for chain {entries[0].chain}."
+                only = f"The address book has “{entries[0]}” only for {_chains_of(entries[0])}."
                 raise ValidationError(f"{only} If the address is right for this rule too, write it below.")
         return list(map(typed.address, self.cleaned_data["named"]))
 
@@ -127,11 +134,15 @@ class TransfersForm(AssetsForm):
 
     def _holds(self, entry: NamedAddress) -> bool:
         """Return whether an entry of the address book is for a chain of this rule."""
-        return not entry.chain or entry.chain in map(str, self.chains)
+        if entry.chain:
+            return entry.chain_id in self.chains
+        return not self.chains or any(isinstance(chain, int) for chain in self.chains)
 
     def parameters(self) -> dict[str, Any]:
         assets, given = self.asset_parameters(), self.cleaned_data
         found = {name: value for name, value in super().parameters().items() if value != []}
+        if not given.get("durable_nonces"):
+            found.pop("durable_nonces", None)
         found.pop("assets", None)
         found.pop("recipients", None)
         if {"to", "named", "recipients"} <= set(given):
@@ -179,6 +190,13 @@ class TransfersForm(AssetsForm):
                     meanings.append(Meaning(label, f"{number} {asset.unit}", in_words(number), asset.exact(int(units))))
             if meanings:
                 yield group.title, meanings
+
+
+def _chains_of(entry: NamedAddress) -> str:
+    """Return the words for the chains on which a name holds."""
+    if isinstance(entry.chain_id, str):
+        return chain_name(entry.chain_id)
+    return f"chain {entry.chain}" if entry.chain else "Ethereum and chains like it"
 
 
 def _recipient(line: str, named: set[str]) -> str:

@@ -10,12 +10,12 @@ from django.core.exceptions import ValidationError
 from console.toolkit.assets import Asset
 from console.toolkit.number_words import in_words
 from keys.request_fields import MAX_NAME
-from transactions.chains import ETHEREUM
+from transactions.chains import BITCOIN, ETHEREUM
 from vertex.errors import ApiError
 from vertex_input import amounts
 from vertex_input.errors import InputError
 
-_MOST_COINS = 10**9
+_MOST_COINS, _MOST_BITCOINS = 10**9, 21 * 10**6
 
 
 class ServiceForm(forms.Form):
@@ -101,8 +101,10 @@ class Amount(Text):
             raise ValidationError(f"“{text}” has a mark that this form doesn't read. {advice}") from error
         except InputError as error:
             raise ValidationError(f"The amount {error}.") from error
-        if not asset.contract and found >= _MOST_COINS * 10**asset.decimals:
-            raise ValidationError(f"This looks like wei, and would limit nothing. Write the amount in {asset.unit}.")
+        most = _MOST_BITCOINS if asset.chain == BITCOIN else _MOST_COINS
+        if not asset.contract and found >= most * 10**asset.decimals:
+            looks = f"This looks like {asset.smallest_unit}, and would limit nothing."
+            raise ValidationError(f"{looks} Write the amount in {asset.unit}.")
         return str(found)
 
 
