@@ -14,6 +14,7 @@ from tests.api import Api
 from tests.keys.policed import Fields, bind, policy_of, rule
 from tests.keys.policies.chains import BTC, SOL, SPL, message, psbt, stored_key
 from tests.keys.policies.messages import COIN, FRIEND, TOKEN, USDC
+from tests.keys.policies.test_ethereum_fields import evaluate
 from tests.keys.policies.test_transfers_written import ETHEREUM, prefix, transfers
 from tests.transactions.bitcoin import samples as bitcoin
 from tests.transactions.solana import samples as solana
@@ -129,36 +130,30 @@ def test_default_policy_for_solana_admits_only_ed25519_keys(alice: Api) -> None:
         check_new_key(alice.user, "ecdsa")
 
 
-def dry_run(caller: Api, key: Any, request: Fields) -> Any:
-    sent = {name: value.hex() if isinstance(value, bytes) else value for name, value in request.items()}
-    return caller.post("/policies/evaluate", {"key_id": str(key.id), "action": "sign", "request": sent})
-
-
 def test_dry_run_reads_a_psbt(alice: Api) -> None:
     key = stored_key(alice, "ecdsa")
     bind(key, rule("transfers", assets=[BTC | {"max_per_day": "60000"}], recipients=[bitcoin.BOB]))
-    answer = dry_run(alice, key, psbt(50_000)).json()
+    answer = evaluate(alice, key, psbt(50_000))
     assert answer["effects"] == [
         {"kind": "transfer", "chain": "bitcoin", "amount": "50000", "to": bitcoin.BOB},
         {"kind": "fee", "chain": "bitcoin", "amount": "1000"},
     ]
     assert (answer["passes"], "0.0005 BTC" in answer["sentence"]) == (True, True)
-    assert "limit of 0.0006 BTC a day" in dry_run(alice, key, psbt(59_001)).json()["verdicts"][0]["reason"]
-    foreign = dry_run(alice, key, psbt(5, taproot=True)).json()
+    assert "limit of 0.0006 BTC a day" in evaluate(alice, key, psbt(59_001))["verdicts"][0]["reason"]
+    foreign = evaluate(alice, key, psbt(5, taproot=True))
     assert (foreign["passes"], foreign["unreadable"]) == (False, foreign["verdicts"][0]["reason"])
     for request, fault in (({"psbt": "00"}, "psbt: It must be a PSBT"), (psbt(5) | {"msg": "00"}, "The PSBT decides")):
-        refused = dry_run(alice, key, request)
-        assert (refused.status_code, fault in refused.json()["err_msg"]) == (400, True)
+        assert fault in evaluate(alice, key, request)["err_msg"]
 
 
 def test_dry_run_reads_solana_messages(alice: Api) -> None:
     key = stored_key(alice, "ed25519")
     bind(key, rule("transfers", assets=[SOL], recipients=[], own_accounts=True))
     payment = message(solana.transfer(account_address(key, [7]), 10**9))
-    answer = dry_run(alice, key, payment | {"recipient_path": [7]}).json()
+    answer = evaluate(alice, key, payment | {"recipient_path": [7]})
     assert [each["amount"] for each in answer["effects"]] == ["1000000000", "5000"]
     assert (answer["passes"], "1 SOL" in answer["sentence"]) == (True, True)
-    assert dry_run(alice, key, payment).json()["passes"] is False
-    assert dry_run(alice, key, {"msg": b"Hello"}).json()["effects"] == [{"kind": "text", "chain": "solana"}]
+    assert evaluate(alice, key, payment)["passes"] is False
+    assert evaluate(alice, key, {"msg": b"Hello"})["effects"] == [{"kind": "text", "chain": "solana"}]
     hidden = message(solana.transfer(solana.BOB, 5), table=[solana.BOB])
-    assert "lookup table" in dry_run(alice, key, hidden).json()["unreadable"]
+    assert "lookup table" in evaluate(alice, key, hidden)["unreadable"]
