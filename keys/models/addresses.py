@@ -12,7 +12,7 @@ class NamedAddress(models.Model):
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     name = models.CharField(max_length=64)
     address = models.CharField(max_length=100, db_index=True)  # in its chain's usual form, with the checksum
-    chain = models.CharField(max_length=32, default="", blank=True)  # empty for all chains; a token has one
+    chain = models.CharField(max_length=32, default="", blank=True)  # empty for all of Ethereum's chains
     decimals = models.PositiveSmallIntegerField(null=True, blank=True)  # only a token has them
     named_by = models.CharField(max_length=200)
     created_at = models.DateTimeField(auto_now_add=True)
@@ -25,3 +25,8 @@ class NamedAddress(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+    @property
+    def chain_id(self) -> int | str | None:
+        """The chain as effects name it. None if the name holds on all of Ethereum's chains, which no token's does."""
+        return int(self.chain) if self.chain.isdecimal() else self.chain or None

@@ -31,7 +31,7 @@ VARIED: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
     "rate": ({"calls": 5, "seconds": 60}, {"calls": 6, "seconds": 61, **SIGN}),
     "operator_approval": ({}, {"above": "0", **SIGN}),
     "transfers": (
-        {"assets": [{"chain": 1, "max_fee": "1", "max_per_day": "1"}]},
+        {"assets": [{"chain": 1, "max_fee": "1", "max_per_day": "1"}, {"chain": "solana", "max_fee": "1"}]},
         {
             "assets": [{"chain": 10, "max_fee": "1"}],
             "recipients": [ADDRESS],
@@ -41,6 +41,7 @@ VARIED: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
             "typed_data": [{"chain": 1, "type": "Mail"}],
             "deploys": [f"0x{'ab' * 32}"],
             "texts": "none",
+            "durable_nonces": True,
         },
     ),
 }
