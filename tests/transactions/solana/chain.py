@@ -26,9 +26,6 @@ class Chain:
     def __init__(self, *, verifies: bool = True) -> None:
         self.svm = LiteSVM().with_blockhash_check(False).with_transaction_history(0).with_sigverify(verifies)
         self.keys = {s.key(s.address(name)): s.keypair(name) for name in ("signer", "alice", "nonce")}
-        self.fund()
-
-    def fund(self) -> None:
         for program, mint in MINTS.items():
             self.put(mint, program, bytes(Mint(None, 2 * TOKENS, 6, True)))
         for owner in (s.SIGNER, s.ALICE):
