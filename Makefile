@@ -113,7 +113,7 @@ image:
 	$(ENGINE) build --network host --tag vertex:$(VERSION) --tag vertex --build-arg VERSION=$(VERSION) \
 		--build-arg REVISION="$$(git describe --always --dirty)" .
 
-# Four vertices and a relay from the image, behind TLS. `make check` includes this.
+# Four vertices and a relay from the image, behind TLS. `make check-long` includes this.
 image-test: $(INSTALLED)
 	@$(PY) -m tests.stages image
 

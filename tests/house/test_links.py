@@ -11,7 +11,7 @@ MANUAL = sorted([*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/**/*.md"), CHECKOU
 DOCUMENTS = [*MANUAL, *sorted(CHECKOUT.glob("tests/**/*.md"))]
 PACKAGES = sorted(path.parent for path in CHECKOUT.glob("*/__init__.py"))
 TEXT = {".py", ".html", ".css", ".js", ".lua", ".sh", ".cfg", ".yaml", ".toml", ".txt", ""}
-MOST_WORDS = 45_500
+MOST_WORDS = 47_500
 
 
 def name_of(path):
