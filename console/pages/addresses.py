@@ -19,11 +19,12 @@ from console.toolkit.sentences import actor_name
 from console.toolkit.typed_fields import ServiceForm, Text, as_sentence, whole_number
 from keys.address_book.services import address_add, address_remove
 from keys.models import NamedAddress
-from transactions.chains import chain_name
+from transactions.chains import BITCOIN, SOLANA, chain_name
+from transactions.effects import ChainId
 from vertex.errors import ApiError
 
 _OF_TOKENS = {
-    "chain": "Write the id of the token's chain.",
+    "chain": "Write the id of the token's chain, or solana.",
     "decimals": "Write the token's decimals. A block explorer shows them.",
 }
 
@@ -31,6 +32,16 @@ _OF_TOKENS = {
 class _OptionalNumber(Text):
     def clean(self, value: Any) -> int | None:
         return whole_number(text) if (text := super().clean(value)) else None
+
+
+class _OptionalChain(Text):
+    def clean(self, value: Any) -> ChainId | None:
+        text: str = super().clean(value)
+        if text.lower() in (BITCOIN, SOLANA):
+            return text.lower()
+        if text.isalpha():
+            raise forms.ValidationError("Write the number of an Ethereum chain, bitcoin or solana.")
+        return whole_number(text) if text else None
 
 
 class AddressForm(ServiceForm):
@@ -43,9 +54,9 @@ class AddressForm(ServiceForm):
         error_messages={"required": "Choose what the address is."},
     )
     name = Text(label="Name", help_text="For a token its symbol, such as USDC.")
-    address = Text(label="Address", help_text="0x and 40 digits. Copy it from a source that you trust.")
-    chain = _OptionalNumber(
-        label="Chain id", required=False, help_text="1 is Ethereum. If it is empty, the name holds on all chains."
+    address = Text(label="Address", help_text="Of Ethereum, Bitcoin or Solana. For a Solana token, its mint. Copy it from a source that you trust.")
+    chain = _OptionalChain(
+        label="Chain id", required=False, help_text="1 for Ethereum, another number, bitcoin or solana. If it is empty, the name holds wherever the address does."
     )
     decimals = _OptionalNumber(label="Decimals", required=False, help_text="Only for a token, which needs a chain too.")
 
@@ -111,7 +122,7 @@ class NamedAddressAdmin(ReadOnlyAdmin):
 
     @display(description="chain")
     def on_chain(self, entry: NamedAddress) -> str:
-        return chain_name(int(entry.chain)) if entry.chain else "all"
+        return chain_name(entry.chain_id) if entry.chain else "all Ethereum chains"
 
     @display(description="named by", ordering="named_by")
     def given_by(self, entry: NamedAddress) -> SafeString | str:

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Self
 
 from keys.models import NamedAddress
+from transactions.effects import ChainId
 
 
 class Book:
@@ -14,14 +15,14 @@ class Book:
 
     @classmethod
     def of(cls, addresses: Iterable[str]) -> Self:
-        """Return the entries of these checksummed addresses, on all chains. Make no query if there is no address."""
+        """Return the entries of these canonical addresses, on all chains. Make no query if there is no address."""
         return cls(NamedAddress.objects.filter(address__in={address for address in addresses if address}))
 
-    def entry(self, address: str, chain: int | None = None) -> NamedAddress | None:
+    def entry(self, address: str, chain: ChainId | None = None) -> NamedAddress | None:
         """Return an address's entry for this chain, else its entry for all chains, else None."""
         return self._entries.get((address, str(chain))) or self._entries.get((address, ""))
 
-    def token(self, contract: str, chain: int | None) -> NamedAddress | None:
+    def token(self, contract: str, chain: ChainId | None) -> NamedAddress | None:
         """Return the entry of a token on this chain, or None. It has `decimals`, and its `name` is the symbol."""
         entry = self._entries.get((contract, str(chain)))
         return entry if entry is not None and entry.decimals is not None else None

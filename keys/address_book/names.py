@@ -19,7 +19,8 @@ _TWINS = (
 _AS_LATIN = str.maketrans({pair[0]: pair[1] for pair in _TWINS.split()})
 _NO_LETTER = re.compile(f"[{re.escape(_PUNCTUATION)}\u0300-\u036f]")  # punctuation and accents
 _ADDRESS = re.compile(
-    r"[0oоο][xхχ][0-9a-f]{4}|(?=[a-f]*[0-9]+[a-f])[0-9a-f]{8}|[0-9a-f]{16}|(?=[a-z]*[0-9])[a-z0-9]{25}|\.eth\b",
+    r"[0oоο][xхχ][0-9a-f]{4}|(?=[a-f]*[0-9]+[a-f])[0-9a-f]{8}|[0-9a-f]{16}|(?=[a-z]*[0-9])[a-z0-9]{25}|[a-z]{32}"
+    r"|\b(bc|tb|bcrt)[1il][qp][a-z0-9]{2}|[a-z0-9]{3}\.{2,}[a-z0-9]{3}|\.(eth|sol)\b",
     re.IGNORECASE,
 )
 _AMOUNT = re.compile(r"^[-+#.\d']*\d[.\d']*( |$)|\d ?[A-Z]{3,5}\b(?<!INCH)")
@@ -32,7 +33,10 @@ def skeleton(name: str) -> str:
     return _NO_LETTER.sub("", latin).replace("l", "i").replace("rn", "m")
 
 
-_COINS = {skeleton(name) for name in ("ether", "wei", "gwei", *(chain.coin for chain in CHAINS.values()))}
+_UNITS = ("ether", "wei", "gwei", "bitcoin", "satoshi", "satoshis", "sats", "lamport", "lamports")
+_COINS = {skeleton(name) for name in (*_UNITS, *(chain.coin for chain in CHAINS.values()))}
+# People and firms have these names too. A recipient may have one if it is written as a name: "Sol", but not "SOL".
+_ALSO_NAMES = {skeleton(name) for name in ("Sol", "Satoshi", "Lamport")}
 _FACTORS = {skeleton(name) for name in ("k", "thousand", "million", "billion", "units")}
 
 
@@ -49,7 +53,7 @@ def name_problem(name: str, *, token: bool) -> str | None:
         return "it mixes alphabets, whose letters can look alike. Use one alphabet"
     if _ADDRESS.search(name):
         return "it looks like an address. Choose a word"
-    if skeleton(name) in _COINS:
+    if skeleton(name) in _COINS and (token or not _is_proper_name(name)):
         return "it looks like the name of a chain's own coin. Choose another one"
     if _looks_like_amount(name) or (token and skeleton(name) in _FACTORS):
         return "it looks like an amount, or a part of one. Choose a word"
@@ -74,6 +78,10 @@ def _script(character: str) -> str:
     """Return the first word of a character's Unicode name. Japanese and Korean use several scripts as one."""
     word = unicodedata.name(character, "").partition(" ")[0]
     return _ONE_SCRIPT.get(word, word)
+
+
+def _is_proper_name(name: str) -> bool:
+    return skeleton(name) in _ALSO_NAMES and name.isalpha() and name == name.capitalize()
 
 
 def _looks_like_amount(name: str) -> bool:

@@ -8,8 +8,9 @@ from django.db import IntegrityError, transaction
 from audit import services as audit
 from keys.address_book.names import name_problem, skeleton
 from keys.models import NamedAddress
-from transactions.effects import Unreadable
-from transactions.ethereum import checksum_address, parse_address
+from transactions.addresses import ETHEREUM_FAMILY, canonical_address
+from transactions.chains import BITCOIN, chain_name
+from transactions.effects import ChainId, Unreadable
 from vertex.errors import ApiError
 
 MAX_ENTRIES = 10_000
@@ -19,21 +20,23 @@ MAX_DECIMALS = 77  # 256 bits hold no larger power of ten
 
 @transaction.atomic
 def address_add(
-    *, name: str, address: str, chain: int | None = None, decimals: int | None = None, actor: str
+    *, name: str, address: str, chain: ChainId | None = None, decimals: int | None = None, actor: str
 ) -> NamedAddress:
-    """Name a recipient, or with `decimals` a token. Without `chain`, a recipient has the name on all chains.
+    """Name a recipient, or with `decimals` a token. Only an Ethereum address needs `chain`.
 
+    Without it, an Ethereum recipient has the name on all of Ethereum's chains.
     Raise ApiError `bad_request_params` for an invalid value, `unique_violation` if address or name are in the book.
     """
     name = unicodedata.normalize("NFC", name)
     if (problem := name_problem(name, token=decimals is not None)) is not None:
         raise ApiError("bad_request_params", f"name: {problem}")
     try:
-        address = checksum_address(parse_address(address))
+        family, address = canonical_address(address)
     except Unreadable as error:
         raise ApiError("bad_request_params", f"address: {error}") from error
-    if chain is not None and not 0 < chain <= MAX_CHAIN:
-        raise ApiError("bad_request_params", f"chain: it must be a number from 1 to {MAX_CHAIN}")
+    chain = _fitting_chain(chain, family)
+    if decimals is not None and chain == BITCOIN:
+        raise ApiError("bad_request_params", "decimals: Bitcoin has no tokens. Leave them out to name a recipient")
     if decimals is not None and not 0 <= decimals <= MAX_DECIMALS:
         raise ApiError("bad_request_params", f"decimals: it must be a number from 0 to {MAX_DECIMALS}")
     if decimals is not None and chain is None:
@@ -58,6 +61,20 @@ def address_remove(*, address_id: UUID, actor: str) -> None:
     _record("address.removed", entry, actor)
 
 
+def _fitting_chain(chain: ChainId | None, family: str) -> ChainId | None:
+    """Return the chain of an entry whose address is of this family. Raise ApiError if `chain` contradicts it."""
+    if family != ETHEREUM_FAMILY:
+        if chain not in (None, family):
+            problem = f"the address is one of {chain_name(family)}. Write {family}, or leave the chain out"
+            raise ApiError("bad_request_params", f"chain: {problem}")
+        return family
+    if isinstance(chain, str):
+        raise ApiError("bad_request_params", "chain: the address is one of Ethereum. Write the number of its chain")
+    if chain is not None and not 0 < chain <= MAX_CHAIN:
+        raise ApiError("bad_request_params", f"chain: it must be a number from 1 to {MAX_CHAIN}")
+    return chain
+
+
 def _check_new(entry: NamedAddress) -> None:
     """Raise ApiError if the book is full, or if a chain of the entry has its address or a name that looks alike."""
     others = NamedAddress.objects.values_list("name", "address", "chain")
@@ -65,12 +82,17 @@ def _check_new(entry: NamedAddress) -> None:
         raise ApiError("bad_request_params", f"the address book has {MAX_ENTRIES:,} entries: remove one first")
     looks = skeleton(entry.name)
     for name, address, chain in others:
-        if chain and entry.chain and chain != entry.chain:
+        if not _overlap(chain, entry.chain):
             continue
         if address == entry.address:
             raise ApiError("unique_violation", f"this address has the name “{name}” already: remove that first")
         if skeleton(name) == looks:
             raise ApiError("unique_violation", f"the name looks like “{name}”, which {address} has: choose another one")
+
+
+def _overlap(first: str, second: str) -> bool:
+    """Return whether two entries hold on a common chain. An empty chain stands for all that have a number."""
+    return first == second or ("" in (first, second) and (first + second).isdecimal())
 
 
 def _record(action: str, entry: NamedAddress, actor: str) -> None:

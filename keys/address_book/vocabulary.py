@@ -1,18 +1,25 @@
 """All that is known about the addresses in some effects: their names, and the decimals that keys' rules give tokens."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import Self
+from typing import Any, NamedTuple, Self
 
 from audit.names import uuids_in
 from keys.address_book.book import Book
-from keys.models import KeyShare, Rule
-from keys.shares.addresses import ethereum_address
-from transactions.effects import Effect
+from keys.address_book.token_accounts import hides_owner, owners_of
+from keys.models import KeyShare, Rule, Scheme
+from keys.shares.addresses import ethereum_address, solana_address
+from transactions.chains import SOLANA
+from transactions.effects import ChainId, Effect
 
-Decimals = Mapping[tuple[int | None, str], set[int]]  # by chain and contract; several values if rules disagree
+Decimals = Mapping[tuple[ChainId | None, str], set[int]]  # by chain and contract; several values if rules disagree
+
+
+class _Listed(NamedTuple):
+    assets: Sequence[Mapping[str, Any]]
+    recipients: Sequence[str]
 
 
 @dataclass(frozen=True)
@@ -20,15 +27,17 @@ class Vocabulary:
     """The names of addresses, and the decimals of the tokens that the rules `transfers` of one key list.
 
     `own_address` is the key's address without a derivation path. It is loaded only for a key that has a sender.
+    `owners` has the known recipient for each Solana token account that is a recipient's associated one.
     """
 
     book: Book = field(default_factory=Book)
     decimals: Decimals = field(default_factory=dict)
     own_address: str = ""
+    owners: Mapping[str, str] = field(default_factory=dict)
 
     def for_users(self) -> Self:
-        """Return the vocabulary with only the tokens' symbols, because the names of recipients are for operators."""
-        return replace(self, book=self.book.only_tokens())
+        """Return the vocabulary with only the tokens' symbols, because the known recipients are for operators."""
+        return replace(self, book=self.book.only_tokens(), owners={})
 
 
 def vocabularies(
@@ -37,14 +46,20 @@ def vocabularies(
     """Return the vocabulary of each key for its effects. `signed` has pairs of a key's id and effects.
 
     `senders` has pairs of a key's id and an address with which it has signed.
-    Make at most four queries. A key that is not in `signed` has an empty vocabulary.
+    Make at most five queries. A key that is not in `signed` has an empty vocabulary.
     """
     pairs = [(key_id, effect) for key_id, effects in signed for effect in effects]
-    addresses = [address for _, each in pairs for address in (each.asset, each.to, each.owner, each.contract)]
-    book = Book.of([*addresses, *(sender for _, sender in senders)])
-    decimals = _decimals({key_id for key_id, effect in pairs if effect.asset})
+    rules = _transfers_rules({key_id for key_id, effect in pairs if effect.asset})
     own = _own_addresses({key_id for key_id, _ in senders})
-    found = {key_id: Vocabulary(book, decimals.get(key_id, {}), own.get(key_id, "")) for key_id, _ in pairs}
+    unproven = [(key_id, effect) for key_id, effect in pairs if hides_owner(effect)]
+    its_rules = (rule for key_id in dict(unproven) for rule in rules.get(key_id, ()))
+    owners = owners_of([effect for _, effect in unproven], _solana_recipients(its_rules))
+    addresses = [address for _, each in pairs for address in (each.asset, each.to, each.owner, each.contract)]
+    book = Book.of([*addresses, *owners.values(), *(sender for _, sender in senders)])
+    found = {
+        key_id: Vocabulary(book, _decimals(rules.get(key_id, ())), own.get(key_id, ""), owners)
+        for key_id in dict(pairs)
+    }
     return defaultdict(Vocabulary, found)
 
 
@@ -55,21 +70,35 @@ def vocabulary_of(key_id: str, effects: Sequence[Effect]) -> Vocabulary:
 
 def _own_addresses(key_ids: set[str]) -> dict[str, str]:
     found = {}
-    for key_id, public_key in KeyShare.objects.filter(id__in=uuids_in(key_ids)).values_list("id", "public_key"):
+    keys = KeyShare.objects.filter(id__in=uuids_in(key_ids))
+    for key_id, scheme, public_key in keys.values_list("id", "scheme", "public_key"):
+        address_of = solana_address if scheme == Scheme.ED25519 else ethereum_address
         with suppress(ValueError):  # a damaged row
-            found[str(key_id)] = ethereum_address(bytes(public_key or b""), b"", ())
+            found[str(key_id)] = address_of(bytes(public_key or b""), b"", ())
     return found
 
 
-def _decimals(key_ids: set[str]) -> dict[str, Decimals]:
+def _transfers_rules(key_ids: set[str]) -> dict[str, list[_Listed]]:
+    """Return the assets and recipients of each key's rules `transfers`."""
     keys = KeyShare.objects.filter(id__in=uuids_in(key_ids)).values_list("id", "policy", "user__default_policy")
     policies = {str(key_id): set(filter(None, ids)) for key_id, *ids in keys}
     rules = Rule.objects.filter(kind="transfers", policies__in=set().union(*policies.values()))
-    listed = rules.values_list("policies", "parameters__assets")
-    found: dict[str, Decimals] = {}
-    for key_id, its_policies in policies.items():
-        found[key_id] = decimals = defaultdict[tuple[int | None, str], set[int]](set)
-        for asset in (asset for policy, assets in listed if policy in its_policies for asset in assets or ()):
-            if "contract" in asset:
-                decimals[asset["chain"], asset["contract"]].add(asset["decimals"])
+    listed = rules.values_list("policies", "parameters__assets", "parameters__recipients")
+    return {
+        key_id: [_Listed(assets or (), recipients or ()) for policy, assets, recipients in listed if policy in its]
+        for key_id, its in policies.items()
+    }
+
+
+def _decimals(rules: Iterable[_Listed]) -> Decimals:
+    found = defaultdict[tuple[ChainId | None, str], set[int]](set)
+    for asset in (asset for rule in rules for asset in rule.assets if "contract" in asset):
+        found[asset["chain"], asset["contract"]].add(asset["decimals"])
     return found
+
+
+def _solana_recipients(rules: Iterable[_Listed]) -> Iterator[str]:
+    """Yield the recipients of the rules that list a Solana asset. They may be of other chains too."""
+    for rule in rules:
+        if any(asset["chain"] == SOLANA for asset in rule.assets):
+            yield from rule.recipients

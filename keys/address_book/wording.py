@@ -6,36 +6,49 @@ from datetime import timedelta
 from typing import Any
 
 from django.utils import timezone
+from msgspec.structs import replace
 
 from keys.address_book.phrases import Address, InBrackets, Name, Phrase, capitalized, joined, plain, quoted
+from keys.address_book.token_accounts import hides_owner
 from keys.address_book.vocabulary import Vocabulary
 from keys.effects import is_unlimited
 from keys.models import NamedAddress
 from transactions.amounts import number, smallest_units
-from transactions.chains import CHAINS, amount
-from transactions.effects import Effect
+from transactions.chains import BITCOIN, CHAINS, SOLANA, amount
+from transactions.effects import ChainId, Effect
 
 RECENT = timedelta(days=7)  # an approver is warned of a younger name
+MAX_LISTED = 3  # a sentence counts its payments or calls if there are more, and so do the warnings of new names
 
 
 @dataclass(frozen=True)
 class Wording:
-    """The words for the effects of one signature. `text` is the signed text and `sender` its signer, if known."""
+    """The words for the effects of one signature. `text` is the signed text or memo, `sender` the signer, if known."""
 
     effects: Sequence[Effect]
     vocabulary: Vocabulary = field(default_factory=Vocabulary)
     text: str | None = None
     sender: str = ""
 
+    @property
+    def deeds(self) -> list[Effect]:
+        """The effects without those that only accompany a transaction: its fee and its durable nonce."""
+        return [each for each in self.effects if each.kind not in ("fee", "durable_nonce")]
+
+    @property
+    def is_summed_up(self) -> bool:
+        """True if `phrase` has totals in place of the deeds. An approver must then see each `deed` too."""
+        return len(self.deeds) > MAX_LISTED
+
     def phrase(self) -> Phrase:
         """Return the effects as one phrase such as "pay 1 ETH to 0x… on Ethereum, fee at most …"."""
-        deeds = [self._deed(each) for each in self.effects if each.kind != "fee"]
+        deeds = list(self._totals()) if self.is_summed_up else list(map(self.deed, self.deeds))
         chains = dict.fromkeys(each.chain for each in self.effects if not _is_message(each))
         where = "".join(f" on {CHAINS[each].name if each in CHAINS else _unknown_chain(each)}" for each in chains)
         fees = [self._fee(each) for each in self.effects if each.kind == "fee"]
-        first = (*self._from_sender(), *(joined(deeds, ", and ") or ("sign a message",)), where)
+        first = (*self._from_sender(), *(joined(deeds, ", and ") or ("sign a transaction without a payment",)), where)
         tokens = joined(list(dict.fromkeys(self._about_tokens())), "; ")
-        return (*joined([first, *fees], ", "), *((" (", *tokens, ")") if tokens else ()))
+        return (*joined([first, *fees, *self._remarks()], ", "), *((" (", *tokens, ")") if tokens else ()))
 
     def to_json(self) -> dict[str, Any]:
         """Return `sentence` and `warnings` as plain text."""
@@ -48,13 +61,21 @@ class Wording:
 
     def entries(self) -> list[NamedAddress]:
         """Return the address book's entries for the addresses in the effects."""
-        addresses = ((address, each.chain) for each in self.effects for address in _addresses(each))
+        addresses = ((address, each.chain) for each in self.effects for address in self._addresses(each))
         return list(dict.fromkeys(filter(None, (self.vocabulary.book.entry(*each) for each in addresses))))
 
-    def party(self, address: str, chain: int | None) -> Phrase:
+    def party(self, address: str, chain: ChainId | None) -> Phrase:
         """Return a whole address, after its name if it has one."""
         entry = self.vocabulary.book.entry(address, chain)
         return (Address(address),) if entry is None else (Name(entry.name), " ", InBrackets(f"({address})"))
+
+    def recipient(self, effect: Effect) -> Phrase:
+        """Return the recipient or spender of an effect. A Solana token account is called one, with its known owner."""
+        party = self.party(effect.to, effect.chain)
+        if not hides_owner(effect):
+            return party
+        owner = self._owner(effect)
+        return ("the token account ", *party, *((" of ", *self.party(owner, effect.chain)) if owner else ()))
 
     def amount(self, effect: Effect) -> Phrase:
         """Return an effect's amount with its asset. A token whose decimals are in doubt is shown in smallest units."""
@@ -75,8 +96,9 @@ class Wording:
         account = "from the derived account " if self.vocabulary.own_address else "from the account "
         return (account, *self.party(self.sender, self.effects[-1].chain), ", ")
 
-    def _deed(self, effect: Effect) -> Phrase:
-        to, source = self.party(effect.to, effect.chain) if effect.to else ("the new contract",), self._source(effect)
+    def deed(self, effect: Effect) -> Phrase:
+        """Return the words for one of the `deeds`."""
+        to, source = self.recipient(effect) if effect.to else ("the new contract",), self._source(effect)
         more = f" with {_bytes(effect.trailing)} of further data" if effect.trailing else ""
         if effect.kind == "transfer":
             return ("pay ", *self.amount(effect), *source, " to ", *to, more)
@@ -87,7 +109,33 @@ class Wording:
             return ("create a contract", *code)
         if effect.kind == "text":
             return ("sign a text",) if self.text is None else ("sign the caller's text ", quoted(self.text))
-        return self._other(effect)
+        return self._instruction(effect) if effect.chain == SOLANA else self._other(effect)
+
+    def _totals(self) -> Iterator[Phrase]:
+        """Yield the sum of each asset's payments, and then the other deeds or their number."""
+        payments = [each for each in self.deeds if each.kind == "transfer"]
+        for asset in dict.fromkeys(each.asset for each in payments):
+            its = [each for each in payments if each.asset == asset]
+            total = self.amount(replace(its[0], amount=sum(each.amount for each in its)))
+            count = len({each.to for each in its})
+            to = self.recipient(its[0]) if count == 1 else (f"{count:,} recipients",)
+            yield ("pay ", *total, " in all to " if its[1:] else " to ", *to)
+        others = [each for each in self.deeds if each.kind != "transfer"]
+        if len(others) > MAX_LISTED:
+            yield (f"run {len(others):,} instructions that this vertex can't read",)
+        else:
+            yield from map(self.deed, others)
+
+    def _remarks(self) -> Iterator[Phrase]:
+        if any(each.kind == "durable_nonce" for each in self.effects):
+            yield ("never expiring",)
+        if self.text and not any(map(_is_message, self.effects)):
+            yield ("with the caller's memo ", quoted(self.text))
+
+    def _instruction(self, effect: Effect) -> Phrase:
+        data = (" with data that begins ", Address(effect.selector)) if effect.selector.removeprefix("0x") else ()
+        account = (", giving it the signer's account",) if effect.owner else ()
+        return ("call the program ", *self.party(effect.contract, effect.chain), *data, *account)
 
     def _other(self, effect: Effect) -> Phrase:
         contract = ("the contract ", *self.party(effect.contract, effect.chain))
@@ -106,10 +154,19 @@ class Wording:
         to = (" to ", *self.party(effect.to, effect.chain)) if effect.to else ()
         is_rollup = not effect.owner and effect.chain in CHAINS and CHAINS[effect.chain].rollup
         data = " plus the chain's fee for data" if is_rollup else ""
-        return ("fee at most ", *self.amount(effect), *self._source(effect), *to, data)
+        return ("fee " if effect.chain == BITCOIN else "fee at most ", *self.amount(effect), *self._source(effect), *to, data)
 
     def _source(self, effect: Effect) -> Phrase:
         return (" from the account ", *self.party(effect.owner, effect.chain)) if effect.owner else ()
+
+    def _owner(self, effect: Effect) -> str:
+        """Return the known recipient whose associated token account an effect pays to, or empty text."""
+        return self.vocabulary.owners.get(effect.to, "") if hides_owner(effect) else ""
+
+    def _addresses(self, effect: Effect) -> tuple[str, ...]:
+        """Return the addresses that the words for an effect show."""
+        contract = effect.contract if effect.kind in ("other", "durable_nonce") else ""
+        return (effect.to, self._owner(effect), effect.asset, effect.owner, contract)
 
     def _listed(self, effect: Effect) -> set[int]:
         return self.vocabulary.decimals.get((effect.chain, effect.asset), set())
@@ -129,20 +186,37 @@ class Wording:
             if effect.asset and (symbol := self._symbol(effect)):
                 yield (Name(symbol), " is the token ", Address(effect.asset))
             elif effect.asset and not self._listed(effect):
-                yield ("no rule lists the token, so it may not be an ERC-20",)
+                doubt = "its decimals are unknown" if effect.chain == SOLANA else "it may not be an ERC-20"
+                yield (f"no rule lists the token, so {doubt}",)
 
     def _warnings(self, effect: Effect) -> Iterator[Phrase]:
         token = ("the token ", Address(effect.asset))
         if effect.chain is None and not _is_message(effect):
             yield ("This message names no chain, so it is valid on every chain that accepts it.",)
         if effect.asset and not self._listed(effect):
-            yield ("No rule of this key lists ", *token, ". If it is no ERC-20, the call can do something else.")
+            doubt = "" if effect.chain == SOLANA else " If it is no ERC-20, the call can do something else."
+            yield ("No rule of this key lists ", *token, f".{doubt}")
         elif effect.asset and self._decimals(effect) is None:
             yield ("This key's rules or the address book disagree about the decimals of ", *token, ".")
         if is_unlimited(effect):
             yield ("The spender can take all of ", *token, ", now and later, without another signature.")
         if effect.kind == "transfer" and effect.asset and effect.to == effect.asset:
-            yield ("The recipient is the token's own contract, where tokens are usually lost.",)
+            own = "mint" if effect.chain == SOLANA else "contract"
+            yield (f"The recipient is the token's own {own}, where tokens are usually lost.",)
+        yield from self._of_solana(effect) if effect.chain == SOLANA else self._of_calls(effect)
+
+    def _of_solana(self, effect: Effect) -> Iterator[Phrase]:
+        if hides_owner(effect) and not self._owner(effect) and not self.vocabulary.book.entry(effect.to, SOLANA):
+            yield ("The message doesn't show who owns a token account that it pays to.",)
+        if effect.kind == "durable_nonce":
+            until = ("until the nonce in the account ", *self.party(effect.contract, SOLANA), " is advanced.")
+            yield ("The transaction never expires. Anyone who has it can send it at any time, ", *until)
+        if effect.kind == "other" and effect.owner:
+            yield ("A program gets the signer's account for an unread instruction. It can take all of its assets.",)
+        elif effect.kind == "other":
+            yield ("This vertex can't read an instruction that doesn't get the signer's account.",)
+
+    def _of_calls(self, effect: Effect) -> Iterator[Phrase]:
         if effect.trailing:
             yield ("The call has data after its arguments. An ordinary token ignores that data.",)
         if effect.kind == "other" and effect.owner and effect.owner == effect.contract:
@@ -151,28 +225,28 @@ class Wording:
             yield ("This vertex can't read what the data does. It can move tokens or grant rights.",)
 
     def _high_fee(self) -> Iterator[Phrase]:
-        if [(each.kind, each.asset) for each in self.effects] == [("transfer", ""), ("fee", "")]:
-            payment, fee = self.effects
-            if fee.amount > payment.amount:
-                yield ("The fee can be ", *self.amount(fee), ", which is more than the amount.")
+        fees = [each for each in self.effects if each.kind == "fee" and not each.asset]
+        if fees and {(each.kind, each.asset) for each in self.deeds} == {("transfer", "")}:
+            verb = "is" if fees[0].chain == BITCOIN else "can be"
+            if fees[0].amount > sum(each.amount for each in self.deeds):
+                yield (f"The fee {verb} ", *self.amount(fees[0]), ", which is more than the amount.")
 
     def _recent_names(self) -> Iterator[Phrase]:
-        for entry in self.entries():
-            if entry.created_at > timezone.now() - RECENT:
-                yield ("The name ", Name(entry.name), " of ", Address(entry.address), " is new. Check the address.")
-
-
-def _addresses(effect: Effect) -> tuple[str, ...]:
-    """Return the addresses that the words for an effect show."""
-    return (effect.to, effect.asset, effect.owner, effect.contract if effect.kind == "other" else "")
+        recent = [entry for entry in self.entries() if entry.created_at > timezone.now() - RECENT]
+        if len(recent) > MAX_LISTED:
+            names = joined([(Name(entry.name),) for entry in recent], ", ")
+            yield (f"{len(recent)} names are new: ", *names, ". Check their addresses.")
+            return
+        for entry in recent:
+            yield ("The name ", Name(entry.name), " of ", Address(entry.address), " is new. Check the address.")
 
 
 def _is_message(effect: Effect) -> bool:
-    """Return whether an effect is that of an EIP-191 message, which belongs to no chain."""
+    """Return whether an effect is that of a text or an EIP-191 message, which belong to no chain."""
     return effect.kind == "text" or effect == Effect(kind="other", type="eip191")
 
 
-def _unknown_chain(chain: int | None) -> str:
+def _unknown_chain(chain: ChainId | None) -> str:
     return "any chain" if chain is None else f"chain {chain}"
 
 

@@ -8,13 +8,14 @@ from audit.models import Decision
 from keys.request_fields import StrictCharField
 from keys.request_names import RequestSerializer
 from keys.serializers.answer_fields import Hex, PartyNames
+from keys.serializers.effects import Described
 
 
 class ReasonSerializer(RequestSerializer):
     reason = StrictCharField(required=False, allow_blank=True, max_length=1000, default="")
 
 
-class DecisionDetailAnswer(serializers.Serializer[Any]):
+class DecisionDetailAnswer(Described):
     decision_id = serializers.UUIDField()
     kind = serializers.CharField(help_text="One of the kinds in docs/authority.md.")
     subject = serializers.CharField()

@@ -21,7 +21,7 @@ from vertex.openapi import IDEMPOTENCY_KEY, Empty, refuses
 def _shown(entry: NamedAddress) -> dict[str, Any]:
     return {
         "address_id": str(entry.id),
-        "chain": int(entry.chain) if entry.chain else None,
+        "chain": entry.chain_id,
         "created_at": entry.created_at.isoformat(),
         **fields_of(entry, "name", "address", "decimals", "named_by"),
     }

@@ -11,6 +11,9 @@ from audit import services as audit
 from audit.models import Decision
 from audit.peer_names import keygen_ids_in
 from keys import stopping
+from keys.address_book.vocabulary import vocabularies
+from keys.address_book.wording import Wording
+from keys.effects import effects_in
 from keys.models import Stop
 from keys.names import add_party_names
 from keys.policies.as_approval import approval_of, approvals
@@ -25,10 +28,24 @@ from vertex.errors import ApiError
 from vertex.openapi import refuses
 
 
-def _shown(decision: Decision) -> dict[str, Any]:
+def _shown(request: Request, decision: Decision) -> dict[str, Any]:
     answer = _without_names(decision)
-    add_party_names([answer], keygen_ids_in)
+    _add_words(request, [answer])
     return answer
+
+
+def _add_words(request: Request, answers: list[dict[str, Any]]) -> None:
+    """Add the parties' names, and the effects of signatures in words. Only operators get the names of recipients."""
+    add_party_names(answers, keygen_ids_in)
+    signing = [(each, effects) for each in answers if (effects := effects_in(each["statement"]))]
+    known = vocabularies((each["statement"]["key_id"], effects) for each, effects in signing)
+    for answer, effects in signing:
+        statement = answer["statement"]
+        vocabulary = known[statement["key_id"]]
+        if principal_in(request).kind == "user":
+            vocabulary = vocabulary.for_users()
+        words = Wording(effects, vocabulary, statement.get("text_of_the_caller")).to_json()
+        answer.update(words, effects=statement["effects"])
 
 
 def _without_names(decision: Decision) -> dict[str, Any]:
@@ -59,7 +76,7 @@ class Decisions(ApiView):
     def get(self, request: Request) -> Response:
         """List decisions, in order of creation. Users see those about their keys and calls, admins see all."""
         page = paged(request, seen_by(principal_in(request), Decision.objects.all()), _without_names)
-        add_party_names(page.data["results"], keygen_ids_in)
+        _add_words(request, page.data["results"])
         return page
 
 
@@ -70,7 +87,7 @@ class DecisionView(ApiView):
     @extend_schema(responses=DecisionDetailAnswer)
     def get(self, request: Request, decision_id: str) -> Response:
         """Get a decision. If a call waits for it, repeat the call once the decision is `taken`."""
-        return Response(_shown(_found(request, decision_id)))
+        return Response(_shown(request, _found(request, decision_id)))
 
 
 class ApprovedAnswer(DecisionDetailAnswer):
@@ -94,7 +111,7 @@ class Approve(OperatorDecision):
             fields = {**fields, "statement_hash": bytes(decision.statement_hash)}
         answer = operator_answer(request, fields, acknowledged=True)
         taken = audit.decide(kind=decision.kind, subject=decision.subject, answer=answer, arguments=decision.arguments)
-        return Response(_shown(taken) | ({"approval": approval_of(taken)} if is_approval else {}))
+        return Response(_shown(request, taken) | ({"approval": approval_of(taken)} if is_approval else {}))
 
 
 class Reject(OperatorDecision):
@@ -107,7 +124,7 @@ class Reject(OperatorDecision):
         fields, decision = valid(DecisionSerializer, request.data), open_decision(request, decision_id)
         audit.reject(kind=decision.kind, subject=decision.subject, answer=operator_answer(request, fields))
         decision.refresh_from_db()
-        return Response(_shown(decision))
+        return Response(_shown(request, decision))
 
 
 def _state(row: Stop | None) -> Response:
@@ -139,4 +156,4 @@ class StartVertex(OperatorDecision):
     def post(self, request: Request) -> Response:
         """Start a stopped vertex. If two operators must decide, this call only proposes it."""
         answer = operator_answer(request, valid(DecisionSerializer, request.data))
-        return Response(_shown(audit.decide(kind=stopping.Start.name, subject=stopping.SUBJECT, answer=answer)))
+        return Response(_shown(request, audit.decide(kind=stopping.Start.name, subject=stopping.SUBJECT, answer=answer)))

@@ -37,7 +37,7 @@ SEND, QUEUE = "keys.webhooks_send", "webhooks"
 
 
 class Signed(NamedTuple):
-    """The key and the effects of the signature that an event is about. `text` is the signed text, if it is known."""
+    """The key and the effects of the signature that an event is about. `text` is the signed text or memo, if it is known."""
 
     key_id: str
     effects: Sequence[Effect]
@@ -110,7 +110,7 @@ def operation_finished(operation_id: UUID, item: Mapping[str, Any] | None = None
         "err_type": dict(operation.result or {}).get("err_type") if failed else None,
         "request_id": operation.request_id or None,
     }
-    if item is None and operation.action == "ecdsa.sign":
+    if item is None and operation.action in ("ecdsa.sign", "ed25519.sign"):
         item = (
             ProtocolSession.objects.filter(operation=operation)
             .values(key_id=F("share"), effects=F("params__effects"))

@@ -126,7 +126,7 @@ def test_console_adds_finds_and_removes_names() -> None:
         ({"chain": "1", "decimals": "18"}, "A recipient has no decimals"),
     ):
         assert error in visible(operator.post(form, typed | changed))
-    assert f"Rent {SAFE} recipient all operator" in visible(operator.post(form, typed, follow=True))
+    assert f"Rent {SAFE} recipient all Ethereum chains operator" in visible(operator.post(form, typed, follow=True))
     for text in ("payr", PAYROLL.lower()):
         found = visible(approver.get(url(NamedAddress), {"q": text}), "table")
         assert (PAYROLL in found, SAFE in found) == (True, False)
