@@ -159,7 +159,7 @@ class DecisionAdmin(ReadOnlyAdmin):
     known_values = {"kind": DECISION_KINDS}
     search_fields = [
         *("id", "subject", "asked_by", "proposed_by", "decided_by"),
-        *("statement__key_id", "statement__rid", "statement__transaction__to"),
+        *("statement__key_id", "statement__rid", "statement__transaction__to", "statement__effects", "statement__txid"),
     ]
     search_help_text = "Id, operator or recipient"
     ordering = ["-created_at"]

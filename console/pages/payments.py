@@ -1,4 +1,4 @@
-"""The summary of a decision about an Ethereum signature: a transaction, a text or typed data."""
+"""The summary of a decision about a signature: a transaction, a text or typed data."""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
@@ -11,18 +11,21 @@ from console.toolkit.labels import Fact, Text, bold, whole
 from console.toolkit.phrases import callers_box, html
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, Summary
+from keys.address_book.phrases import capitalized
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_in, reading_of
+from keys.models import KeyShare, Scheme
+from keys.reading import read_request
 from transactions.amounts import smallest_units
-from transactions.chains import chain_name
+from transactions.chains import BITCOIN, CHAINS, SOLANA, chain_name
 from transactions.effects import Effect, Unreadable
 from transactions.ethereum import Unsigned
 
 _LABELS = {"transfer": ("recipient", "amount"), "approval": ("spender", "allowance"), "fee": ("", "highest fee")}
 _REPLACED = (
     *("transaction", "effects", "text_of_the_caller", "data", "approval_covers", "document", "payment"),
-    "derived_account",
+    *("derived_account", "psbt", "txid"),
 )
 
 
@@ -47,7 +50,8 @@ def signature_summary(case: Case, key: Text) -> Summary:
     """Return the summary of a decision about a signature. `key` are the words for the key that would sign."""
     statement, final = case.statement, "A signature can't be taken back."
     if not (effects := effects_of(statement)):
-        return Summary(format_html("sign a message with {}", key), final, list(_why_unreadable(statement["request"])))
+        wish, warnings = format_html("sign a message with {}", key), list(_why_unreadable(statement["request"]))
+        return Summary(wish, final, warnings, _ed25519_facts(statement), replaces=["psbt"])
     wording = Wording(effects, case.loaded, _text(statement))
     if "payment" in statement["request"] and "open_until" not in statement:
         final += " Nothing is signed or sent until the program repeats its call."
@@ -63,6 +67,20 @@ def _why_unreadable(request: Mapping[str, Any]) -> Iterator[Text]:
         yield f"This vertex can't read what the message does: {error}."
 
 
+def _ed25519_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:
+    """Yield an Ed25519 message as text, or the reason why it has no effects. It may be for another chain."""
+    key = KeyShare.objects.filter(id=statement["key_id"], scheme=Scheme.ED25519).defer("sealed_share").first()
+    if key is None:
+        return
+    try:
+        reading = read_request(key, statement["request"])
+    except Unreadable as error:
+        yield "not read", f"If the message is a Solana transaction, this vertex can't read what it does: {error}."
+        return
+    if reading.form == "text" and reading.text is not None:
+        yield "the caller's text", callers_box(reading.text)
+
+
 def _text(statement: Mapping[str, Any]) -> str | None:
     if "effects" in statement:
         return statement.get("text_of_the_caller")
@@ -72,15 +90,11 @@ def _text(statement: Mapping[str, Any]) -> str | None:
 
 def _effect_facts(wording: Wording) -> Iterator[Fact]:
     """Yield the parties and exact amounts of the effects, their chain, and the origin of each name."""
+    if wording.is_summed_up:
+        yield from _numbered_facts(wording)
     for effect in wording.effects:
-        party, amount = _LABELS.get(effect.kind, ("", ""))
-        if party and effect.to:
-            yield party, html(wording.party(effect.to, effect.chain))
-        if amount:
-            exact = smallest_units(effect.amount) if effect.asset else f"{effect.amount:,} wei"
-            yield amount, html((*wording.amount(effect), f" ({exact})"))
-        if effect.asset:
-            yield "token", html(wording.party(effect.asset, effect.chain))
+        if effect.kind in ("fee", "durable_nonce") or not wording.is_summed_up:
+            yield from _facts_of(effect, wording)
     for chain in {effect.chain for effect in wording.effects} - {None}:
         yield "chain", chain_name(chain)
     for entry in wording.entries():
@@ -89,12 +103,40 @@ def _effect_facts(wording: Wording) -> Iterator[Fact]:
         yield "named by", format_html("{} gave {} the name {} on {}", operator, whole(entry.address), name, given)
 
 
+def _numbered_facts(wording: Wording) -> Iterator[Fact]:
+    """Yield one line for each of the payments and calls that the heading sums up."""
+    for number, effect in enumerate(wording.deeds, 1):
+        yield f"{number} of {len(wording.deeds)}", html(capitalized(wording.deed(effect)))
+
+
+def _facts_of(effect: Effect, wording: Wording) -> Iterator[Fact]:
+    party, amount = _LABELS.get(effect.kind, ("", ""))
+    if party and effect.to:
+        yield party, html(wording.recipient(effect))
+    if effect.token_account not in ("", effect.to):
+        yield "its token account", whole(effect.token_account)
+    if amount:
+        unit = CHAINS[effect.chain].unit if effect.chain in CHAINS else "wei"
+        exact = smallest_units(effect.amount) if effect.asset else f"{effect.amount:,} {unit}"
+        is_exact_fee = (effect.kind, effect.chain) == ("fee", BITCOIN)
+        yield "fee" if is_exact_fee else amount, html((*wording.amount(effect), f" ({exact})"))
+    if effect.asset:
+        yield "token", html(wording.party(effect.asset, effect.chain))
+    if effect.kind == "durable_nonce":
+        yield "expires", html(("never, because of the durable nonce in ", *wording.party(effect.contract, SOLANA)))
+
+
 def _message_facts(statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
     """Yield all that the signature covers besides its effects."""
     request = statement["request"]
     if "derived_account" in statement:
         yield "from the derived account", whole(statement["derived_account"])
-    if wording.text is not None:
+    if "psbt" in request:
+        yield "transaction id", whole(statement["txid"])
+    elif wording.effects[-1].chain == SOLANA:
+        if wording.text:
+            yield "the caller's memo", callers_box(wording.text)
+    elif wording.text is not None:
         yield "the caller's text", callers_box(wording.text)
     elif "document" in request:
         yield "the caller's document", callers_box(_laid_out(request["document"]))

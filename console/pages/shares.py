@@ -25,7 +25,7 @@ from audit.peer_names import keygen_ids_in
 from audit.searching import bytes_of, pattern, stored_id, whole_pattern
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
-from console.pages import attaching, callers, requests, signatures, spending
+from console.pages import attaching, callers, key_addresses, requests, signatures, spending
 from console.pages.decisions import links
 from console.pages.plans import lines_of
 from console.toolkit import skipped
@@ -88,7 +88,7 @@ class KeyShareAdmin(GrowingAdmin):
     list_display = ["title", "state_badge", "quorum", "user", "policy", "generation", "public", "created_at"]
     list_filter = ["state", "scheme"]
     search_fields = ["id", "user", "policy"]
-    search_help_text = "Name, id, public key, Ethereum address or user"
+    search_help_text = "Name, id, public key, Ethereum or Solana address, or user"
     list_select_related = ["user", "policy"]
     ordering = ["-created_at"]
 
@@ -96,11 +96,11 @@ class KeyShareAdmin(GrowingAdmin):
         """Return the condition for keys with this id, public key, address, user or policy, or `text` in their name."""
         users = ApiUser.objects.filter(name__regex=whole_pattern(text)).values_list("pk", flat=True)
         found = super().matches(text) | Q(user__in=list(users))
-        public = bytes_of(text) or b""
+        public = bytes_of(text) or key_addresses.solana_key(text) or b""
         if len(public) in (32, 33):  # a BIP340 key is shown without its first byte
             return found | Q(public_key__in=[public, b"\2" + public, b"\3" + public])
         if len(public) == 20:
-            found |= Q(public_key__in=spending.public_keys_of(public))
+            found |= Q(public_key__in=key_addresses.public_keys_of(public))
         return found | _named(text)
 
     def get_urls(self) -> list[URLPattern]:
@@ -174,7 +174,8 @@ class KeyShareAdmin(GrowingAdmin):
             "callers": callers.callers_of_key(share),
             "waiver": callers.waiver_of_key(share),
             "daily_limits": spending.daily_limits(share),
-            "address": spending.ethereum_address(share),
+            "address": key_addresses.own_address(share),
+            "bitcoin": list(key_addresses.bitcoin_facts(share)),
             "signed": signatures.with_payments(share, signed),
             "history": [(event.time, sentence(event, names, known)) for event in history],
             "may_propose": request.user.has_perm(PROPOSE),

@@ -1,5 +1,6 @@
 """The last signatures on a key's page: what each one does, and how far a wallet's transaction has come."""
 
+import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import reduce
 from operator import or_
@@ -16,10 +17,10 @@ from keys.address_book.phrases import capitalized
 from keys.address_book.vocabulary import vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_for_log, effects_in
-from keys.message_digest import digest_of
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.signing_requests import items_of
-from transactions.effects import Effect
+from transactions.chains import SOLANA
+from transactions.effects import ChainId, Effect
 from transactions.ethereum import checksum_address, keccak256
 from wallets.ethereum.payments.nonces import holders
 from wallets.models import Payment
@@ -127,20 +128,24 @@ def _approved(events: Sequence[Event]) -> dict[Event, _Request]:
     key_ids = {event.subject for event in events}
     used = Decision.objects.filter(kind="call", state=Decision.State.USED, statement__key_id__in=key_ids)
     statements = used.order_by("-created_at").values_list("statement", flat=True)[:_APPROVALS]
-    approved = {
-        digest_of(bytes.fromhex(statement["request"]["msg"]), "keccak256").hex(): effects
-        for statement in statements
-        if "msg" in statement.get("request", {}) and (effects := effects_of(statement))
-    }
+    approved = {_digest(each, effects): effects for each in statements if (effects := effects_of(each))}
     return {event: _Request(approved.get(event.data["digest"], ())) for event in events}
 
 
-def _sent(accounts: Collection[tuple[int | None, str]]) -> dict[tuple[str, str | None], Sent]:
+def _digest(statement: Mapping[str, Any], effects: Sequence[Effect]) -> str | None:
+    """Return the digest that the events of an approved request have. An approved `payment` fixes none."""
+    if "msg" not in statement["request"]:
+        return statement.get("txid")
+    message = bytes.fromhex(statement["request"]["msg"])
+    return (hashlib.sha256(message).digest() if effects[-1].chain == SOLANA else keccak256(message)).hex()
+
+
+def _sent(accounts: Collection[tuple[ChainId | None, str]]) -> dict[tuple[str, str | None], Sent]:
     """Return the latest transactions that this vertex watches for pairs of chain and sender, by sender and digest."""
     latest = [
         holders(chain, sender).exclude(signed=None).order_by("-nonce")[:_PAYMENTS]
         for chain, sender in accounts
-        if sender and chain is not None
+        if sender and isinstance(chain, int)
     ]
     payments: Iterable[Payment] = latest[0].union(*latest[1:], all=True) if latest[1:] else next(iter(latest), ())
     return {

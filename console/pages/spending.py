@@ -1,4 +1,4 @@
-"""The facts about money on a key's page: its Ethereum address and its daily limit."""
+"""The daily limits on a key's page."""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
@@ -11,40 +11,13 @@ from keys.address_book.book import Book
 from keys.address_book.phrases import capitalized
 from keys.address_book.vocabulary import Vocabulary
 from keys.address_book.wording import Wording
-from keys.models import ApiUser, KeyShare, Rule, Scheme
+from keys.models import KeyShare, Rule
 from keys.policies.conflicts import FAMILIES
-from keys.shares import addresses
 from transactions.addresses import family_of
 from transactions.chains import ETHEREUM, amount, chain_name
 from transactions.effects import ChainId, Effect
-from transactions.ethereum import checksum_address
-from wallets.models import Account
 
 _DIGITS = 5
-_NEWEST_KEYS = 500  # number of keys whose own address a search computes
-
-
-def ethereum_address(share: KeyShare) -> str:
-    """Return the address of an ECDSA key without a derivation path. Empty for other keys."""
-    if share.scheme != Scheme.ECDSA or share.public_key is None:
-        return ""
-    try:
-        return addresses.ethereum_address(bytes(share.public_key), b"", ())
-    except ValueError:  # the page of a damaged row must still open
-        return ""
-
-
-def public_keys_of(address: bytes) -> set[bytes]:
-    """Return the public keys that have an Ethereum address.
-
-    Only the addresses that wallets have used are stored. Others are found if they are those of the newest keys.
-    """
-    text = checksum_address(address)
-    used = Account.objects.filter(user__in=ApiUser.objects.all(), address=text)  # its index begins with the user
-    if found := {bytes(each) for each in used.values_list("public_key", flat=True)}:
-        return found
-    newest = KeyShare.objects.order_by("-created_at").only("scheme", "public_key")[:_NEWEST_KEYS]
-    return {bytes(share.public_key or b"") for share in newest if ethereum_address(share) == text}
 
 
 def daily_limits(share: KeyShare) -> list[Text]:

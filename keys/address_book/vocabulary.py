@@ -2,15 +2,14 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple, Self
 
 from audit.names import uuids_in
 from keys.address_book.book import Book
 from keys.address_book.token_accounts import hides_owner, owners_of
-from keys.models import KeyShare, Rule, Scheme
-from keys.shares.addresses import ethereum_address, solana_address
+from keys.models import KeyShare, Rule
+from keys.shares.addresses import account_address
 from transactions.chains import SOLANA
 from transactions.effects import ChainId, Effect
 
@@ -69,13 +68,8 @@ def vocabulary_of(key_id: str, effects: Sequence[Effect]) -> Vocabulary:
 
 
 def _own_addresses(key_ids: set[str]) -> dict[str, str]:
-    found = {}
-    keys = KeyShare.objects.filter(id__in=uuids_in(key_ids))
-    for key_id, scheme, public_key in keys.values_list("id", "scheme", "public_key"):
-        address_of = solana_address if scheme == Scheme.ED25519 else ethereum_address
-        with suppress(ValueError):  # a damaged row
-            found[str(key_id)] = address_of(bytes(public_key or b""), b"", ())
-    return found
+    keys = KeyShare.objects.filter(id__in=uuids_in(key_ids)).only("scheme", "public_key", "chain_code")
+    return {str(key.id): account_address(key, ()) for key in keys}
 
 
 def _transfers_rules(key_ids: set[str]) -> dict[str, list[_Listed]]:
