@@ -1,37 +1,30 @@
 """Requests and answers about the address book."""
 
-from typing import Any, ClassVar
+from typing import Any
 
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
 from keys.address_book.names import MAX_NAME
 from keys.address_book.services import MAX_CHAIN, MAX_DECIMALS
+from keys.policies.fields import ChainField
 from keys.request_fields import StrictCharField, StrictIntegerField
 from keys.request_names import RequestSerializer
 from transactions.chains import BITCOIN, SOLANA
 
-_NAMED_CHAINS = (BITCOIN, SOLANA)
-_CHAIN = {"oneOf": [{"type": "integer", "minimum": 1, "maximum": MAX_CHAIN}, {"type": "string", "enum": [*_NAMED_CHAINS]}]}
 
-
-@extend_schema_field(_CHAIN)
-class BookChainField(StrictIntegerField):
-    """The number of an Ethereum chain, or the name of another chain."""
-
-    default_error_messages: ClassVar[Any] = {
-        "invalid": 'It must be a whole number without quotes, "bitcoin" or "solana".'
-    }
-
-    def run_validation(self, data: Any = serializers.empty) -> Any:
-        return data if data in _NAMED_CHAINS else super().run_validation(data)
+@extend_schema_field(
+    {"oneOf": [{"type": "integer", "minimum": 1, "maximum": MAX_CHAIN}, {"type": "string", "enum": [BITCOIN, SOLANA]}]}
+)
+class BookChainField(ChainField):
+    """A chain as rules name it, with its schema."""
 
 
 class NamedAddressSerializer(RequestSerializer):
     name = StrictCharField(max_length=MAX_NAME, help_text="A recipient's name, or a token's symbol.")
     address = StrictCharField(max_length=100, help_text="Of Ethereum, Bitcoin or Solana. For a Solana token, its mint.")
     chain = BookChainField(
-        required=False, allow_null=True, min_value=1, max_value=MAX_CHAIN, help_text="If absent, all chains that have such addresses."
+        required=False, allow_null=True, help_text="If absent, all chains that have such addresses."
     )
     decimals = StrictIntegerField(
         required=False, allow_null=True, min_value=0, max_value=MAX_DECIMALS, help_text="Only for a token on a `chain`."

@@ -13,6 +13,7 @@ from tests.keys.policies.test_ethereum import dynamic
 from transactions.ethereum import typed_data_message
 
 PAYROLL = "0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045"
+BITCOIN_PAYROLL = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"
 USDC = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48"
 SAFE = "0x" + "35" * 20
 # The public key and the address of the private key 1.

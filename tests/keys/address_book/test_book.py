@@ -11,11 +11,14 @@ from keys.address_book.names import name_problem
 from keys.models import NamedAddress, Operator
 from tests.api import Api, error_of
 from tests.audit.console import client_of
-from tests.keys.address_book.messages import PAYROLL, SAFE, USDC, fill_book
+from tests.keys.address_book.messages import BITCOIN_PAYROLL, PAYROLL, SAFE, USDC, fill_book
 from tests.keys.console.pages import visible
 from tests.keys.test_console import run_action, url
+from tests.transactions.solana.samples import ALICE, BOB, MINT
 
+OLD_BITCOIN = "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2"
 RECIPIENTS = ("Payroll", "Payroll 2026", "Müller & Co.", "3M", "0x Protocol", "Oxford", "ETH treasury", "Банк 2")
+NEAR_OTHER_CHAINS = ("Sol", "Satoshi", "Lamport", "Solar 2", "BTC treasury", "Solana", "Vault 2 Solana", "Tbilisi")
 REFUSED = {
     "empty": ("", "1 to 64"),
     "zero-width space": ("Pay\u200broll", "U+200B"),
@@ -34,6 +37,20 @@ REFUSED = {
     "start of an address": ("Bob 0xd8dA...6045", "like an address"),
     "address with the letter O": ("Oxd8dA", "like an address"),
     "ENS name": ("payroll.eth", "like an address"),
+    "Bitcoin address": (BITCOIN_PAYROLL, "like an address"),
+    "start of a Bitcoin address": ("Bob bc1qw508", "like an address"),
+    "Bitcoin address with the letter l": ("bclqw508", "like an address"),
+    "old Bitcoin address": (OLD_BITCOIN, "like an address"),
+    "Solana address": (BOB, "like an address"),
+    "Solana address without a digit": ("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf", "like an address"),
+    "both ends of an address": ("Bob EPjF...Dtxv", "like an address"),
+    "Solana name": ("payroll.sol", "like an address"),
+    "amount of Solana's coin": ("Bob 5 sol", "like an amount"),
+    "amount of Bitcoin's unit": ("Bob and 500 sats", "like an amount"),
+    "Bitcoin's coin": ("Btc", "own coin"),
+    "Solana's coin": ("SOL", "own coin"),
+    "Solana's coin with a digit": ("S0l", "own coin"),
+    "Solana's unit": ("lamports", "own coin"),
     "number": ("12.500", "like an amount"),
     "number first": ("500 dollars", "like an amount"),
     "amount of a token": ("Bob and 5 USDC", "like an amount"),
@@ -54,12 +71,12 @@ def test_deceiving_name_is_refused(name: str, problem: str) -> None:
 
 
 def test_ordinary_names_are_accepted() -> None:
-    assert [name for name in (*RECIPIENTS, "給与ウォレット", "वेतन") if name_problem(name, token=False)] == []
-    assert [name for name in ("USDC", "WETH", "1INCH", "USDC.e", "stETH") if name_problem(name, token=True)] == []
+    assert [name for name in (*RECIPIENTS, *NEAR_OTHER_CHAINS, "給与ウォレット", "वेतन") if name_problem(name, token=False)] == []
+    assert [name for name in ("USDC", "WETH", "1INCH", "USDC.e", "wSOL", "WBTC", "stETH") if name_problem(name, token=True)] == []
 
 
 def test_symbol_of_a_token_cannot_continue_its_amount() -> None:
-    symbols = ("000USDC", "0usdc", "million", "k", "USDC to Bob", "Банк")
+    symbols = ("000USDC", "0usdc", "million", "k", "USDC to Bob", "Банк", "Sol", "satoshi", "Bitcoin")
     assert [symbol for symbol in symbols if name_problem(symbol, token=True) is None] == []
 
 
@@ -96,6 +113,35 @@ def test_invalid_or_ambiguous_entry_is_refused(admin: Api) -> None:
     assert NamedAddress.objects.count() == 2
     on_base = {"name": "USDC", "address": SAFE, "chain": 8453, "decimals": 6}
     assert admin.call("POST /address-book", on_base).status_code == 200
+
+
+@pytest.mark.usefixtures("db")
+def test_entry_gets_the_chain_of_its_address_and_a_name_holds_once_on_each(admin: Api) -> None:
+    fill_book()
+    cases: list[tuple[dict[str, Any], str, str]] = [
+        ({"name": "Payroll", "address": BITCOIN_PAYROLL.upper()}, BITCOIN_PAYROLL, "bitcoin"),
+        ({"name": "Rent", "address": OLD_BITCOIN, "chain": "bitcoin"}, OLD_BITCOIN, "bitcoin"),
+        ({"name": "Payroll", "address": BOB, "chain": "solana"}, BOB, "solana"),
+        ({"name": "USDC", "address": MINT, "decimals": 6}, MINT, "solana"),
+    ]
+    added = [admin.ok("POST /address-book", body) for body, _, _ in cases]
+    assert [(each["address"], each["chain"]) for each in added] == [case[1:] for case in cases]
+    assert admin.ok("GET /address-book")["results"][2:] == added
+    assert admin.ok("POST /address-book", {"name": "Rent", "address": SAFE})["chain"] is None
+    refused: list[tuple[dict[str, Any], str]] = [
+        ({"name": "PayroII", "address": ALICE}, f"which {BOB} has"),
+        ({"address": BITCOIN_PAYROLL}, "remove that first"),
+        ({"address": BITCOIN_PAYROLL[:-1] + "5"}, "address: "),
+        ({"address": ALICE, "chain": 1}, "chain: the address is one of Solana"),
+        ({"address": ALICE, "chain": "bitcoin"}, "chain: the address is one of Solana"),
+        ({"address": OLD_BITCOIN, "chain": "solana"}, "chain: the address is one of Bitcoin"),
+        ({"address": "0x" + "36" * 20, "chain": "solana"}, "chain: the address is one of Ethereum"),
+        ({"address": ALICE, "chain": "solana-devnet"}, 'Write "solana"'),
+        ({"address": OLD_BITCOIN, "decimals": 8}, "Bitcoin has no tokens"),
+    ]
+    for body, text in refused:
+        assert text in admin.call("POST /address-book", {"name": "New"} | body).json()["err_msg"], body
+    assert NamedAddress.objects.count() == 7
 
 
 def test_only_operators_see_names_and_only_their_group_changes_them(
@@ -145,3 +191,17 @@ def test_console_adds_a_token_without_digits_after_the_point() -> None:
     typed = {"kind": "token", "name": "DAI", "address": SAFE, "chain": "1", "decimals": "0"}
     page = client_of("operator").post(url(NamedAddress, "add"), typed, follow=True)
     assert f"DAI {SAFE} token, 0 decimals" in visible(page)
+
+
+@pytest.mark.usefixtures("operators")
+def test_console_adds_addresses_of_bitcoin_and_solana() -> None:
+    operator, form = client_of("operator"), url(NamedAddress, "add")
+    rent = {"kind": "recipient", "name": "Rent", "address": BITCOIN_PAYROLL}
+    token = {"kind": "token", "name": "USDC", "address": MINT, "chain": "Solana", "decimals": "6"}
+    for typed, text in (
+        (rent | {"chain": "1"}, "The address is one of Bitcoin"),
+        (rent | {"chain": "testnet"}, "Write the number of an Ethereum chain, bitcoin or solana"),
+        (rent, f"Rent {BITCOIN_PAYROLL} recipient Bitcoin"),
+        (token, f"USDC {MINT} token, 6 decimals Solana"),
+    ):
+        assert text in visible(operator.post(form, typed, follow=True))
