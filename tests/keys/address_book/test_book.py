@@ -124,10 +124,10 @@ def test_entry_gets_the_chain_of_its_address_and_a_name_holds_once_on_each(admin
         ({"name": "Payroll", "address": BOB, "chain": "solana"}, BOB, "solana"),
         ({"name": "USDC", "address": MINT, "decimals": 6}, MINT, "solana"),
     ]
-    added = [admin.ok("POST /address-book", body) for body, _, _ in cases]
+    added = [admin.call("POST /address-book", body).json() for body, _, _ in cases]
     assert [(each["address"], each["chain"]) for each in added] == [case[1:] for case in cases]
-    assert admin.ok("GET /address-book")["results"][2:] == added
-    assert admin.ok("POST /address-book", {"name": "Rent", "address": SAFE})["chain"] is None
+    assert admin.call("GET /address-book").json()["results"][2:] == added
+    assert admin.call("POST /address-book", {"name": "Rent", "address": SAFE}).json()["chain"] is None
     refused: list[tuple[dict[str, Any], str]] = [
         ({"name": "PayroII", "address": ALICE}, f"which {BOB} has"),
         ({"address": BITCOIN_PAYROLL}, "remove that first"),
