@@ -54,9 +54,14 @@ class AddressForm(ServiceForm):
         error_messages={"required": "Choose what the address is."},
     )
     name = Text(label="Name", help_text="For a token its symbol, such as USDC.")
-    address = Text(label="Address", help_text="Of Ethereum, Bitcoin or Solana. For a Solana token, its mint. Copy it from a source that you trust.")
+    address = Text(
+        label="Address",
+        help_text="Of Ethereum, Bitcoin or Solana. For a Solana token, its mint. Copy it from a source that you trust.",
+    )
     chain = _OptionalChain(
-        label="Chain id", required=False, help_text="1 for Ethereum, another number, bitcoin or solana. If it is empty, the name holds wherever the address does."
+        label="Chain id",
+        required=False,
+        help_text="A number (1 is Ethereum), bitcoin or solana. If empty, the name holds wherever the address does.",
     )
     decimals = _OptionalNumber(label="Decimals", required=False, help_text="Only for a token, which needs a chain too.")
 

@@ -16,6 +16,7 @@ from keys.models import NamedAddress
 from transactions.amounts import number, smallest_units
 from transactions.chains import BITCOIN, CHAINS, SOLANA, amount
 from transactions.effects import ChainId, Effect
+from transactions.solana import KNOWN_PROGRAMS
 
 RECENT = timedelta(days=7)  # an approver is warned of a younger name
 MAX_LISTED = 3  # a sentence counts its payments or calls if there are more, and so do the warnings of new names
@@ -135,7 +136,8 @@ class Wording:
     def _instruction(self, effect: Effect) -> Phrase:
         data = (" with data that begins ", Address(effect.selector)) if effect.selector.removeprefix("0x") else ()
         account = (", giving it the signer's account",) if effect.owner else ()
-        return ("call the program ", *self.party(effect.contract, effect.chain), *data, *account)
+        known = f"{KNOWN_PROGRAMS[effect.contract]} " if effect.contract in KNOWN_PROGRAMS else ""
+        return (f"call the {known}program ", *self.party(effect.contract, effect.chain), *data, *account)
 
     def _other(self, effect: Effect) -> Phrase:
         contract = ("the contract ", *self.party(effect.contract, effect.chain))
@@ -154,7 +156,13 @@ class Wording:
         to = (" to ", *self.party(effect.to, effect.chain)) if effect.to else ()
         is_rollup = not effect.owner and effect.chain in CHAINS and CHAINS[effect.chain].rollup
         data = " plus the chain's fee for data" if is_rollup else ""
-        return ("fee " if effect.chain == BITCOIN else "fee at most ", *self.amount(effect), *self._source(effect), *to, data)
+        return (
+            "fee " if effect.chain == BITCOIN else "fee at most ",
+            *self.amount(effect),
+            *self._source(effect),
+            *to,
+            data,
+        )
 
     def _source(self, effect: Effect) -> Phrase:
         return (" from the account ", *self.party(effect.owner, effect.chain)) if effect.owner else ()

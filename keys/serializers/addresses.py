@@ -23,9 +23,7 @@ class BookChainField(ChainField):
 class NamedAddressSerializer(RequestSerializer):
     name = StrictCharField(max_length=MAX_NAME, help_text="A recipient's name, or a token's symbol.")
     address = StrictCharField(max_length=100, help_text="Of Ethereum, Bitcoin or Solana. For a Solana token, its mint.")
-    chain = BookChainField(
-        required=False, allow_null=True, help_text="If absent, all chains that have such addresses."
-    )
+    chain = BookChainField(required=False, allow_null=True, help_text="If absent, all chains that have such addresses.")
     decimals = StrictIntegerField(
         required=False, allow_null=True, min_value=0, max_value=MAX_DECIMALS, help_text="Only for a token on a `chain`."
     )

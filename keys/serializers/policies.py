@@ -29,6 +29,7 @@ from keys.request_fields import (
 )
 from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers.bitcoin import PsbtField, PsbtSerializer
+from keys.serializers.effects import Described
 from keys.serializers.ethereum import EthereumFields, check_ethereum_fields
 
 MAX_URL, MAX_PEM, MAX_RULES = 2000, 8000, 100
@@ -233,12 +234,7 @@ class VerdictAnswer(serializers.Serializer[Any]):
     reason = serializers.CharField(allow_null=True)
 
 
-class EvaluateAnswer(serializers.Serializer[Any]):
+class EvaluateAnswer(Described):
     passes = serializers.BooleanField()
     verdicts = VerdictAnswer(many=True)
-    effects = serializers.ListField(
-        child=serializers.DictField(), required=False, help_text="What the signature of an Ethereum message can cause."
-    )
-    sentence = serializers.CharField(required=False, help_text="The effects in words, for people only.")
-    warnings = serializers.ListField(child=serializers.CharField(), required=False)
     unreadable = serializers.CharField(required=False, help_text="Why a message with `keccak256` has no `effects`.")

@@ -156,4 +156,6 @@ class StartVertex(OperatorDecision):
     def post(self, request: Request) -> Response:
         """Start a stopped vertex. If two operators must decide, this call only proposes it."""
         answer = operator_answer(request, valid(DecisionSerializer, request.data))
-        return Response(_shown(request, audit.decide(kind=stopping.Start.name, subject=stopping.SUBJECT, answer=answer)))
+        return Response(
+            _shown(request, audit.decide(kind=stopping.Start.name, subject=stopping.SUBJECT, answer=answer))
+        )

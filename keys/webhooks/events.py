@@ -37,7 +37,7 @@ SEND, QUEUE = "keys.webhooks_send", "webhooks"
 
 
 class Signed(NamedTuple):
-    """The key and the effects of the signature that an event is about. `text` is the signed text or memo, if it is known."""
+    """The key and the effects of the signature that an event is about. `text` is the signed text or memo, if known."""
 
     key_id: str
     effects: Sequence[Effect]

@@ -71,8 +71,12 @@ def test_deceiving_name_is_refused(name: str, problem: str) -> None:
 
 
 def test_ordinary_names_are_accepted() -> None:
-    assert [name for name in (*RECIPIENTS, *NEAR_OTHER_CHAINS, "給与ウォレット", "वेतन") if name_problem(name, token=False)] == []
-    assert [name for name in ("USDC", "WETH", "1INCH", "USDC.e", "wSOL", "WBTC", "stETH") if name_problem(name, token=True)] == []
+    assert [
+        name for name in (*RECIPIENTS, *NEAR_OTHER_CHAINS, "給与ウォレット", "वेतन") if name_problem(name, token=False)
+    ] == []
+    assert [
+        name for name in ("USDC", "WETH", "1INCH", "USDC.e", "wSOL", "WBTC", "stETH") if name_problem(name, token=True)
+    ] == []
 
 
 def test_symbol_of_a_token_cannot_continue_its_amount() -> None:

@@ -101,6 +101,11 @@ CASES: dict[str, tuple[Reading, str, list[str]]] = {
         f"Call the program {PROGRAM} with data that begins 0x0102, giving it the signer's account {FEE}",
         ["can take all"],
     ),
+    "unread instruction of a known program": (
+        on_solana(samples.call(TOKEN, b"\x09", OF_BOB, BOB, SIGNER)),
+        f"Call the Token program {TOKEN} with data that begins 0x09, giving it the signer's account {FEE}",
+        ["can take all"],
+    ),
     "program without it": (
         on_solana(samples.call(PROGRAM, b"", BOB)),
         f"Call the program {PROGRAM} {FEE}",

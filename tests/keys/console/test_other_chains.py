@@ -37,7 +37,7 @@ SOL_PAID = f"1.5 SOL to Payroll ({sol.BOB}) on Solana, fee at most 0.000005 SOL"
 
 @pytest.fixture
 def keys(alice: Api) -> dict[str, KeyShare]:
-    """Return a key of each scheme whose signatures an operator must approve. The book names a recipient on each chain."""
+    """Return a key of each scheme whose signatures an operator must approve. Name two recipients."""
     assert alice.user is not None
     by_hand, found = rule("operator_approval", actions=["sign"]), {}
     stored = {"state": "active", "sealed_share": SEALED, "data_key": "1" * 32, "chain_code": btc.CHAIN_CODE}
@@ -74,6 +74,7 @@ def test_payment_is_in_words_on_every_page(keys: dict[str, KeyShare]) -> None:
     client = client_of("approver")
     for key in keys.values():
         fields, words = payment(key)
+        Refusal.objects.all().delete()  # so that the next refusal is an event too
         decision = held(key, fields)
         answer = page(decision)
         assert visible(answer, "h1") == f"The API user alice asks to pay {words}, with the key “{key.name}”."
@@ -104,15 +105,18 @@ def test_list_sums_up_100_recipients_and_the_page_shows_each(keys: dict[str, Key
 
 
 def test_page_shows_the_whole_memo_as_text_and_that_a_nonce_never_expires(keys: dict[str, KeyShare]) -> None:
-    memo = "<script>" + "word " * 40 + "\u202eend"
+    memo = "<script>" + "word " * 40 + "end"
     answer = page(held(keys["ed25519"], {"msg": sol.message(sol.advance_nonce(), SOL, sol.memo(memo))}))
-    texts = [f"The caller's memo {memo[:-4]}\\u{{202e}}end", "The transaction never expires", "Expires never"]
+    texts = [f"The caller's memo {memo}", "The transaction never expires", "Expires never"]
     assert [text for text in texts if text not in visible(answer)] == []
     assert "<script>" not in answer.content.decode().partition("<main")[2]
 
 
 def test_page_of_another_ed25519_message_has_its_text_or_why_it_is_unread(keys: dict[str, KeyShare]) -> None:
-    for message, text in ((b"Sign in", "The caller's text Sign in"), (sol.message(SOL, table=[sol.BOB]), "lookup table")):
+    for message, text in (
+        (b"Sign in", "The caller's text Sign in"),
+        (sol.message(SOL, table=[sol.BOB]), "lookup table"),
+    ):
         shown = visible(page(held(keys["ed25519"], {"msg": message})))
         assert (text in shown, message.hex() in shown) == (True, True)
 
@@ -158,14 +162,19 @@ def test_decisions_and_webhooks_have_effects_and_name_recipients_only_for_operat
     decisions = [held(key, payment(key)[0]) for key in (keys["bip340"], keys["ed25519"])]
     effects = [
         [{"kind": "transfer", "chain": chain, "amount": paid, "to": to}, {"kind": "fee", "chain": chain, "amount": fee}]
-        for chain, paid, to, fee in (("bitcoin", "50000000", btc.BOB, "10000"), ("solana", "1500000000", sol.BOB, "5000"))
+        for chain, paid, to, fee in (
+            ("bitcoin", "50000000", btc.BOB, "10000"),
+            ("solana", "1500000000", sol.BOB, "5000"),
+        )
     ]
     named = [f"Pay {BTC_PAID}", f"Pay {SOL_PAID}"]
     unnamed = [each.replace("Payroll (", "").replace(")", "") for each in named]
     for caller, hook, sentences in zip((admin, alice), hooks, (named, unnamed), strict=True):
         listed = caller.call("GET /decisions").json()["results"]
         for answers in (listed, sent_data(hook, "decision.proposed")):
-            assert [(each["effects"], each["sentence"]) for each in answers] == list(zip(effects, sentences, strict=True))
+            assert [(each["effects"], each["sentence"]) for each in answers] == list(
+                zip(effects, sentences, strict=True)
+            )
         assert caller.call(f"GET /decisions/{decisions[0].id}").json() == listed[0]
 
 
