@@ -150,8 +150,8 @@ def test_page_of_a_key_shows_daily_limits_in_each_coin(keys: dict[str, KeyShare]
     assert key.policy is not None
     assets = [{"chain": chain, "max_fee": "1", "max_per_day": str(10**9)} for chain in ("bitcoin", "solana")]
     key.policy.rules.add(rule("transfers", assets=assets))
-    shown = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
-    assert [text for text in ("on Bitcoin: 15 BTC in all", "on Solana: 1.5 SOL in all") if text not in shown] == []
+    for scheme, text in (("ecdsa", "on Bitcoin: 15 BTC in all"), ("ed25519", "on Solana: 1.5 SOL in all")):
+        assert text in visible(client_of("viewer").get(url(KeyShare, "change", keys[scheme].pk)))
 
 
 def test_decisions_and_webhooks_have_effects_and_name_recipients_only_for_operators(
