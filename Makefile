@@ -16,7 +16,7 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0
 
 .PHONY: install demo test check check-long image image-test drill model cluster bench coverage mutants faults soak fuzz load \
-	fuzz-readers upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum clean
+	fuzz-readers upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-chains clean
 
 install: $(INSTALLED)
 
@@ -154,6 +154,10 @@ lock-servers: $(INSTALLED)
 # Updates the locks of the programs that tests/ethereum/ runs. It needs uv.
 lock-ethereum: $(INSTALLED)
 	$(PY) -m tests.ethereum.programs lock
+
+# Updates the lock of the programs that tests/chains/ runs. It needs uv.
+lock-chains: $(INSTALLED)
+	$(PY) -m tests.chains.programs lock
 
 clean:
 	rm -rf $(VENV) dist .cluster staticfiles .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis .coverage

@@ -49,6 +49,7 @@ PACKAGES = (
     Package("libatomic1", "libatomic.so.1", BROWSER, "the pages in a browser"),  # Playwright's driver needs this
     Package("prometheus", "promtool", frozenset({"monitoring", "alert rules"}), "the alerts", service="prometheus"),
     Package("curl", "curl", frozenset({"cluster", "image"}), "the documents' commands with curl"),
+    Package("electrum", "electrum", frozenset({"chains"}), "the Bitcoin wallet Electrum"),
 )
 
 

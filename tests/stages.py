@@ -18,6 +18,7 @@ from cluster.process import StartError
 from cluster.programs import SERVERS, VAULT
 from cluster.rundir import RunDir
 from tests import packages, vectors
+from tests.chains import programs as chain_programs
 from tests.ethereum import programs as ethereum_programs
 
 CHECKOUT = Path(__file__).resolve().parent.parent
@@ -76,6 +77,7 @@ STAGES = (
     Stage("check", "companies", "end_to_end/test_companies.py", ("--timeout=600",)),
     Stage("check", "cluster", "cluster", ("--timeout=600",)),
     Stage("check", "ethereum", "ethereum", ("--timeout=600",)),
+    Stage("check", "chains", "chains", ("--timeout=600",)),
     Stage("check", "monitoring", "monitoring", ("--timeout=900",)),
     Stage("check", "alert rules", "monitoring/test_rules.py", only_computes=True),
     Stage("check", "charts", "charts", only_computes=True),
@@ -109,9 +111,10 @@ def main(names: list[str]) -> int:
             VAULT.folder()
         except StartError as error:
             print(f"{error} These tests are skipped.", file=sys.stderr)
-    if "ethereum" in stages:
+    for name, programs in (("ethereum", ethereum_programs), ("chains", chain_programs)):
         try:
-            ethereum_programs.install()
+            if name in stages:
+                programs.install()
         except StartError as error:
             print(f"{error} These tests are skipped.", file=sys.stderr)
     front = [stage for stage in chosen if not stage.only_computes] or chosen

@@ -10,20 +10,18 @@ import shutil
 import ssl
 import subprocess
 import sys
-from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from typing import Any
 
-from cluster.process import StartError, base_env
-from cluster.programs import INSTALL_TIMEOUT, Programs, install_once, platform
+from cluster.programs import Programs, platform
+from tests.programs import Project, env_with, lock_environment, once, python_environment, run_installer
 
 LOCKS = Path(__file__).resolve().parent / "locks"
 CONTRACTS = Path(__file__).resolve().parent / "contracts"
 NPM_FILES = [LOCKS / name for name in ("package.json", "package-lock.json", ".npmrc")]
-RUN_TIMEOUT = 120.0
 
 
 class Node(Programs):
@@ -60,7 +58,7 @@ class Installed:
     @property
     def env(self) -> dict[str, str]:
         """An environment whose PATH has `anvil`, `cast`, `forge`, `node`, and a `python` with web3.py."""
-        return _env(self.web3 / "bin", self.packages / "bin", self.node)
+        return env_with(self.web3 / "bin", self.packages / "bin", self.node)
 
     @property
     def token(self) -> Contract:
@@ -80,59 +78,16 @@ class Installed:
         return Project(folder, self.env | {"HOME": str(folder)})
 
 
-@dataclass(frozen=True)
-class Project:
-    """A folder in which the programs run."""
-
-    folder: Path
-    env: Mapping[str, str]
-
-    def attempt(self, *command: object, **variables: object) -> subprocess.CompletedProcess[str]:
-        """Run a command that may fail. `variables` are added to its environment."""
-        env = {**self.env, **{name: str(value) for name, value in variables.items()}}
-        return subprocess.run(
-            [str(word) for word in command],
-            cwd=self.folder,
-            env=env,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=RUN_TIMEOUT,
-            check=False,
-        )
-
-    def run(self, *command: object, **variables: object) -> str:
-        """Run a command that must succeed, and return its output."""
-        done = self.attempt(*command, **variables)
-        assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
-        return done.stdout.strip()
-
-
 @cache
 def install() -> Installed:
     """Return the programs, after installing them if necessary. Raise StartError if that fails."""
     with ThreadPoolExecutor(1) as beside:
-        web3 = beside.submit(_once, "web3", [LOCKS / "web3.lock"], _install_web3, sys.base_prefix + sys.version)
+        web3 = beside.submit(python_environment, LOCKS / "web3.lock", "web3.py")
         node = NODE.folder()
-        packages = _once("npm", NPM_FILES, _install_packages)
+        packages = once("npm", NPM_FILES, _install_packages)
         sources = sorted(path for path in CONTRACTS.rglob("*") if path.is_file())
-        contracts = _once("contracts", sources, _build_contracts, packages.name)
+        contracts = once("contracts", sources, _build_contracts, packages.name)
         return Installed(node, packages, web3.result(), contracts)
-
-
-def _once(name: str, files: Sequence[Path], make: Callable[[Path, int], None], depends_on: str = "") -> Path:
-    try:
-        return install_once(name, b"".join(file.read_bytes() for file in files) + depends_on.encode(), make)
-    except (OSError, subprocess.SubprocessError) as error:
-        output = " ".join((getattr(error, "stdout", None) or b"").decode(errors="replace").split())[-1000:]
-        raise StartError(f"The Ethereum programs ({name}) are not installed: {error} {output}") from error
-
-
-def _install_web3(folder: Path, lock: int) -> None:
-    print(f"Installing web3.py into {folder}, once", file=sys.stderr, flush=True)
-    _run([sys.executable, "-m", "venv", "--without-pip", folder], lock)
-    pip = [sys.executable, "-m", "pip", "--python", folder / "bin/python", "install", "--disable-pip-version-check"]
-    _run([*pip, "--no-compile", "--only-binary=:all:", "--require-hashes", "-r", LOCKS / "web3.lock"], lock)
 
 
 def _install_packages(folder: Path, lock: int) -> None:
@@ -140,7 +95,7 @@ def _install_packages(folder: Path, lock: int) -> None:
     (folder / "bin").mkdir(parents=True)
     for file in NPM_FILES:
         shutil.copy(file, folder)
-    _run(["npm", "ci", "--ignore-scripts"], lock, cwd=folder, env=_env_of_npm())
+    run_installer(["npm", "ci", "--ignore-scripts"], lock, cwd=folder, env=_env_of_npm())
     for name in ("anvil", "cast", "forge"):
         # The binaries are optional packages, so npm succeeds without them.
         binaries = list(folder.glob(f"node_modules/@foundry-rs/{name}-*/bin/{name}"))
@@ -152,27 +107,18 @@ def _install_packages(folder: Path, lock: int) -> None:
 
 def _build_contracts(folder: Path, lock: int) -> None:
     print(f"Compiling the test token into {folder}, once", file=sys.stderr, flush=True)
-    packages = _once("npm", NPM_FILES, _install_packages)
+    packages = once("npm", NPM_FILES, _install_packages)
     shutil.copytree(CONTRACTS, folder)
     (folder / "node_modules").symlink_to(packages / "node_modules")
-    _run(["forge", "build"], lock, cwd=folder, env=_env(packages / "bin", NODE.folder()) | {"HOME": str(folder)})
-
-
-def _run(command: Sequence[str | Path], lock: int, **how: Any) -> None:
-    output: dict[str, Any] = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-    subprocess.run(command, pass_fds=[lock], timeout=INSTALL_TIMEOUT, check=True, **output, **how)
-
-
-def _env(*folders: Path) -> dict[str, str]:
-    path = os.pathsep.join([*map(str, folders), os.environ.get("PATH", os.defpath)])
-    return base_env() | {"PATH": path, "NO_COLOR": "1"}
+    env = env_with(packages / "bin", NODE.folder()) | {"HOME": str(folder)}
+    run_installer(["forge", "build"], lock, cwd=folder, env=env)
 
 
 def _env_of_npm() -> dict[str, str]:
     """Return the user's environment, which may name a registry or a proxy, with the locked Node first in PATH."""
     # Node trusts only its own list of authorities, but a company's proxy has one of the system's.
     trusted = {"NODE_EXTRA_CA_CERTS": system} if (system := ssl.get_default_verify_paths().cafile) else {}
-    return trusted | dict(os.environ) | {"PATH": _env(NODE.folder())["PATH"]}
+    return trusted | dict(os.environ) | {"PATH": env_with(NODE.folder())["PATH"]}
 
 
 def write_locks() -> None:
@@ -181,8 +127,7 @@ def write_locks() -> None:
 
     asyncio.run(conda.lock(NODE))
     subprocess.run(["npm", "install", "--package-lock-only"], cwd=LOCKS, env=_env_of_npm(), check=True)
-    options = ["--quiet", "--universal", "--python-version=3.11", "--generate-hashes", "--no-header", "--no-annotate"]
-    subprocess.run(["uv", "pip", "compile", "web3.txt", "--output-file=web3.lock", *options], cwd=LOCKS, check=True)
+    lock_environment(LOCKS / "web3.lock")
 
 
 if __name__ == "__main__":
