@@ -20,7 +20,7 @@ from tests.programs import Project, env_with
 from tests.servers import EMBEDDED_FLAG
 
 # A slow machine must not make the initiator ask another peer, because tests count rooms.
-SETTINGS = {"VERTEX_BITCOIN_NETWORK": "regtest", "VERTEX_PEER_TIMEOUT": "30"}
+SETTINGS = {"VERTEX_BITCOIN_NETWORK": "regtest", "VERTEX_PEER_TIMEOUT": "10"}
 
 
 @pytest.fixture(scope="package")

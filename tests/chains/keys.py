@@ -50,8 +50,10 @@ class Key(HeldKey):
             decisions = call(share.vertex, "GET /decisions?state=proposed")["results"]
             return [each for each in decisions if share.public_key in str(each) or share.key_id in str(each)]
 
-        until(lambda: len(proposed()), 1)
-        return proposed()[0]
+        until(lambda: bool(proposed()), True)
+        decision, *others = proposed()
+        assert not others, [decision, *others]
+        return decision
 
     def approve_at(self, name: str) -> None:
         call(self.shares[name].vertex, f"POST /decisions/{self.proposal_at(name)['decision_id']}/approve", {})

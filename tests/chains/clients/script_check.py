@@ -7,10 +7,11 @@ import json
 import sys
 
 import pbk
+from pbk.script import PrecomputedTransactionData
 
 spending, *earlier = (pbk.Transaction(bytes.fromhex(each)) for each in sys.argv[1:])
 known = {str(each.txid): each for each in earlier}
 coins = [known[str(each.out_point.txid)].outputs[each.out_point.index] for each in spending.inputs]
-data = pbk.PrecomputedTransactionData(spending, coins)
+data = PrecomputedTransactionData(spending, coins)
 flags = pbk.ScriptVerificationFlags.ALL
 print(json.dumps([coin.script_pubkey.verify(coin.amount, spending, data, i, flags) for i, coin in enumerate(coins)]))
