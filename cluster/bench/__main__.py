@@ -7,10 +7,32 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from cluster.bench import company, cpu, delay, growth, metrics, move, peers, rest, schnorr, service, vault_start, wallet
+from cluster.bench import (
+    bitcoin,
+    company,
+    cpu,
+    delay,
+    growth,
+    metrics,
+    move,
+    peers,
+    rest,
+    schnorr,
+    service,
+    vault_start,
+    wallet,
+)
 from cluster.bench.figures import say
 from cluster.cluster import Cluster
 
+IN_ORDER: dict[str, Any] = {
+    "service": service,
+    "metrics": metrics,
+    "move": move,
+    "peers": peers,
+    "wallet": wallet,
+    "bitcoin": bitcoin,
+}
 ALONE: dict[str, Any] = {"delay": delay, "growth": growth, "company": company, "vault": vault_start}
 
 
@@ -19,7 +41,7 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=50, help="number of measured runs of each call")
     parser.add_argument("--warm-ups", type=int, default=5, help="number of runs before them that don't count")
     parser.add_argument("--run-dir", type=Path, help="directory for the cluster and its logs (default: temporary)")
-    parts = ("cpu", "rest", "service", "metrics", "move", "peers", "wallet", *ALONE)
+    parts = ("cpu", "rest", *IN_ORDER, *ALONE)
     text = f"run only this part. {', '.join(ALONE)} are not run without this option"
     parser.add_argument("--only", choices=parts, help=text)
     text = "seconds between the signatures beside the move of `company` (default: they follow each other at once)"
@@ -34,7 +56,8 @@ def main() -> int:
             figure.show()
     if arguments.only != "cpu":
         alone = ALONE.get(arguments.only)
-        parties = (ALONE | {"move": move, "peers": peers, "wallet": wallet}).get(arguments.only, rest).PARTIES
+        modules = ALONE | {"move": move, "peers": peers, "wallet": wallet, "bitcoin": bitcoin}
+        parties = modules.get(arguments.only, rest).PARTIES
         with (
             tempfile.TemporaryDirectory(prefix="vertex-bench-") as temporary,
             Cluster(parties, arguments.run_dir or Path(temporary), say=say) as cluster,
@@ -42,21 +65,10 @@ def main() -> int:
             if arguments.only in (None, "rest"):
                 for figure in rest.measure(cluster, runs=arguments.runs, warm_ups=arguments.warm_ups):
                     figure.show()
-            if arguments.only in (None, "service"):
-                for figure in service.measure(cluster):
-                    figure.show()
-            if arguments.only in (None, "metrics"):
-                for figure in metrics.measure(cluster):
-                    figure.show()
-            if arguments.only in (None, "move"):
-                for figure in move.measure(cluster):
-                    figure.show()
-            if arguments.only in (None, "peers"):
-                for figure in peers.measure(cluster):
-                    figure.show()
-            if arguments.only in (None, "wallet"):
-                for figure in wallet.measure(cluster):
-                    figure.show()
+            for name, part in IN_ORDER.items():
+                if arguments.only in (None, name):
+                    for figure in part.measure(cluster):
+                        figure.show()
             if alone:
                 options = {"sign_every": arguments.sign_every} if alone is company else {}
                 for figure in alone.measure(cluster, **options):

@@ -49,9 +49,9 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     for share in shares:  # let the processes load their code
         _approve(_waiting_calls([share], range(1))[0])
     say(f"{USERS * EACH} calls wait for an approval")
-    before = _usage(initiator)
+    before = usage_of(initiator)
     calls = _waiting_calls(shares, range(1, EACH + 1))
-    after = _usage(initiator)
+    after = usage_of(initiator)
     if ended := sum(each.state != "pending" for each in calls):
         raise RuntimeError(f"{ended} calls have ended without an approval")
     _approve(calls[-1])
@@ -98,15 +98,16 @@ def _approve(waiting: Call) -> None:
     check_signature(waiting.share.public_key, waiting.fields, operation["result"])
 
 
-def _usage(vertex: Vertex) -> dict[str, dict[str, float]]:
-    """Return `rss` (MB) and `threads`, for each of a vertex's processes together with the rest of its group."""
+def usage_of(vertex: Vertex) -> dict[str, dict[str, float]]:
+    """Return `rss`, its `peak` (MB) and `threads`, for each of a vertex's processes with the rest of its group."""
     names = {pid: name for name, pid in vertex.pids.items()}
-    usage: dict[str, dict[str, float]] = {what: dict.fromkeys(vertex.pids, 0) for what in ("rss", "threads")}
+    usage: dict[str, dict[str, float]] = {what: dict.fromkeys(vertex.pids, 0) for what in ("rss", "peak", "threads")}
     for path in Path("/proc").glob("[0-9]*/status"):
         with suppress(ProcessLookupError, FileNotFoundError):  # the process has ended
             if (name := names.get(os.getpgid(int(path.parent.name)))) is None:
                 continue
             status = {words[0]: words[1] for words in map(str.split, path.read_text().splitlines()) if len(words) > 1}
             usage["rss"][name] += int(status["VmRSS:"]) * 1024 / 1e6
+            usage["peak"][name] += int(status["VmHWM:"]) * 1024 / 1e6
             usage["threads"][name] += int(status["Threads:"])
     return usage

@@ -6,6 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from cluster.bench import (
+    bitcoin,
     company,
     delay,
     growth,
@@ -21,6 +22,7 @@ from cluster.bench import (
 )
 from cluster.bench.queries import Size
 from cluster.cluster import Cluster
+from cluster.peers import introduce
 from tests.bench.test_figures import names_of
 
 
@@ -136,6 +138,21 @@ def test_cost_of_a_transaction_under_a_rule_is_compared_with_that_of_a_plain_sig
     ]
     assert (ratio.value, ratio.bar) == pytest.approx((transaction.value / plain.value, 1.2))
     assert ratio.more["rule alone"] == pytest.approx(ruled.value / plain.value)
+
+
+def test_time_of_a_psbt_is_compared_with_that_of_a_plain_batch(cluster: Cluster) -> None:
+    introduce(cluster, cluster.vertices[:2])
+    with patch.multiple(bitcoin, INPUTS=2, SIZES=(1, 4), ROUNDS=1, GROWTH_ROUNDS=1):
+        grown, _, *ratios = figures = list(bitcoin.measure_at(cluster.vertices[:2]))
+    assert names_of(figures) == [
+        "psbt time per input, 4 to 1 inputs",
+        "psbt memory per input, 4 to 1 inputs",
+        "psbt ratio ecdsa, 2 inputs",
+        "psbt ratio bip340, 2 inputs",
+    ]
+    assert grown.value == pytest.approx(grown.more["4 inputs ms"] / 4 / grown.more["1 inputs ms"])
+    for ratio in ratios:
+        assert (ratio.value, ratio.bar) == pytest.approx((ratio.more["psbt ms"] / ratio.more["batch ms"], 1.5))
 
 
 def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster) -> None:
