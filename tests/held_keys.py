@@ -50,7 +50,7 @@ class HeldKey:
             move_id = a.change_quorum(self.scheme, share.public_key, list(names), threshold).move_id
 
         def asked(name: str) -> list[str]:
-            decisions = call(self.cluster.vertex(name), "GET /decisions?state=proposed")["results"]
+            decisions = call(self.cluster.vertex(name), "GET /decisions")["results"]
             return [each["decision_id"] for each in decisions if each["subject"] == move_id]
 
         for name in names:

@@ -47,8 +47,9 @@ class Key(HeldKey):
         share = self.shares[name]
 
         def proposed() -> list[dict[str, Any]]:
-            decisions = call(share.vertex, "GET /decisions?state=proposed")["results"]
-            return [each for each in decisions if share.public_key in str(each) or share.key_id in str(each)]
+            decisions = call(share.vertex, "GET /decisions")["results"]
+            calls = [each for each in decisions if (each["kind"], each["state"]) == ("call", "proposed")]
+            return [each for each in calls if each["statement"]["key_id"] == share.key_id]
 
         until(lambda: bool(proposed()), True)
         decision, *others = proposed()

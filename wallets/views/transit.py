@@ -10,7 +10,7 @@ from rest_framework.response import Response
 
 from keys.calls.performing import waiting_places
 from keys.shares.permissions import possible_errors
-from keys.views.authentication import principal_in, user_in
+from keys.views.authentication import TokenAuthentication, principal_in, user_in
 from keys.views.base import UserView, valid
 from keys.views.protocols import SIGN_REFUSALS
 from vertex.errors import ApiError
@@ -42,8 +42,8 @@ class AnyContentType(OneRendererNegotiation):
 class TransitView(UserView):
     """A call of Vault's API. Vault takes POST and PUT alike, and its client for Go sends PUT."""
 
-    authentication_classes = (VaultAuthentication,)
-    content_negotiation_class = AnyContentType  # type: ignore[assignment]
+    authentication_classes: tuple[type[TokenAuthentication], ...] = (VaultAuthentication,)
+    content_negotiation_class = AnyContentType
     http_method_names = ["get", "post", "put"]
     place_of_token = "the header X-Vault-Token"  # noqa: S105
 
