@@ -23,7 +23,7 @@ _NEW = ("new_asset", *_BY_ADDRESS)
 _USUAL_FEES: dict[ChainId, str] = {BITCOIN: "0.0002", SOLANA: "0.003"}
 _FEE_HINTS: dict[ChainId, str] = {
     BITCOIN: "The whole fee, not the rate for a byte. You can write satoshi, such as 5000 sat.",
-    SOLANA: "It includes the priority fee, and about 0.0021 SOL of rent for each new token account.",
+    SOLANA: "It includes the priority fee, and up to 0.0027 SOL of rent for each new token account.",
 }
 # For each limit of an asset: its label, and that of its tick.
 _LIMITS = {
