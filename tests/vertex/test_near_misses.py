@@ -182,6 +182,8 @@ def test_every_route_refuses_a_near_miss_and_a_field_in_the_wrong_part(alice, ad
     for method, path, view, wanted in operations():
         if (serializer := wanted.body or wanted.query) is None or path.startswith(("/ed25519", "/bip340")):
             continue
+        if path.endswith("/approle/login"):  # its body has the API key, so these bodies are refused as strangers'
+            continue
         caller = alice if IsUser in view.permission_classes else admin
         name = next(iter(serializer.fields))
 

@@ -73,9 +73,9 @@ class Sign(TransitView):
     @_signs
     def post(self, request: Request, key: str, hash: str = "sha2-256") -> Response:
         """Sign with an Ed25519 key as Vault Transit does. `key` is its public key in base58 or hex, or its name."""
+        message = valid(TransitSignSerializer, request.data)["input"]
         if hash not in HASHES:
             raise ApiError("bad_request_params", f"after the key, the path may only have one of {', '.join(HASHES)}")
-        message = valid(TransitSignSerializer, request.data)["input"]
         principal = principal_in(request)
         asker = Asker(user_in(request), principal.token_id or "", principal.time)
         with waiting_places.take(principal.actor):

@@ -6,7 +6,7 @@ from typing import Any
 from drf_spectacular.drainage import set_override
 from rest_framework import serializers
 
-from keys.request_fields import StrictCharField
+from keys.request_fields import StrictCharField, StrictChoiceField
 from keys.request_names import OFF, RequestSerializer, Unsupported
 from keys.serializers.calls import MAX_MESSAGE
 from wallets.transit.keys import VERSION
@@ -50,7 +50,7 @@ class TransitSignSerializer(RequestSerializer):
     }
 
     input = InputField(help_text="The whole message: a Solana transaction's, or a text.")
-    hash_algorithm = serializers.ChoiceField(HASHES, required=False, help_text="It has no effect, as in Vault.")
+    hash_algorithm = StrictChoiceField(HASHES, required=False, help_text="It has no effect, as in Vault.")
 
 
 class TransitLoginSerializer(RequestSerializer):

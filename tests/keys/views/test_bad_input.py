@@ -347,6 +347,8 @@ def test_key_id_that_is_no_uuid_is_answered_like_an_unknown_key(
         body = {name: value for name, value in (FIELDS | {"key_id": key_id}).items() if name in declared} or None
         if path.endswith("/keygen"):  # only the way with a room names a key
             del body["parties"]
+        if path.endswith("/psbt"):
+            body["psbt"] = "cHNidP8A"
         if "batch" in route and "ecdsa" not in route:
             body["sign_requests"] = [{"msg": "00"}]
         response = (admin if for_admins else alice).call(route.replace("{key_id}", key_id), body)
