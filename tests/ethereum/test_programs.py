@@ -8,9 +8,9 @@ import pytest
 
 from cluster import programs as cached
 from cluster.process import StartError
-from tests.ethereum import programs as ethereum
 from tests.ethereum.chain import DOLLAR, Chain, new_address
-from tests.ethereum.programs import LOCKS, Project
+from tests.ethereum.programs import LOCKS
+from tests.programs import Project, once, run_installer
 
 
 def test_locks_have_a_hash_for_each_package_and_name_no_registry() -> None:
@@ -28,9 +28,9 @@ def test_failed_installation_shows_the_cause_and_is_repeated(tmp_path: Path, mon
     def run_script(script: str) -> Path:
         def make(folder: Path, lock: int) -> None:
             folder.mkdir()
-            ethereum._run(["sh", "-c", script], lock, cwd=folder)
+            run_installer(["sh", "-c", script], lock, cwd=folder)
 
-        return ethereum._once("some", [], make)
+        return once("some", [], make)
 
     with pytest.raises(StartError, match=r"\(some\) are not installed.* no network$"):
         run_script("touch half; echo no network >&2; exit 1")
