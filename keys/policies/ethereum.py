@@ -36,6 +36,8 @@ class Ethereum(BuiltIn):
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
         if call.action != "sign":
             return None
+        if call.is_psbt:
+            return "this rule allows only Ethereum transactions: for a PSBT, use a rule of the kind transfers instead"
         if call.request.get("hash_algo") != "keccak256":
             return "hash_algo must be keccak256, because only Ethereum transactions may be signed"
         try:

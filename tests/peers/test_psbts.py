@@ -132,6 +132,14 @@ def test_ecdsa_psbt_is_hashed_with_sha256d(key: KeyShare) -> None:
         start(key, {"psbt": samples.text(samples.psbt(samples.wallet()))})
 
 
+def test_rule_for_ethereum_refuses_a_psbt_by_name(key: KeyShare) -> None:
+    key.scheme = "ecdsa"
+    key.save()
+    key.policy.rules.add(rule("ethereum", chain_ids=[1], max_value="1", max_fee="1"))
+    with pytest.raises(ApiError, match="for a PSBT, use a rule of the kind transfers"):
+        start(key, {"psbt": samples.text(samples.psbt(samples.wallet()))})
+
+
 def test_approval_binds_the_signatures_and_not_the_form_of_the_psbt(key: KeyShare) -> None:
     first, version_2, other_fee, other_coins = (
         GuardedCall(key, "sign", body(**options)).digest

@@ -79,7 +79,8 @@ def _key_in(psbt: bytes, keys: list[Key]) -> str:
     if len(found) > 1:
         raise ValueError(arguments.printable(f"the PSBT names several of your keys: add --key {' or '.join(found)}"))
     if not found:
-        raise ValueError("the PSBT has the fingerprint of none of your keys at this vertex: name the key with --key")
+        fault = "the PSBT has the fingerprint of none of your keys at this vertex: name the key with --key"
+        raise ValueError(f"{fault}, or save the file again if it may be cut off")
     return found[0]
 
 
