@@ -238,7 +238,7 @@ class _Company:
         page, own = self._page, self._access.name
         page.click(f".vx-moved >> text={KEY}")
         expect(page.locator(".vx-state")).to_have_text("erased" if own == self._mail.names[2] else "active")
-        self._mail.public_keys[own] = page.locator(".vx-head .vx-whole").inner_text()
+        self._mail.public_keys[own] = page.locator(".vx-head .vx-whole").first.inner_text()
 
     def _approve(self, page: Page | None = None) -> None:
         """Let the operator propose the decision on this page, and the approver confirm it."""
