@@ -251,6 +251,8 @@ class Evaluate(ApiView):
             asked["key_id"] = selectors.share_id_of(principal_in(request), public_key)
         if fields["action"] == "sign":
             asked |= valid(_serializer_of(key, asked), asked)
+            for name in ("payment", "recipient_path", "document") if "psbt" in asked else ():
+                asked.pop(name, None)  # the route for PSBTs ignores these, so nothing has validated them
         with performing.waiting_places.take(principal_in(request).actor):  # rule servers may answer slowly
             found = explain(key=key, action=fields["action"], fields=asked)
         results = [

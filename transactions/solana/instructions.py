@@ -28,6 +28,7 @@ class Outcome(NamedTuple):
     rent: int = 0  # the most lamports that the signer pays for a new account
     owner: tuple[str, str] | None = None  # a token account and its owner. The transaction fails if it has another
     memo: str | None = None
+    funded: str | None = None  # the account that gets the rent. None also if it comes from a lookup table
 
 
 def outcome_of(instruction: Instruction, signer: str) -> Outcome:
@@ -100,8 +101,8 @@ def _new_token_account(instruction: Instruction, signer: str) -> Outcome:
         return _other(instruction, signer)
     rent = (_ACCOUNT_OVERHEAD + _MAX_ACCOUNT_SIZE[program]) * _RENT_PER_BYTE if payer == signer else 0
     if owner and mint and account == token_account(owner, mint, program):
-        return Outcome(rent=rent, owner=(account, owner))
-    return Outcome(rent=rent)
+        return Outcome(rent=rent, owner=(account, owner), funded=account)
+    return Outcome(rent=rent, funded=account)
 
 
 def _memo(instruction: Instruction) -> Outcome:

@@ -8,7 +8,7 @@ from transactions.chains import SOLANA
 from transactions.effects import Effect, Reading, Unreadable
 from transactions.solana.addresses import address_of
 from transactions.solana.fees import transaction_fee
-from transactions.solana.instructions import outcome_of
+from transactions.solana.instructions import Outcome, outcome_of
 from transactions.solana.messages import Message, decode
 from transactions.texts import readable_text
 
@@ -44,6 +44,7 @@ def _read_transaction(message: Message, signer: str) -> Reading:
         for each in outcomes
         if (effect := each.effect)
     ]
+    effects += _gifts(outcomes, {effect.token_account for effect in effects}, signer)
     paid = sum(each.rent for each in outcomes) + (fee if message.signers[0] == signer else 0)
     memos = [each.memo for each in outcomes if each.memo]
     return Reading(
@@ -52,3 +53,22 @@ def _read_transaction(message: Message, signer: str) -> Reading:
         chain=SOLANA,
         text="\n".join(memos) or None,
     )
+
+
+def _gifts(outcomes: list[Outcome], paid_accounts: set[str], signer: str) -> list[Effect]:
+    """Return a transfer of nothing to the owner of each new token account that gets the signer's rent and no token.
+
+    The owner can close the account and keep the rent, so rules must judge it as a recipient.
+    """
+    gifts = []
+    for number, outcome in enumerate(outcomes, 1):
+        if not outcome.rent or outcome.funded in paid_accounts:
+            continue
+        if outcome.owner is None:
+            raise Unreadable(
+                f"instruction {number} pays rent for a token account whose owner can't be verified: "
+                "put the associated account, its owner and its mint in the message, not in a lookup table"
+            )
+        if (owner := outcome.owner[1]) != signer:
+            gifts.append(Effect(kind="transfer", chain=SOLANA, to=owner))
+    return gifts

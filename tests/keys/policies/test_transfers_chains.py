@@ -103,6 +103,7 @@ CASES: dict[str, tuple[str, Fields, Fields, str | None]] = {
         message(create_token_account(ALICE), token_transfer(ALICE, 5)),
         f"{ALICE} is not in `recipients`",
     ),
+    "rent for a stranger": ("ed25519", WITH_RENT, message(create_token_account(ALICE)), "is not in `recipients`"),
     "rent above the fee": ("ed25519", {}, message(create_token_account(BOB)), "above `max_fee`"),
     "token whose fee another pays": ("ed25519", ONLY_SPL, message(token_transfer(BOB, 5), payer=ALICE), None),
     "token without SOL for its fee": ("ed25519", ONLY_SPL, message(token_transfer(BOB, 5)), "fee is paid in the coin"),

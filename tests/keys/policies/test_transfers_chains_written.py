@@ -146,6 +146,12 @@ def test_dry_run_reads_a_psbt(alice: Api) -> None:
         assert fault in evaluate(alice, key, request)["err_msg"]
 
 
+def test_dry_run_of_a_psbt_ignores_fields_as_its_route_does(alice: Api) -> None:
+    key = stored_key(alice, "ecdsa")
+    bind(key, rule("operator_approval"))
+    assert "operator must approve" in evaluate(alice, key, psbt(5) | {"payment": "invoice 7"})["verdicts"][0]["reason"]
+
+
 def test_dry_run_reads_solana_messages(alice: Api) -> None:
     key = stored_key(alice, "ed25519")
     bind(key, rule("transfers", assets=[SOL], recipients=[], own_accounts=True))

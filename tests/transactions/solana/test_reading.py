@@ -71,11 +71,15 @@ READ = {
     "a token of a multisig": ([AS_MEMBER], [other(AS_MEMBER, SIGNER)], FEE),
     "a new token account": ([CREATE, PAY_TOKEN], [tokens(BOB)], FEE + RENT),
     "a token account that is created last": ([PAY_TOKEN, CREATE], [tokens(BOB)], FEE + RENT),
-    "a token account that is created twice": ([CREATE, CREATE], [], FEE + 2 * RENT),
+    "a token account that is created twice": ([CREATE, CREATE], [effect("transfer", to=BOB)] * 2, FEE + 2 * RENT),
     "rent of another payer": ([s.create_token_account(BOB, ALICE), PAY_TOKEN], [tokens(BOB)], 2 * FEE),
     "the signer's own token account": ([s.create_token_account(SIGNER)], [], FEE + RENT),
     "a claimed owner": ([altered(CREATE, accounts={2: ALICE}), PAY_TOKEN], [tokens(OF_BOB)], FEE + RENT),
-    "the owner of another account": ([s.create_token_account(ALICE), PAY_TOKEN], [tokens(OF_BOB)], FEE + RENT),
+    "the owner of another account": (
+        [s.create_token_account(ALICE), PAY_TOKEN],
+        [tokens(OF_BOB), effect("transfer", to=ALICE)],
+        FEE + RENT,
+    ),
     "an account of an unknown token program": ([ODD_PROGRAM], [other(ODD_PROGRAM, SIGNER)], FEE),
     "Token-2022": (
         [s.create_token_account(BOB, program=TOKEN_2022), s.token_transfer(BOB, 7, program=TOKEN_2022)],
@@ -128,7 +132,12 @@ def test_priority_fee_of_format_v1_is_part_of_the_fee() -> None:
 def test_signer_pays_only_rent_if_another_account_pays_the_fee() -> None:
     costly = {"payer": ALICE, "priority_fee": 10**9}
     assert read(message(s.unit_price(10**9), PAY, **costly)).effects == (SOL, effect("fee"))
-    assert read(message(CREATE, **costly)).effects == (effect("fee", amount=RENT),)
+    assert read(message(CREATE, **costly)).effects == (effect("transfer", to=BOB), effect("fee", amount=RENT))
+
+
+def test_rent_for_an_owner_from_a_lookup_table_is_refused() -> None:
+    with pytest.raises(Unreadable, match="instruction 1 pays rent for a token account whose owner can't be verified"):
+        read(message(CREATE, table=[BOB]))
 
 
 def test_memos_are_the_text_of_a_transaction() -> None:
