@@ -15,7 +15,8 @@ from cluster.embedded import EmbeddedServers, open_servers
 from cluster.peers import introduce
 from cluster.process import StartError
 from tests.chains.programs import install
-from tests.cluster.conftest import pytest_runtest_makereport  # noqa: F401
+from tests.cluster.conftest import listener, pytest_runtest_makereport  # noqa: F401
+from tests.cluster.listener import Listener
 from tests.programs import Project, env_with
 from tests.servers import EMBEDDED_FLAG
 
@@ -32,11 +33,12 @@ def programs() -> Path:
 
 
 @pytest.fixture(scope="package")
-def cluster(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def cluster(programs: Path, listener: Listener, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:  # noqa: F811
     """The vertices a, b and c, which are peers. They don't start if the programs are missing."""
+    settings = SETTINGS | {"VERTEX_WEBHOOK_HOSTS": listener.host}
     with (
         closing(EmbeddedServers(tmpfs=True) if EMBEDDED_FLAG in os.environ else open_servers(os.environ)) as servers,
-        Cluster(3, tmp_path_factory.mktemp("chains"), servers=servers, settings=SETTINGS, say=print) as started,
+        Cluster(3, tmp_path_factory.mktemp("chains"), servers=servers, settings=settings, say=print) as started,
     ):
         introduce(started)
         yield started

@@ -24,10 +24,10 @@ class Key(HeldKey):
         share = self.shares["a"]
         return {"VERTEX_CLIENT_URL": share.vertex.url, "VERTEX_CLIENT_TOKEN": share.api_key, "KEY": share.public_key}
 
-    def post(self, path: str, body: Any) -> httpx.Response:
+    def post(self, path: str, body: Any, **headers: str) -> httpx.Response:
         """Make a call at a that may be refused."""
         share = self.shares["a"]
-        headers = {"X-Vault-Token" if path.startswith("/wallets/transit/") else "Authorization": share.api_key}
+        headers |= {"X-Vault-Token" if path.startswith("/wallets/transit/") else "Authorization": share.api_key}
         return httpx.post(share.vertex.url + path, json=body, headers=headers, timeout=TIMEOUT)
 
     def events(self, action: str, at: str = "abc") -> list[dict[str, Any]]:
@@ -35,6 +35,12 @@ class Key(HeldKey):
         asked = ((self.shares[name].vertex, f"action={action}&subject={self.shares[name].key_id}") for name in at)
         pages = [call(vertex, f"GET /audit/events?{query}&limit=1000") for vertex, query in asked]
         return [event["data"] for page in pages for event in page["results"]]
+
+    def forget_refusals(self) -> None:
+        """Let the next refusal have an event at once. All tests share the peer a, which gets one a minute."""
+        for share in self.shares.values():
+            with psycopg.connect(share.vertex.database_url) as connection:
+                connection.execute("DELETE FROM audit_refusal")
 
     def rooms(self) -> list[str]:
         """Return the room of each session in which a has signed with its first share. No route shows them."""

@@ -15,6 +15,7 @@ from tests.chains import guides
 from tests.chains.bitcoin import COIN, STRANGER, Bdk, bdk_wallet, funding, outputs_of, txid_of, verdicts
 from tests.chains.keys import Key
 from tests.chains.programs import CLIENTS
+from tests.cluster.listener import Listener
 from tests.programs import Project
 from tests.transactions.bitcoin.samples import BOB_SCRIPT, Output, script_of
 
@@ -173,6 +174,7 @@ def test_dangerous_payments_are_refused_by_name(key: Key, wallet: Bdk, project: 
 
 def test_peers_refuse_what_the_initiator_allows(key: Key, wallet: Bdk) -> None:
     key.set_rule(at="a", assets=guides.rule("bitcoin")["assets"])
+    key.forget_refusals()
     answer = ask(key, paying(change_to=STRANGER)(wallet)).json()
     assert answer["err_type"] == DENIED
     assert {each["name"]: each["outcome"] for each in answer["peers"]} == {"b": "refused", "c": "refused"}
@@ -193,4 +195,15 @@ def test_psbt_waits_for_the_operators_of_two_vertices(key: Key, wallet: Bdk, pro
             key.approve_at(name)
         waiting.result()
     signed = b64encode((project.folder / "pay-signed.psbt").read_bytes()).decode()
+    assert verdicts(project, wallet.call("finalise", signed=signed), *wallet.history) == [True] * 3
+
+
+def test_asynchronous_psbt_ends_with_a_webhook(key: Key, wallet: Bdk, project: Project, listener: Listener) -> None:
+    key.ask("POST /webhooks", {"url": f"http://{listener.host}/psbt", "events": ["operation.finished"]})
+    body = {"key_id": key.shares["a"].public_key, "psbt": wallet.call("pay", **PAYMENT)}
+    begun = key.post("/wallets/bitcoin/psbt", body, Prefer="respond-async")
+    assert begun.status_code == 202, begun.text
+    finished = json.loads(listener.next("/psbt", seconds=120).body)["data"]
+    assert (finished["operation_id"], finished["state"]) == (begun.json()["operation_id"], "done")
+    signed = key.ask(f"GET {begun.headers['Location']}")["result"]["psbt"]
     assert verdicts(project, wallet.call("finalise", signed=signed), *wallet.history) == [True] * 3

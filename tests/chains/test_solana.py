@@ -126,6 +126,7 @@ def test_dangerous_payments_are_refused_by_name(payer: Payer) -> None:
 
 def test_peers_refuse_a_priority_fee_that_the_initiator_allows(payer: Payer) -> None:
     payer.key.set_rule(at="a", **guides.rule("solana", max_fee=2 * SOL))
+    payer.key.forget_refusals()
     refusal = payer.refusal(payer.message(payer.transfer(), priority_fee=SOL))
     assert {each["name"]: each["outcome"] for each in refusal["peers"]} == {"b": "refused", "c": "refused"}
     fee = {"kind": "fee", "chain": "solana", "amount": str(SOL + SIGNATURE_FEE)}
