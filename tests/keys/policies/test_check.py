@@ -95,17 +95,25 @@ def test_large_counts_are_exact(key: KeyShare) -> None:
 def test_refusal_by_a_limit_names_the_unit_and_the_next_period(key: KeyShare) -> None:
     call, rate = GuardedCall.from_fields(key, "refresh", {}), rule("rate", calls=1, seconds=60)
     for claim, limit, time in (
-        (Count(86_400, 6, 5, "wei"), "5 wei a day", "1970-01-03 00:00:00"),
-        (Count(60, 3, 2), "2 calls in 60 seconds", "1970-01-02 01:01:00"),
-        (Count(60, 2, 1), "1 call in 60 seconds", "1970-01-02 01:01:00"),
+        (Count(86_400, 5, 5, "wei", subject="wei"), "5 wei a day", "1970-01-03 00:00:00"),
+        (Count(60, 2, 2, subject="two"), "2 calls in 60 seconds", "1970-01-02 01:01:00"),
+        (Count(60, 1, 1, subject="one"), "1 call in 60 seconds", "1970-01-02 01:01:00"),
     ):
+        counts.use_up([counts.Usage(call, rate, claim, now=90_001)])
         with pytest.raises(counts.LimitExceeded) as refused:
             counts.use_up([counts.Usage(call, rate, claim, now=90_001)])
         assert (
             str(refused.value) == f"this call would exceed the limit of {limit}; the count begins again at {time} UTC"
         )
     with pytest.raises(counts.LimitExceeded, match=r"5 wei a day; the count begins .* UTC \(a note\)$"):
-        counts.use_up([counts.Usage(call, rate, Count(86_400, 6, 5, "wei", note="a note"), now=90_001)])
+        counts.use_up([counts.Usage(call, rate, Count(86_400, 1, 5, "wei", subject="wei", note="a note"), 90_001)])
+
+
+def test_call_above_a_whole_limit_is_not_told_to_wait(key: KeyShare) -> None:
+    call, rate = GuardedCall.from_fields(key, "refresh", {}), rule("rate", calls=1, seconds=60)
+    with pytest.raises(counts.LimitExceeded) as refused:
+        counts.use_up([counts.Usage(call, rate, Count(86_400, 6, 5, "wei"), now=90_001)])
+    assert str(refused.value) == "this call would exceed the limit of 5 wei a day by itself, so waiting doesn't help"
 
 
 def test_parallel_calls_do_not_exceed_a_limit(vertex: Vertex) -> None:
