@@ -234,6 +234,18 @@ def test_tokens_are_not_sent_unencrypted() -> None:
     assert Vertex("http://vertex.example", API_KEY, allow_http=True).asynchronous().access.allow_http
 
 
+def test_asynchronous_client_keeps_a_transport_that_serves_both(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(httpx.AsyncHTTPTransport, "handle_async_request")  # so that a failure reaches no network
+    memory = Memory([KEY])
+    asyncio.run(memory.client().asynchronous().send(READS))
+    assert [request.url.path for request in memory.requests] == ["/keys/K"]
+
+
+def test_asynchronous_client_warns_of_a_transport_that_it_cannot_use() -> None:
+    with pytest.warns(RuntimeWarning, match="can't use your blocking transport"):
+        Vertex(URL, API_KEY, transport=httpx.HTTPTransport()).asynchronous()
+
+
 def test_tokens_are_never_printed(pauses: list[float]) -> None:
     memory = Memory([REFUSED])
     client = memory.client()

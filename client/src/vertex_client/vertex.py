@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+import warnings
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from os import PathLike
@@ -74,6 +75,7 @@ class Vertex(_Client, Blocking):
     ) -> None:
         """Create a client. Raises ValueError for a bad URL, and for http:// to another machine without `allow_http`."""
         super().__init__(Access(url, api_key, admin_token, **options))
+        self._transport = transport
         self._http = httpx.Client(transport=transport, verify=self.access.trust(transport))
 
     def send(self, call: Call[T]) -> T:
@@ -151,7 +153,16 @@ class Vertex(_Client, Blocking):
             yield move
 
     def asynchronous(self) -> "AsyncVertex":
-        """Return an asynchronous client of the same vertex."""
+        """Return an asynchronous client of the same vertex. Warn if it can't use this client's `transport`."""
+        if isinstance(self._transport, httpx.AsyncBaseTransport):
+            return AsyncVertex(**vars(self.access), transport=self._transport)
+        if self._transport is not None:  # no error, because programs for earlier releases must keep working
+            warnings.warn(
+                "Quorum and asynchronous() can't use your blocking transport, with its proxy and certificates: "
+                "give an asynchronous transport to AsyncVertex, and use AsyncQuorum",
+                RuntimeWarning,
+                stacklevel=2,
+            )
         return AsyncVertex(**vars(self.access))
 
     def close(self) -> None:
