@@ -75,7 +75,7 @@ class Vertex(_Client, Blocking):
     ) -> None:
         """Create a client. Raises ValueError for a bad URL, and for http:// to another machine without `allow_http`."""
         super().__init__(Access(url, api_key, admin_token, **options))
-        self._transport = transport
+        self._transport: object = transport  # may also be asynchronous, as httpx.MockTransport is
         self._http = httpx.Client(transport=transport, verify=self.access.trust(transport))
 
     def send(self, call: Call[T]) -> T:
