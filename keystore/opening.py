@@ -53,16 +53,16 @@ def keystore() -> Keystore:
     return _open(_read_settings(), os.getpid())
 
 
-def retry_login(*, final_try: bool) -> None:
+def retry_login(*, final_try: bool, retry: int = 1) -> None:
     """Forget that the configured PIN or secret id was refused, and log in once. Raises the errors of `keystore`.
 
-    `final_try` allows the last attempt before a PKCS#11 token locks.
+    `final_try` allows the last attempt before a PKCS#11 token locks. `retry` numbers the retries of a PIN.
     """
     config = _read_settings()
     masters = _masters(config)
     if config.kind == "pkcs11":
         guard = _pin_guard(config, masters)
-        guard.forget(config.pkcs11.label, config.pkcs11.current_pin())
+        guard.forget(config.pkcs11.label, config.pkcs11.current_pin(), retry)
         Token(config.pkcs11, guard, final_try=final_try)
     elif config.kind == "vault":
         _vault_client(config).retry_login()

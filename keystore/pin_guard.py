@@ -2,6 +2,9 @@
 
 Each attempt is recorded in the keystore's directory before the login, and forgotten only if the token has not counted
 it. A PIN that is recorded is not tried again. The record is sealed under the master key.
+
+An operator can allow another attempt. These retries are numbered, so that a command which a script or an orchestrator
+repeats makes only one login.
 """
 
 import hashlib
@@ -15,8 +18,8 @@ from keystore.directory import Directory
 from keystore.journal import FileJournal
 from keystore.sealing import MasterKeys, Sealer
 
-RETRY = "`vertex keystore_retry` in a worker's environment"
 _RECORD = "refused"
+_RETRIES = " retries"  # with this suffix, a fingerprint names the number of retries since the last successful login
 _NO_ID = "00" * 16  # the first login comes before the keystore has an id
 _WAIT_SECONDS = 60.0  # the longest wait for the logins of other processes
 _UNANSWERED = "a process ended during a login with VERTEX_PKCS11_PIN, so the token may have refused it"
@@ -41,26 +44,36 @@ class PinGuard:
         with self._directory.locked("login", _WAIT_SECONDS):
             refused = self._read()
             if name in refused:
-                raise _refusal(refused[name])
+                raise _refusal(refused[name], _next_retry(refused, name))
             self._write(refused | {name: _UNANSWERED})
             try:
                 yield
             except LoginRefused as error:
                 self._write(refused | {name: str(error)})
-                raise _refusal(str(error)) from error
+                raise _refusal(str(error), _next_retry(refused, name)) from error
             except KeystoreUnavailable:
                 self._write(refused)
                 raise
+            refused.pop(name + _RETRIES, None)
             self._write(refused)
 
-    def forget(self, label: str, pin: str) -> None:
-        """Allow one more attempt with this PIN. A record that can't be opened is deleted."""
+    def forget(self, label: str, pin: str, retry: int = 1) -> None:
+        """Allow one more attempt with this PIN.
+
+        Raises LoginRefused if the PIN was refused and `retry` is not the number of its next retry.
+        A record that can't be opened is deleted.
+        """
+        name = _fingerprint(label, pin)
         with self._directory.locked("login", _WAIT_SECONDS):
             try:
                 refused = self._read()
             except LoginRefused:
                 refused = {}
-            refused.pop(_fingerprint(label, pin), None)
+            expected = _next_retry(refused, name)
+            if name in refused and retry != expected:
+                raise _refusal(f"no login was made. Earlier, {refused[name]}", expected)
+            refused.pop(name, None)
+            refused[name + _RETRIES] = str(max(retry, expected - 1))
             self._write(refused)
 
     def _read(self) -> dict[str, str]:
@@ -72,7 +85,7 @@ class PinGuard:
         except (Tampered, KeystoreUnavailable) as error:
             raise LoginRefused(
                 "the record of refused PINs can't be opened, so no PIN is tried: check VERTEX_MASTER_KEY. "
-                f"If that key and the PIN are right, run {RETRY}"
+                f"If that key and the PIN are right, run {_command()}"
             ) from error
 
     def _write(self, refused: dict[str, str]) -> None:
@@ -86,8 +99,17 @@ def _fingerprint(label: str, pin: str) -> str:
     return hashlib.sha256(json.dumps([label, pin]).encode()).hexdigest()
 
 
-def _refusal(reason: str) -> LoginRefused:
+def _next_retry(refused: dict[str, str], name: str) -> int:
+    return int(refused.get(name + _RETRIES, 0)) + 1
+
+
+def _command(retry: int = 1) -> str:
+    option = f" --retry {retry}" if retry > 1 else ""
+    return f"`vertex keystore_retry{option}` in a worker's environment"
+
+
+def _refusal(reason: str, retry: int) -> LoginRefused:
     return LoginRefused(
         f"{reason}. This PIN is not tried again, because the token could lock. Configure the right PIN. "
-        f"If this one is right, run {RETRY}"
+        f"If this one is right, run {_command(retry)}"
     )

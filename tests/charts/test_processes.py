@@ -151,3 +151,13 @@ def test_example_of_the_documents_renders(tmp_path, monkeypatch):
     release = Release.of(helm("template", *shlex.split(arguments), cwd=tmp_path))
     created = set(re.findall(r"\w+", re.search(r"--from-file=\S*\{(.*?)\}", page)[1]))
     assert {key for process in release.pods for _, key in release.files(process).values()} == created
+
+
+def test_documented_copy_of_a_worker_only_sleeps_has_its_network_policy_and_is_deleted():
+    blocks = re.findall(r"```sh\n(.*?)```", (CHECKOUT / "docs/kubernetes.md").read_text(), re.DOTALL)
+    [recipe] = [block for block in blocks if "--copy-to" in block]
+    commands = {words[1]: words[2:] for words in map(shlex.split, recipe.splitlines())}
+    assert list(commands) == ["debug", "label", "wait", "exec", "delete"]
+    assert commands["debug"][-3:] == ["--", "sleep", "infinity"]
+    policy = render("pkcs11").by_process("NetworkPolicy")["worker"]
+    assert dict(label.split("=") for label in commands["label"][2:]) == policy["spec"]["podSelector"]["matchLabels"]

@@ -146,6 +146,39 @@ def test_command_allows_exactly_one_more_attempt(token, settings):
     assert token.logins == [WRONG, WRONG]
 
 
+def retry(*options):
+    return worker(lambda: call_command("keystore_retry", *options))
+
+
+@pytest.mark.parametrize("options", [(), ("--final-try",), ("--retry", "2"), ("--retry", "7")], ids=" ".join)
+@pytest.mark.parametrize("killed", [False, True], ids=["refused", "killed"])
+def test_command_that_an_orchestrator_restarts_logs_in_once(token, settings, options, killed):
+    settings.VERTEX_PKCS11_PIN = WRONG
+    if killed:
+        token.after_login = lambda: os.kill(os.getpid(), signal.SIGKILL)
+    for _ in range(4):
+        retry(*options)
+        worker()
+    assert token.logins == [WRONG]
+
+
+def test_failed_retry_names_the_only_number_that_allows_the_next(token, settings):
+    settings.VERTEX_PKCS11_PIN = WRONG
+    worker()
+    assert "keystore_retry --retry 2`" in retry()
+    assert all("no login was made" in retry("--retry", number) for number in "13")
+    assert "keystore_retry --retry 3`" in retry("--retry", "2")
+    assert token.logins == [WRONG] * 3
+
+
+def test_successful_login_resets_the_number_of_retries(token):
+    for _ in range(2):
+        token.after_login = lambda: os.kill(os.getpid(), signal.SIGKILL)
+        assert worker() == ""
+        token.after_login = lambda: None
+        assert retry() == "ok"
+
+
 @pytest.mark.parametrize(
     ("flag", "advice", "last"),
     [(TokenFlag.USER_PIN_FINAL_TRY, "--final-try", [PIN]), (TokenFlag.USER_PIN_LOCKED, "security officer", [])],

@@ -17,10 +17,19 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("--final-try", action="store_true", help="log in even if a wrong PIN now locks the token")
+        parser.add_argument(
+            "--retry",
+            type=int,
+            default=1,
+            metavar="N",
+            help="try a PIN again whose retry has failed; the error names N",
+        )
 
-    def handle(self, *args: Any, final_try: bool, **options: Any) -> None:
+    def handle(self, *args: Any, final_try: bool, retry: int, **options: Any) -> None:
+        if retry < 1:
+            raise CommandError("--retry must be 1 or more")
         try:
-            retry_login(final_try=final_try)
+            retry_login(final_try=final_try, retry=retry)
         except KeystoreError as error:
             raise CommandError(str(error)) from error
         self.stdout.write("the login has succeeded")
