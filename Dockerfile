@@ -5,8 +5,8 @@ COPY requirements.lock .
 RUN python -m venv /venv && /venv/bin/pip install --no-cache-dir --require-hashes -r requirements.lock
 
 FROM dependencies AS build
-COPY requirements-sbom.lock .
-RUN python -m venv /tools && /tools/bin/pip install --no-cache-dir --require-hashes -r requirements-sbom.lock
+COPY requirements/sbom.lock .
+RUN python -m venv /tools && /tools/bin/pip install --no-cache-dir --require-hashes -r sbom.lock
 WORKDIR /build
 COPY . .
 RUN if [ -e pyproject.toml ]; then /tools/bin/hatchling build --target wheel --directory .; fi \

@@ -20,9 +20,9 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 
 install: $(INSTALLED)
 
-$(INSTALLED): requirements-dev.lock
+$(INSTALLED): requirements/dev.lock
 	$(PYTHON) -m venv $(VENV)
-	$(PY) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements-dev.lock
+	$(PY) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/dev.lock
 	@touch $@
 
 # The whole life of a key on six real vertices. It runs the work tree's code, so don't edit mpc/ meanwhile.
@@ -141,7 +141,7 @@ format: $(INSTALLED)
 
 # Updates the lock files. Only this target needs uv.
 lock:
-	for name in requirements requirements-dev requirements-sbom; do \
+	for name in requirements requirements/dev requirements/sbom; do \
 		uv pip compile $$name.txt --output-file $$name.lock --quiet --universal --python-version 3.11 \
 			--generate-hashes --no-header --no-annotate || exit 1; \
 	done

@@ -11,7 +11,7 @@ class Requirements(MetadataHookInterface):
 
     def update(self, metadata: dict[str, Any]) -> None:
         metadata["dependencies"] = self._read("requirements.txt")
-        metadata["optional-dependencies"] = {"demo": self._read("requirements-demo.txt")}
+        metadata["optional-dependencies"] = {"demo": self._read("requirements/demo.txt")}
 
     def _read(self, name: str) -> list[str]:
         lines = (Path(self.root) / name).read_text("utf-8").splitlines()

@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from types import FrameType
 
-from cluster.bench.client import Refused
+from cluster.caller import Refused
 from cluster.cluster import MAX_PARTIES, Cluster, check_settings
 from cluster.example import ETHEREUM_NODES, HOLDERS, make_example, signing_command, wallet_variables
 from cluster.peers import introduce

@@ -16,7 +16,7 @@ from uuid import uuid4
 import redis
 
 from cluster import queries
-from cluster.bench.client import Caller, new_room
+from cluster.caller import Caller, new_room
 from cluster.cluster import Cluster
 from cluster.process import StartError
 from cluster.vertex import Vertex

@@ -105,8 +105,7 @@ async def _post(body: bytes) -> None:
     try:
         async with (
             asyncio.timeout(TIMEOUT),
-            # Follow no redirects and use no proxy, because they would lead events and secrets to another host.
-            httpx.AsyncClient(timeout=None, follow_redirects=False, trust_env=False, verify=outbound.trust()) as client,  # noqa: S113
+            outbound.client(timeout=None) as client,
             client.stream("POST", settings.VERTEX_SIEM_URL, content=body, headers=headers) as response,
         ):
             status = response.status_code  # don't read the body, which may be endless

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
 import certifi
+import httpx
 from django.conf import settings
 
 from vertex_input.kinds import certificates
@@ -68,6 +69,14 @@ def run(call: Coroutine[Any, Any, T]) -> T:
         return await call
 
     return asyncio.run(with_resolvers())
+
+
+def client(timeout: float | None) -> httpx.AsyncClient:
+    """Return a client for webhook endpoints, rule servers and the SIEM. `timeout` limits each read, in seconds.
+
+    It follows no redirect and uses no proxy, because both could lead a request to a host that isn't allowed.
+    """
+    return httpx.AsyncClient(timeout=timeout, follow_redirects=False, trust_env=False, verify=trust())
 
 
 @cache

@@ -13,9 +13,9 @@ from functools import partial
 
 import wallycore as wally
 
-from cluster.bench.client import Caller
 from cluster.bench.figures import Figure, say
 from cluster.bench.waiting import usage_of
+from cluster.caller import Caller
 from cluster.cluster import Cluster
 from cluster.peers import allow, introduce, make_key, wait_for_names
 from cluster.vertex import Vertex

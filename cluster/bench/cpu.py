@@ -17,7 +17,7 @@ from typing import Any
 
 from cluster.bench import bare, floor
 from cluster.bench.figures import Figure, of_times, say
-from cluster.bench.memory import Run, run
+from cluster.in_memory import Run, run
 from mpc.hashing import TH
 from mpc.identity import Identity
 from mpc.keygen import KeygenConfig, KeygenResult, keygen

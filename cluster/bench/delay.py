@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster.bench.client import User
 from cluster.bench.figures import Figure, of_times, say
 from cluster.bench.link import Link
 from cluster.bench.rest import Bench
+from cluster.caller import User
 from cluster.cluster import Cluster
 
 PARTIES = 1  # the vertex that doesn't sign; `measure` starts the signers

@@ -17,9 +17,9 @@ from typing import Any
 import httpx
 import psycopg
 
-from cluster.bench.client import TIMEOUT, User, all_at_once, new_room
 from cluster.bench.figures import Figure, say
 from cluster.bench.queries import Size, examples, fill, journal_names
+from cluster.caller import TIMEOUT, User, all_at_once, new_room
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.process import python
 from cluster.vertex import Vertex

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster.bench import service
-from cluster.bench.client import User
 from cluster.bench.figures import Figure, say
 from cluster.bench.rest import Bench
+from cluster.caller import User
 from cluster.cluster import Cluster
 from cluster.process import manage
 from cluster.vertex import PROCESSES, Vertex

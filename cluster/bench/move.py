@@ -23,12 +23,12 @@ from vertex_client import Quorum
 from vertex_client.config import load
 
 from cluster.bench import cpu, queries
-from cluster.bench.client import User
 from cluster.bench.figures import Figure, say
-from cluster.bench.memory import Run, run
 from cluster.bench.rest import Bench, confirm, reshare_of, until
 from cluster.bench.service import cpu_of_children, idle_load
+from cluster.caller import User
 from cluster.cluster import Cluster
+from cluster.in_memory import Run, run
 from cluster.peers import Share, call, introduce, make_key, wait_for_names
 from cluster.process import base_env, python, spawn
 from mpc.hashing import TH

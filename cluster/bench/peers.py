@@ -15,11 +15,11 @@ from typing import Any
 import uvloop
 
 from cluster.bench import waiting
-from cluster.bench.client import new_room
 from cluster.bench.figures import Figure, say
 from cluster.bench.link import Link
 from cluster.bench.payments import RULES, check_signature, payment
 from cluster.bench.sustained import Connection
+from cluster.caller import new_room
 from cluster.cluster import Cluster
 from cluster.peers import Share, allow, introduce, make_key
 from cluster.vertex import Vertex

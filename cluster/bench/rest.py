@@ -10,8 +10,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from cluster.bench.client import Party, Refused, User, all_at_once, new_room
 from cluster.bench.figures import Figure, of_times, say
+from cluster.caller import Party, Refused, User, all_at_once, new_room
 from cluster.cluster import Cluster
 from relay.bench import measure_exchange
 

@@ -4,7 +4,7 @@ import statistics
 from collections.abc import Iterator
 
 from cluster.bench.figures import Figure, of_times, say
-from cluster.bench.memory import Run, run
+from cluster.in_memory import Run, run
 from mpc.frost.signing import FrostRequest, frost_sign
 from mpc.hashing import TH
 from mpc.identity import Identity

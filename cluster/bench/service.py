@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import Any
 
 from cluster.bench import cpu
-from cluster.bench.client import Party, User
 from cluster.bench.figures import Figure, say
-from cluster.bench.memory import Run
 from cluster.bench.payments import payment
 from cluster.bench.rest import Bench
+from cluster.caller import Party, User
 from cluster.cluster import Cluster
+from cluster.in_memory import Run
 from mpc.hashing import TH
 from mpc.identity import Identity
 

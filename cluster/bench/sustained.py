@@ -21,8 +21,8 @@ from urllib.parse import urlsplit
 
 import uvloop
 
-from cluster.bench.client import Refused, new_room
 from cluster.bench.figures import Figure, quantile, say
+from cluster.caller import Refused, new_room
 
 CLIENTS = (1, 8, 32, 64)
 _LENGTH = re.compile(rb"content-length: (\d+)", re.IGNORECASE)

@@ -17,10 +17,10 @@ import httpx
 import psycopg
 import redis
 
-from cluster.bench.client import User
 from cluster.bench.figures import Figure, say
 from cluster.bench.growth import Side
 from cluster.bench.queries import Size, fill, journal_names
+from cluster.caller import User
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.process import python
 from cluster.rundir import RunDir

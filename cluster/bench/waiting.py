@@ -10,10 +10,10 @@ from pathlib import Path
 import psycopg
 
 from cluster.bench import queries
-from cluster.bench.client import Caller
 from cluster.bench.figures import Figure, say
 from cluster.bench.payments import RULES, check_signature, payment
 from cluster.bench.rest import until
+from cluster.caller import Caller
 from cluster.cluster import Cluster
 from cluster.peers import Share, allow, call, introduce, make_key
 from cluster.vertex import Vertex

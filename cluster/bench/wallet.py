@@ -12,8 +12,8 @@ from dataclasses import replace
 from typing import Any
 
 from cluster.bench import service
-from cluster.bench.client import Caller
 from cluster.bench.figures import Figure, say
+from cluster.caller import Caller
 from cluster.cluster import Cluster
 from cluster.peers import allow, introduce, make_key, wait_for_names
 from cluster.transfers import ETHER, GWEI, RECIPIENT, numbers_of, transfer

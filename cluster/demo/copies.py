@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import combinations
 
-from cluster.bench.memory import run
+from cluster.in_memory import run
 from mpc.errors import ParameterMismatch
 from mpc.group import SECP256K1
 from mpc.identity import Identity

@@ -4,7 +4,7 @@ A move stores the names that vertices give themselves, which prove nothing. Such
 imitate the remarks that are added here.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from audit.peer_names import peers_by_digits
@@ -62,9 +62,3 @@ class Vertices:
         if name not in self._others:  # this vertex, perhaps with a remark about another user
             return name
         return self._others[name] or ClaimedName(name)
-
-    def of_parties(
-        self, parties: Iterable[str], signed: Mapping[str, str], peers: Mapping[str, str | None]
-    ) -> set[str]:
-        """Return the labels of these parties' vertices. `signed` has names from party lists, `peers` those of peers."""
-        return {f"{peers[each]} (peer)" if peers.get(each) else self.label(signed[each]) for each in parties}

@@ -4,8 +4,8 @@ from keys.models.addresses import NamedAddress
 from keys.models.boxes import BoxKey
 from keys.models.heads import PeerHead
 from keys.models.node import Inbox, Node, PartyName, Stop
-from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passkey, Policy
-from keys.models.policies import CountedRequest, Rule, RuleCount, RuleRequest
+from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passkey
+from keys.models.policies import CountedRequest, Policy, Rule, RuleCount, RuleRequest
 from keys.models.receipts import Receipt, Statement
 from keys.models.sessions import Operation, ProtocolSession, SessionMessage, UsedSid
 from keys.models.shares import KeyShare, PairState, PartyIdentity, Scheme, ShareExport, key_title

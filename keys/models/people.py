@@ -1,4 +1,4 @@
-"""Operators (people who log in to the console), API users (software), their API keys, and policies."""
+"""Operators (people who log in to the console), API users (software), and their API keys."""
 
 import uuid
 from importlib import import_module
@@ -10,6 +10,8 @@ from django.contrib.sessions.base_session import AbstractBaseSession
 from django.db import connection, models
 from django.db.models import Q
 from fido2.utils import websafe_encode
+
+from keys.models.policies import Policy
 
 EMERGENCY = "emergency"  # the group of the account that is for emergencies only
 
@@ -108,36 +110,6 @@ class ConsoleSession(AbstractBaseSession):
     def get_session_store_class(cls) -> type[SessionBase]:
         store: type[SessionBase] = import_module(settings.SESSION_ENGINE).SessionStore
         return store
-
-
-class Policy(models.Model):
-    """A named set of rules and grants for calls about a key.
-
-    Rules refuse calls. The grants `confirms_deletion` and `allows` permit actions that would otherwise be refused or
-    need an operator.
-    """
-
-    GRANTED = ("export", "backup", "reshare")
-
-    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
-    name = models.CharField(max_length=200, unique=True)
-    # If true, old shares are deleted without an operator's confirmation. Scheduled refreshes need this.
-    confirms_deletion = models.BooleanField(default=False)
-    # The actions in `GRANTED` give the key or a share to another holder, who may then sign without the policy's rules.
-    # `allows` lists the actions that this policy allows nevertheless.
-    allows = models.JSONField(default=list, blank=True)
-    # The names of the peers that may ask for signatures under this policy.
-    callers = models.JSONField(default=list, db_default=[], blank=True)
-    # If true, `callers` counts although no rule of this policy judges what is signed.
-    callers_sign_anything = models.BooleanField(default=False, db_default=False)
-    rules = models.ManyToManyField("keys.Rule", related_name="policies", blank=True)
-    created_at = models.DateTimeField(auto_now_add=True)
-
-    class Meta:
-        verbose_name_plural = "policies"
-
-    def __str__(self) -> str:
-        return self.name
 
 
 class ApiUser(models.Model):

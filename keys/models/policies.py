@@ -1,8 +1,38 @@
-"""Rules of policies, the counts for their limits, and their questions to rule servers."""
+"""Policies, their rules, the counts for the rules' limits, and their questions to rule servers."""
 
 import uuid
 
 from django.db import models
+
+
+class Policy(models.Model):
+    """A named set of rules and grants for calls about a key.
+
+    Rules refuse calls. The grants `confirms_deletion` and `allows` permit actions that would otherwise be refused or
+    need an operator.
+    """
+
+    GRANTED = ("export", "backup", "reshare")
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    name = models.CharField(max_length=200, unique=True)
+    # If true, old shares are deleted without an operator's confirmation. Scheduled refreshes need this.
+    confirms_deletion = models.BooleanField(default=False)
+    # The actions in `GRANTED` give the key or a share to another holder, who may then sign without the policy's rules.
+    # `allows` lists the actions that this policy allows nevertheless.
+    allows = models.JSONField(default=list, blank=True)
+    # The names of the peers that may ask for signatures under this policy.
+    callers = models.JSONField(default=list, db_default=[], blank=True)
+    # If true, `callers` counts although no rule of this policy judges what is signed.
+    callers_sign_anything = models.BooleanField(default=False, db_default=False)
+    rules = models.ManyToManyField("keys.Rule", related_name="policies", blank=True)
+    created_at = models.DateTimeField(auto_now_add=True)
+
+    class Meta:
+        verbose_name_plural = "policies"
+
+    def __str__(self) -> str:
+        return self.name
 
 
 class Rule(models.Model):

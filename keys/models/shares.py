@@ -12,7 +12,8 @@ from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Coalesce
 
-from keys.models.people import ApiUser, Policy
+from keys.models.people import ApiUser
+from keys.models.policies import Policy
 
 NAME_WORDS = SearchVector("name", config="simple")  # the words of a key's name, in lower case
 

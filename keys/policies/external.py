@@ -180,9 +180,7 @@ async def _exchange(url: str, token: str) -> tuple[int, bytes, float | None]:
     body = bytearray()
     async with (
         asyncio.timeout(settings.VERTEX_RULE_TIMEOUT),  # for the whole exchange; httpx's timeout restarts at each byte
-        httpx.AsyncClient(
-            timeout=settings.VERTEX_RULE_TIMEOUT, follow_redirects=False, trust_env=False, verify=outbound.trust()
-        ) as client,
+        outbound.client(timeout=settings.VERTEX_RULE_TIMEOUT) as client,
         client.stream("POST", url, content=token, headers=headers) as response,
     ):
         if response.status_code != httpx.codes.OK:

@@ -107,14 +107,6 @@ class FixedHexField(HexField):
         return f"0x{value.hex()}"
 
 
-def read_address(text: str) -> str:
-    """Return an address as `ChecksumAddressField` does. Raise ValueError with that field's message."""
-    try:
-        return str(ChecksumAddressField().run_validation(text))
-    except serializers.ValidationError as error:
-        raise ValueError(error.detail[0]) from error  # type: ignore[index]
-
-
 def read_any_address(text: str) -> str:
     """Return an address as `AnyAddressField` does. Raise ValueError with that field's message."""
     try:

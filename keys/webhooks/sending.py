@@ -114,10 +114,7 @@ def _claim() -> list[WebhookDelivery]:
 
 
 async def _send_all(deliveries: Iterable[WebhookDelivery]) -> list[Answer]:
-    # Follow no redirects and use no proxy, because they could lead to a host that isn't allowed.
-    async with httpx.AsyncClient(
-        timeout=TIMEOUT, follow_redirects=False, trust_env=False, verify=outbound.trust()
-    ) as client:
+    async with outbound.client(timeout=TIMEOUT) as client:
         return await asyncio.gather(*(_send(client, delivery) for delivery in deliveries))
 
 

@@ -17,8 +17,8 @@ from coincurve._libsecp256k1 import lib
 from cluster.bench import bare, cpu, floor, schnorr
 from cluster.bench.figures import Figure, of_times, quantile
 from cluster.bench.link import Link
-from cluster.bench.memory import CHANNEL, Run
 from cluster.bench.payments import check_signature, payment
+from cluster.in_memory import CHANNEL, Run
 from mpc import group, hashing
 from mpc.hashing import TH
 from mpc.identity import Identity

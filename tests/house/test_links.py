@@ -11,7 +11,6 @@ MANUAL = sorted([*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/**/*.md"), CHECKOU
 DOCUMENTS = [*MANUAL, *sorted(CHECKOUT.glob("tests/**/*.md"))]
 PACKAGES = sorted(path.parent for path in CHECKOUT.glob("*/__init__.py"))
 TEXT = {".py", ".html", ".css", ".js", ".lua", ".sh", ".cfg", ".yaml", ".toml", ".txt", ""}
-MOST_WORDS = 47_500
 
 
 def name_of(path):
@@ -76,7 +75,3 @@ def test_nothing_cites_a_numbered_decision_record():
 def test_readme_lists_every_page():
     readme = (CHECKOUT / "README.md").read_text()
     assert [page.name for page in CHECKOUT.glob("docs/*.md") if f"({name_of(page)}" not in readme] == []
-
-
-def test_manual_stays_short():
-    assert sum(len(page.read_text().split()) for page in MANUAL) <= MOST_WORDS

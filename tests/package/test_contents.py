@@ -19,7 +19,7 @@ from tests.package.wheel import CHECKOUT, build
 from vertex.version import VERSION
 
 METADATA = f"vertex_mpc-{VERSION}.dist-info"
-NOT_PRODUCT = ("tests", "docs", "client", ".ci")
+NOT_PRODUCT = ("tests/", "docs/", "client/", ".ci/", "requirements/", "cluster/bench/", "relay/bench.py")
 # Packages that the code needs, but only names in a string, or that another package imports for it.
 NOT_IMPORTED = {"whitenoise", "httptools"}
 
@@ -44,7 +44,7 @@ def test_wheel_has_every_file_of_the_product_and_no_other(wheel: ZipFile, tmp_pa
     command = ["git", f"--git-dir={tmp_path}", "--work-tree=.", "ls-files", "--others", "--exclude-standard"]
     listed = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=True).stdout.splitlines()
     names = {name.removeprefix("client/src/") for name in listed if (CHECKOUT / name).is_file()}
-    product = {name for name in names if "/" in name and name.partition("/")[0] not in NOT_PRODUCT}
+    product = {name for name in names if "/" in name and not name.startswith(NOT_PRODUCT)}
     assert {".html", ".css", ".lua", ".yaml", ".json", ".sh", ".cfg"} <= {Path(name).suffix for name in product}
     assert {name for name in wheel.namelist() if not name.startswith((METADATA, "deploy/context/"))} == product
 
@@ -86,7 +86,7 @@ def test_declared_dependencies_are_the_imported_packages(wheel: ZipFile, declare
 
 def test_lock_of_the_image_has_the_tested_version_of_each_dependency(declared: dict[str, Requirement]) -> None:
     pins = locked("requirements.lock")
-    assert {pin for pin in pins if pin[0] in declared} <= locked("requirements-dev.lock")
+    assert {pin for pin in pins if pin[0] in declared} <= locked("requirements/dev.lock")
     assert {name for name, each in declared.items() if not each.marker} <= {name for name, _ in pins}
     assert [pin for pin in pins if pin[0] in declared and pin[1] not in declared[pin[0]].specifier] == []
 
