@@ -1,5 +1,6 @@
-# Targets create the virtual environment that they need. A new checkout only requires Python 3.11 and pip.
-PYTHON ?= python3
+# Targets create the virtual environment that they need, with the first supported Python. PYTHON=… names another.
+PYTHON ?= $(shell for each in python3 python3.13 python3.12 python3.11; do \
+	$$each -I vertex/supported.py >/dev/null 2>&1 && echo $$each && exit; done; echo python3)
 PARTIES ?= 5
 MINUTES ?= 30
 EXAMPLES ?= 30
@@ -21,13 +22,15 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 install: $(INSTALLED)
 
 $(INSTALLED): requirements/dev.lock
-	$(PYTHON) -m venv $(VENV)
+	@command -v $(PYTHON) >/dev/null || { echo "$(PYTHON) is not installed. Debian: apt-get install python3-venv" >&2; exit 1; }
+	@$(PYTHON) -I vertex/supported.py
+	$(PYTHON) -m venv --clear $(VENV)
 	$(PY) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/dev.lock
 	@touch $@
 
-# The whole life of a key on six real vertices. It runs the work tree's code, so don't edit mpc/ meanwhile.
+# A quorum change on four real vertices. ARGS=--all adds further steps, and ARGS=--keep leaves the consoles open.
 demo: $(INSTALLED)
-	$(PY) -m cluster.demo
+	@exec $(PY) -m cluster.demo $(ARGS)
 
 # The tests for each commit. `python -m tests.stages unit cluster` runs single stages.
 test: $(INSTALLED)

@@ -20,8 +20,8 @@ from cluster.vertex import Vertex
 
 # The folder with the code that the processes run: a checkout, or site-packages. Nothing is written there.
 CHECKOUT = Path(__file__).resolve().parent.parent
-READY_TIMEOUT = 120.0
-MIGRATE_TIMEOUT = 120.0
+READY_TIMEOUT = 300.0
+MIGRATE_TIMEOUT = 300.0
 MAX_PARTIES = 32
 # Database connections of all vertices together. PostgreSQL allows 200, but tests and migrations need some too.
 CONNECTIONS = 160
@@ -46,6 +46,7 @@ class Cluster:
 
     * `run_dir`: the folder for keystores and logs. Keystores and logs of an earlier cluster are deleted.
     * `settings`: environment variables for all vertices.
+    * `operators`: whether the consoles get accounts. Without them, vertices start a third faster.
     * `say`: a function that prints a line about the progress.
     """
 
@@ -60,6 +61,7 @@ class Cluster:
         *,
         servers: Servers | None = None,
         settings: Mapping[str, str] | None = None,
+        operators: bool = True,
         say: Callable[[str], None] = lambda _: None,
     ) -> None:
         if not 1 <= parties <= MAX_PARTIES:
@@ -69,6 +71,7 @@ class Cluster:
         self._parties = parties
         self._existing_servers = servers
         self._extra = dict(settings or {})
+        self._operators = operators
         self._say = say
         self._made = 0
         self._stack = ExitStack()
@@ -110,7 +113,7 @@ class Cluster:
     def _migrate(self) -> None:
         run(
             "migrate",
-            manage(CHECKOUT, "migrate", "--no-input"),
+            manage(CHECKOUT, "migrate", "--no-input", "--skip-checks"),
             timeout=MIGRATE_TIMEOUT,
             log=self.run_dir / "migrate.log",
             env=base_env()
@@ -138,6 +141,8 @@ class Cluster:
         )
         self.vertices.append(vertex)
         vertex.start()
+        if self._operators:
+            vertex.create_operators()
         return vertex
 
     def settings_of(self, name: str) -> dict[str, str]:
@@ -162,7 +167,7 @@ class Cluster:
         }
 
     def wait_ready(self, timeout: float = READY_TIMEOUT) -> None:
-        """Wait until every vertex is ready. Raise StartError if one can't start."""
+        """Wait until every vertex is ready. Raise StartError if one ends, or none gets ready for `timeout` seconds."""
         deadline = time.monotonic() + timeout
         waiting = list(self.vertices)
         while waiting:
@@ -171,6 +176,7 @@ class Cluster:
                     raise StartError(f"{child.name} ended with {child.popen.returncode}:\n{child.tail()}")
                 if vertex.operators_made and vertex.ready:
                     waiting.remove(vertex)
+                    deadline = time.monotonic() + timeout
             if waiting and time.monotonic() > deadline:
                 raise StartError(f"not ready after {timeout:.0f} s: {', '.join(vertex.name for vertex in waiting)}")
             time.sleep(0.1 if waiting else 0)

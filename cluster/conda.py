@@ -8,15 +8,18 @@ import asyncio
 import os
 import shutil
 import sys
+from contextlib import suppress
 from pathlib import Path
 
+import httpx
 import msgspec
 import rattler
 
-from cluster.programs import LOCKED, SERVERS, Programs, platform
+from cluster.programs import LOCKED, OLDEST_GLIBC, SERVERS, Programs, platform
 
 # The oldest system on which the locked builds must run.
-SYSTEM = {"__glibc": "2.28", "__linux": "4.18", "__unix": "0"}
+SYSTEM = {"__glibc": OLDEST_GLIBC, "__linux": "4.18", "__unix": "0"}
+ANSWER_TIMEOUT = 30.0  # seconds
 
 
 class Package(msgspec.Struct, frozen=True):
@@ -69,10 +72,20 @@ async def lock(programs: Programs) -> None:
     programs.lock.write_bytes(b"[\n" + b",\n".join(lines) + b"\n]\n")
 
 
+def check_answers(url: str) -> None:
+    """Raise TimeoutError if a firewall drops requests to the channel. py-rattler would wait for many minutes."""
+    with suppress(httpx.HTTPError, ImportError, ValueError):  # py-rattler has its own authorities and kinds of proxies
+        try:
+            httpx.head(url, timeout=ANSWER_TIMEOUT)
+        except httpx.TimeoutException:
+            raise TimeoutError(f"no answer within {ANSWER_TIMEOUT:.0f} s") from None
+
+
 async def install(lock: Path, prefix: Path, channel: str) -> None:
     """Download the packages of a lock file, verify their hashes, and install them. No script of a package is run."""
     packages = msgspec.json.decode(lock.read_bytes(), type=list[Package])
     print(f"  {len(packages)} packages, {sum(each.size for each in packages) / 1e6:.0f} MB", file=sys.stderr)
+    check_answers(packages[0].record(channel).url)
     downloads = prefix / "downloads"
     await rattler.install(
         [package.record(channel) for package in packages],

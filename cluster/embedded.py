@@ -3,7 +3,6 @@
 import os
 import secrets
 import signal
-import socket
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
@@ -14,14 +13,14 @@ from urllib.parse import quote, urlsplit, urlunsplit
 import psycopg
 import redis
 
+from cluster.ports import reserve_port
 from cluster.process import Child, StartError, run, spawn
-from cluster.programs import SERVERS
 from cluster.rundir import RunDir, server_user
+from cluster.server_programs import server_programs
 from vertex_input.values import unquoted
 
 START_TIMEOUT = 60.0
 REDIS_DATABASES = 64
-ATTEMPTS = 5
 
 POSTGRES_SETTINGS = {
     "listen_addresses": "",
@@ -50,14 +49,6 @@ class Servers(Protocol):
     def close(self) -> None: ...
 
 
-def free_port() -> int:
-    """Return a free loopback port. Another process may take it first, so the caller must be able to try again."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
-
-
 def until(ready: Callable[[], bool], child: Child, timeout: float = START_TIMEOUT) -> None:
     """Wait until `ready` returns True. Raise StartError after `timeout` seconds, or if the child process ends."""
     deadline = time.monotonic() + timeout
@@ -68,7 +59,7 @@ def until(ready: Callable[[], bool], child: Child, timeout: float = START_TIMEOU
 
 
 class Postgres:
-    """PostgreSQL 18 on a Unix socket that only its user and root can open. Clients still need a password."""
+    """PostgreSQL on a Unix socket that only its user and root can open. Clients still need a password."""
 
     OWNER = "vertex_owner"
 
@@ -78,7 +69,7 @@ class Postgres:
         self._home = run_dir.make("pg", user=self.user)
         self._log = run_dir.path / "postgres.log"
         self._password = secrets.token_hex(24)
-        self._programs = SERVERS.folder()
+        self._programs = server_programs().postgres
         self._env = {"PATH": "/usr/bin:/bin", "LC_ALL": "C", "HOME": str(self._home), "TZ": "UTC"}
         self.child: Child | None = None
         self._init()
@@ -154,36 +145,22 @@ class Postgres:
 
 
 class Valkey:
-    """Valkey on a loopback port, with a password. It writes nothing to disk."""
+    """Valkey or Redis on a loopback port, with a password. It writes nothing to disk."""
 
     def __init__(self, run_dir: RunDir) -> None:
         self.user = server_user()
         self._home = run_dir.make("redis", user=self.user)
         self._log = run_dir.path / "redis.log"
         self._password = secrets.token_hex(24)
-        self._program = SERVERS.folder() / "valkey-server"
-        self.port = 0
+        self._program = server_programs().redis
+        self.port = reserve_port()
         self.child: Child | None = None
 
     def start(self) -> None:
         """Start the server. A restart uses the same port, because clients know it."""
-        if self.port:
-            self._start_on(self.port)
-            return
-        for attempt in range(1, ATTEMPTS + 1):
-            self.port = free_port()
-            try:
-                self._start_on(self.port)
-            except StartError:
-                if attempt == ATTEMPTS:
-                    raise
-            else:
-                return
-
-    def _start_on(self, port: int) -> None:
         # Settings go through standard input, because all users could see a password in the arguments.
         settings = f"""bind 127.0.0.1
-port {port}
+port {self.port}
 requirepass {self._password}
 databases {REDIS_DATABASES}
 save ""
@@ -203,7 +180,6 @@ dir {self._home}
         until(self._answers, self.child)
 
     def _answers(self) -> bool:
-        # Log in with the password, because another process may have taken the port and answer there.
         try:
             with redis.Redis.from_url(self.url(0), socket_timeout=5) as client:
                 return bool(client.ping())

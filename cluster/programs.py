@@ -13,6 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
+from platform import libc_ver
 
 from cluster.process import StartError
 from cluster.rundir import reachable_by_all, server_user
@@ -20,6 +21,15 @@ from cluster.rundir import reachable_by_all, server_user
 LOCKS = Path(__file__).resolve().parent / "locks"
 SYSTEM_CACHE = Path("/var/cache")
 INSTALL_TIMEOUT = 3600.0
+OLDEST_GLIBC = "2.28"
+
+
+class NotInstalled(StartError):
+    """The error for programs that can't be installed from their channel. `reason` is a clause that says why."""
+
+    def __init__(self, programs: "Programs", reason: str) -> None:
+        super().__init__(f"{programs.title} are not installed: {reason}.\n{programs.instead}")
+        self.reason = reason
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,13 +48,17 @@ class Programs:
         return LOCKS / f"{self.name}-{platform()}.json"
 
     def folder(self) -> Path:
-        """Return the folder of the programs, after installing them if necessary. Raise StartError if that fails."""
+        """Return the folder of the programs, after installing them if necessary. Raise NotInstalled if that fails."""
         if not self.lock.exists():
-            raise self._missing(f"no builds are locked for {platform()}")
+            raise NotInstalled(self, f"no builds are locked for {platform()}")
+        if not _has_glibc():
+            raise NotInstalled(self, f"the builds need glibc {OLDEST_GLIBC} or newer")
         try:
             return install_once(self.name, self.lock.read_bytes(), self._install) / "bin"
         except OSError as error:
-            raise self._missing(f"the cache can't be written ({error}); XDG_CACHE_HOME names another one") from error
+            raise NotInstalled(
+                self, f"the cache can't be written ({error}); XDG_CACHE_HOME names another one"
+            ) from error
 
     def _install(self, prefix: Path, lock: int) -> None:
         """Install in a child process, because the library starts threads, and this process forks later.
@@ -52,7 +66,9 @@ class Programs:
         The child inherits the lock, so that it still holds it if this process is killed.
         """
         if find_spec("rattler") is None:
-            raise self._missing("py-rattler, which downloads them, is not installed; it is part of the extra `demo`")
+            raise NotInstalled(
+                self, "py-rattler, which downloads them, is not installed; it is part of the extra `demo`"
+            )
         print(f"Installing {self.title} from {self.channel} into {prefix}, once", file=sys.stderr, flush=True)
         try:
             done = subprocess.run(
@@ -66,13 +82,10 @@ class Programs:
                 check=False,
             )
         except subprocess.TimeoutExpired as error:
-            raise self._missing(f"the download from {self.channel} did not end") from error
+            raise NotInstalled(self, f"the download from {self.channel} did not end") from error
         if done.returncode:
             reason = done.stdout.strip() or f"exit code {done.returncode}"
-            raise self._missing(f"the download from {self.channel} failed ({reason}). Check the network and try again")
-
-    def _missing(self, reason: str) -> StartError:
-        return StartError(f"{self.title} are not installed: {reason}.\n{self.instead}")
+            raise NotInstalled(self, f"the download from {self.channel} failed ({reason})")
 
 
 SERVERS = Programs(
@@ -115,6 +128,11 @@ def install_once(name: str, contents: bytes, install: Callable[[Path, int], None
 def platform() -> str:
     """Return conda's name for this platform, such as `linux-64`."""
     return f"{sys.platform}-{os.uname().machine.replace('x86_64', '64')}"
+
+
+def _has_glibc() -> bool:
+    name, version = libc_ver()
+    return name == "glibc" and [*map(int, version.split(".")[:2])] >= [*map(int, OLDEST_GLIBC.split("."))]
 
 
 def cache_folder() -> Path:

@@ -1,11 +1,13 @@
 """The cluster's relay as a process."""
 
 import secrets
+from contextlib import closing
+from http.client import OK, HTTPConnection, HTTPException
 from pathlib import Path
+from urllib.parse import urlsplit
 
-import httpx
-
-from cluster.embedded import ATTEMPTS, free_port, until
+from cluster.embedded import until
+from cluster.ports import reserve_port
 from cluster.process import Child, StartError, base_env, python, spawn
 
 
@@ -15,7 +17,7 @@ class Relay:
     def __init__(self, redis_url: str, log_dir: Path, checkout: Path) -> None:
         self.api_key = secrets.token_hex(24)
         self.metrics_token = secrets.token_hex(32)
-        self.port = 0
+        self.port = reserve_port()
         self._log = log_dir / "relay.log"
         self._checkout = checkout
         self._env = base_env() | {
@@ -31,26 +33,14 @@ class Relay:
 
     def start(self) -> None:
         """Start the relay. A restart uses the same port, because vertices know it."""
-        known = bool(self.port)
-        for attempt in range(1, ATTEMPTS + 1):
-            self.port = self.port if known else free_port()
-            # Shut down after one second, even if requests still wait for messages.
-            options = ["--port", str(self.port), "--patience", "1"]
-            self.child = spawn(
-                "relay",
-                self.command(python("-m", "server", "relay", *options)),
-                log=self._log,
-                env=self._env,
-                cwd=self._checkout,
-            )
-            try:
-                until(lambda: ready(self.url), self.child)
-            except StartError:
-                self.child.kill()
-                if known or attempt == ATTEMPTS:
-                    raise
-            else:
-                return
+        # Shut down after one second, even if requests still wait for messages.
+        command = self.command(python("-m", "server", "relay", "--port", str(self.port), "--patience", "1"))
+        self.child = spawn("relay", command, log=self._log, env=self._env, cwd=self._checkout)
+        try:
+            until(lambda: ready(self.url), self.child)
+        except StartError:
+            self.child.kill()
+            raise
 
     def command(self, argv: list[str | Path]) -> list[str | Path]:
         """Return the relay's command line. The upgrade test overrides this to start an earlier release."""
@@ -64,7 +54,10 @@ class Relay:
 
 def ready(url: str) -> bool:
     """Return whether `/health/ready` answers 200."""
-    try:
-        return httpx.get(f"{url}/health/ready", timeout=5).status_code == httpx.codes.OK
-    except httpx.TransportError:
-        return False
+    # httpx would load all certificate authorities for each question, which takes a core from the starting processes.
+    with closing(HTTPConnection(urlsplit(url).netloc, timeout=5)) as connection:
+        try:
+            connection.request("GET", "/health/ready")
+            return connection.getresponse().status == OK
+        except (OSError, HTTPException):
+            return False

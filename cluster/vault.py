@@ -2,7 +2,6 @@
 
 import json
 import os
-import socket
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
@@ -11,6 +10,7 @@ from typing import Any, Literal
 
 import httpx
 
+from cluster.ports import reserve_port
 from cluster.process import StartError, spawn
 from cluster.programs import VAULT
 
@@ -40,7 +40,7 @@ class Vault:
 
     def __init__(self, directory: Path, storage: Literal["raft", "file"], *, leader: "Vault | None" = None) -> None:
         self.program = VAULT.folder() / "vault"
-        api, cluster = (f"127.0.0.1:{port}" for port in _free_ports(2))
+        api, cluster = (f"127.0.0.1:{reserve_port()}" for _ in range(2))
         self.url = f"http://{api}"
         self.data = directory / "data"
         self.data.mkdir(parents=True)
@@ -125,8 +125,3 @@ class Vault:
                     return
             time.sleep(0.01)
         raise StartError(f"Vault does not answer:\n{self.child.tail()}")
-
-
-def _free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from cluster.ports import reserve_port
 from cluster.process import Child, base_env, manage, python, spawn
 from cluster.relay import ready
 
@@ -68,15 +69,19 @@ class Vertex:
         return ready(self.url)
 
     def start(self) -> None:
-        """Start all processes, and create two operators. Returns before the vertex is ready."""
+        """Start all processes. Returns before the vertex is ready."""
         self.restart(WEB)  # start the web server first, because the other processes need its port
         self.restart(WORKER)
         self.restart(LISTEN)
+
+    def create_operators(self) -> None:
+        """Begin to create an operator and an approver. `operators_made` is true once they exist."""
         operators = [
             {"username": self.admin_user, "password": self.admin_password, "groups": ["operator"]},
             {"username": self.approver_user, "password": self.approver_password, "groups": ["approver"]},
         ]
-        self._spawn(OPERATORS, manage(self.checkout, "ensure_operators"), stdin=json.dumps(operators).encode())
+        command = manage(self.checkout, "ensure_operators", "--skip-checks")
+        self._spawn(OPERATORS, command, stdin=json.dumps(operators).encode())
 
     def restart(self, process: str) -> None:
         """Kill one of `web`, `worker` and `listen` if it runs, and start it again."""
@@ -91,12 +96,12 @@ class Vertex:
             self._spawn(LISTEN, manage(self.checkout, "listen"))
 
     def _start_web(self) -> None:
-        # Bind the port here and pass the socket on, so that no other process can take the port meanwhile.
+        self.port = self.port or reserve_port()
+        # Listen here and pass the socket on, so that calls wait for the process instead of being refused.
         with socket.socket() as listener:
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             self._bind(listener)
             listener.listen(256)
-            self.port = listener.getsockname()[1]
             web = python("-m", "server", "web", "--fd", str(listener.fileno()), "--patience", "5")
             self._spawn(WEB, web, pass_fds=[listener.fileno()])
 
@@ -108,7 +113,7 @@ class Vertex:
                 listener.bind(("127.0.0.1", self.port))
                 return
             except OSError:
-                if not self.port or time.monotonic() > deadline:
+                if time.monotonic() > deadline:
                     raise
                 time.sleep(0.05)
 
@@ -163,7 +168,7 @@ class Vertex:
 
     @property
     def operators_made(self) -> bool:
-        return not self.children[OPERATORS].running
+        return OPERATORS not in self.children or self.children[OPERATORS].popen.poll() == 0
 
     def kill(self, process: str) -> None:
         """Kill a process and its group. `restart` starts it again."""

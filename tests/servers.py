@@ -27,6 +27,12 @@ DEFAULTS = {
 SERVERS = pytest.StashKey[EmbeddedServers]()
 
 
+def without_embedded_servers() -> dict[str, str]:
+    """Return the environment in which a cluster starts its own servers, unless the user has named some."""
+    hidden = ("DATABASE_URL", "REDIS_URL") if EMBEDDED_FLAG in os.environ else ()
+    return {name: value for name, value in os.environ.items() if name not in hidden}
+
+
 def _worker_redis() -> None:
     number = re.sub(r"\D", "", os.environ["PYTEST_XDIST_WORKER"])
     os.environ["REDIS_URL"] = re.sub(r"/\d*$", f"/{int(number) + 1}", os.environ["REDIS_URL"])

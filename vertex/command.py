@@ -15,6 +15,7 @@ import django
 from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility, get_commands, load_command_class
 
+from vertex import supported
 from vertex.version import VERSION
 from vertex_input.environment import mistyped
 
@@ -34,7 +35,7 @@ STANDALONE = {
         "reshare.verify_moves", "Check a proof of moves that `vertex-client proof` has written."
     ),
     "backup_open": Standalone("keys.backup_open", "Open an encrypted backup of a share and seal it to a vertex."),
-    "demo": Standalone("cluster.demo.__main__", "Show the whole life of a key on real vertices.", starts_servers=True),
+    "demo": Standalone("cluster.demo.__main__", "Show a quorum change on real vertices.", starts_servers=True),
     "cluster": Standalone("cluster.__main__", "Run vertices and a relay on this machine.", starts_servers=True),
 }
 # These commands of Django bypass the roles of operators and the event log.
@@ -97,6 +98,8 @@ def _names_a_command(arguments: list[str]) -> bool:
 
 def _run_standalone(name: str, arguments: list[str], prog: str, *, wants_help: bool) -> int:
     command = STANDALONE[name]
+    if command.starts_servers and not wants_help and (problem := supported.problem()):
+        sys.exit(problem)
     has_servers = os.environ.get("DATABASE_URL") and os.environ.get("REDIS_URL")
     if command.starts_servers and not (wants_help or has_servers or find_spec("rattler")):
         # pip adds an extra to an installed package without fetching the package. A checkout has none installed.

@@ -1,44 +1,72 @@
-"""The whole life of a key on real vertices. Exit code 0 means that every step succeeded."""
+"""A key changes its quorum on real vertices. Exit code 0 means that every step succeeded."""
 
 import argparse
+import shutil
 import signal
 import sys
 import tempfile
-from contextlib import ExitStack
+import traceback
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from rich.console import Console
 
 from cluster.cluster import Cluster
-from cluster.demo.plot import run_demo
+from cluster.demo.peers import through_one_vertex
+from cluster.demo.rooms import with_rooms
 from cluster.demo.story import StepFailed, Story
-
-PARTIES = 6
 
 
 def main(arguments: list[str] | None = None, prog: str = "python -m cluster.demo") -> int:
     parser = argparse.ArgumentParser(prog=prog, description=__doc__)
+    parser.add_argument("--all", action="store_true", help="go on with other schemes, killed workers and a lost vertex")
+    parser.add_argument("--keep", action="store_true", help="leave the consoles open until Ctrl-C")
     parser.add_argument("--run-dir", type=Path, help="directory for the cluster and its logs (default: temporary)")
     options = parser.parse_args(arguments)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # make SIGTERM stop the servers, like Ctrl-C
-    console = Console(width=None if sys.stdout.isatty() else 160)
-    story = Story(console)
+    console = Console(width=None if sys.stdout.isatty() else 160, highlight=False)
+    run_dir = options.run_dir or Path(tempfile.mkdtemp(prefix="vertex-demo-"))
+    code = 0
+    try:
+        _show(Story(console), run_dir, everything=options.all, keep=options.keep)
+    except StepFailed as failed:
+        console.out(f"FAILED {failed}", style="bold red")
+        with suppress(OSError):  # the directory itself may be the cause
+            (run_dir / "demo.log").write_text(traceback.format_exc())
+            console.out(f"The logs are in {run_dir}")
+        return 1
+    except KeyboardInterrupt:
+        console.out("interrupted")
+        code = 130
+    if not options.run_dir:
+        shutil.rmtree(run_dir, ignore_errors=True)
+    return code
+
+
+def _show(story: Story, run_dir: Path, *, everything: bool, keep: bool) -> None:
+    parties, in_words = (6, "Six") if everything else (4, "Four")
     with ExitStack() as stack:
-        run_dir = options.run_dir or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vertex-demo-")))
-        try:
-            with story.step("Six vertices and a relay start") as show:
-                cluster = stack.enter_context(Cluster(PARTIES, run_dir, say=lambda line: show(line.strip())))
-            run_demo(story, cluster)
-        except StepFailed as failed:
-            console.print_exception()
-            console.print(f"[bold red]FAILED[/] {failed}", highlight=False)
-            return 1
-        except KeyboardInterrupt:
-            console.print("interrupted")
-            return 130
-        console.print(story.table())
-    console.print("[bold green]Every step succeeded.[/]")
-    return 0
+        with story.step(f"{in_words} vertices and a relay start") as show:
+            cluster = stack.enter_context(Cluster(parties, run_dir, say=lambda line: show(line.strip())))
+        through_one_vertex(story, cluster)
+        if everything:
+            with_rooms(story, cluster)
+            story.console.print(story.table())
+        story.console.out("Every step succeeded.", style="bold green")
+        if keep:
+            _keep_open(story.console, cluster)
+
+
+def _keep_open(console: Console, cluster: Cluster) -> None:
+    """Print how to sign in, and wait for Ctrl-C. The passwords end with the cluster."""
+    with suppress(KeyboardInterrupt):
+        console.out(f"\nSign in as {cluster.vertices[0].admin_user}, with each console's own password:")
+        for vertex in cluster.vertices:
+            console.out(f"  {vertex.name.upper()}  {vertex.url}/console/  {vertex.admin_password}")
+        console.out(f"The tokens are in {cluster.write_description()}")
+        console.out("Ctrl-C stops the vertices, and deletes their keys.")
+        while True:
+            signal.pause()
 
 
 if __name__ == "__main__":

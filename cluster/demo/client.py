@@ -12,7 +12,7 @@ from cluster import vertex as processes
 from cluster.cluster import Cluster
 
 POLL = 0.1  # seconds between two requests for a state
-PATIENCE = 60.0  # seconds to wait for an expected state
+PATIENCE = 180.0  # seconds without progress after which a step counts as hung
 
 
 def user_at(vertex: processes.Vertex) -> Vertex:

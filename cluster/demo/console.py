@@ -6,7 +6,7 @@ from html.parser import HTMLParser
 
 import httpx
 
-from cluster.demo.client import until
+from cluster.demo.client import PATIENCE, until
 from cluster.vertex import Vertex
 
 
@@ -43,7 +43,7 @@ class Operator:
     def __init__(self, vertex: Vertex, *, approver: bool = False) -> None:
         name = vertex.approver_user if approver else vertex.admin_user
         self._password = vertex.approver_password if approver else vertex.admin_password
-        self._client = httpx.Client(base_url=vertex.url, timeout=30, follow_redirects=True)
+        self._client = httpx.Client(base_url=vertex.url, timeout=PATIENCE, follow_redirects=True, trust_env=False)
         form = _Page(self._get(self.LOGIN)).forms["login-form"]
         entered = {"username": name, "password": self._password}
         page = self._client.post(self.LOGIN, data=form | entered)

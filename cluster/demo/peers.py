@@ -1,9 +1,10 @@
-"""The demo's first steps: a key is made, signs and changes its quorum, each with one call to one vertex.
+"""The demo's steps: a key is made, signs and changes its quorum, each with one call to one vertex.
 
 A's program has only an API key at A. Each company's operator uses only the console and the log of its own vertex.
 """
 
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from functools import partial
 
@@ -30,7 +31,8 @@ def through_one_vertex(story: Story, cluster: Cluster) -> None:
     companies = {name: cluster.vertex(name) for name in sorted({*OLD, *NEW})}
     with story.step("The companies A, B, C and D accept each other's cards") as show:
         introduce(cluster, list(companies.values()))
-        operators = {name: Operator(vertex) for name, vertex in companies.items()}
+        with ThreadPoolExecutor() as threads:
+            operators = dict(zip(companies, threads.map(Operator, companies.values()), strict=True))
         a = _user_with_rule(companies["a"])
         show("four peers; no token leaves its company")
     with a:
@@ -63,6 +65,7 @@ def through_one_vertex(story: Story, cluster: Cluster) -> None:
             until(partial(_has_moved, companies["d"], asked.move_id), "D's share is active")
             show(_refusal(lambda: _pay(a, account, "c")))
             show(_pay(a, account, "d"))
+            show(f"the public key is still {account.public_key}")
 
 
 def _user_with_rule(vertex: processes.Vertex) -> Vertex:

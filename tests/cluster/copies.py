@@ -12,7 +12,7 @@ import psycopg
 from cluster.cluster import CHECKOUT
 from cluster.embedded import Postgres
 from cluster.process import Child, spawn
-from cluster.programs import SERVERS
+from cluster.server_programs import server_programs
 from tests.cluster.outside import until
 
 SCRIPT = CHECKOUT / "deploy/backup.sh"
@@ -41,7 +41,7 @@ class Backup:
         self.volume.mkdir(parents=True)
         (folder / "bin").mkdir()
         (folder / "password").write_text(PASSWORD)
-        self._env = {"PATH": f"{folder / 'bin'}:{SERVERS.folder()}:/usr/bin:/bin", "PGDATA": str(self.data)}
+        self._env = {"PATH": f"{folder / 'bin'}:{server_programs().postgres}:/usr/bin:/bin", "PGDATA": str(self.data)}
         self._write_script()
         self._shadow("sleep", f"exec {shutil.which('sleep')} 0.2")
         self.copy_with('"$@"')
@@ -83,7 +83,9 @@ class Backup:
 
     def copy_with(self, arguments: str) -> None:
         """Change the arguments of pg_basebackup. `arguments` is shell text, in which "$@" are those of the script."""
-        self._shadow("pg_basebackup", f'echo $$ >"$HERE/pid"; exec {SERVERS.folder()}/pg_basebackup {arguments}')
+        self._shadow(
+            "pg_basebackup", f'echo $$ >"$HERE/pid"; exec {server_programs().postgres}/pg_basebackup {arguments}'
+        )
 
     def start(self) -> None:
         (self._folder / "backup.log").unlink(missing_ok=True)

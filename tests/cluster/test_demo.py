@@ -1,21 +1,31 @@
 """Tests of the demo: its check of Ethereum transactions, its exit code if a step fails, and a complete run."""
 
-import os
+import re
+import signal
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import takewhile
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from coincurve import PrivateKey
 from rich.console import Console
+from vertex_client.quorum.moving import MoveProgress
 
 from cluster.cluster import CHECKOUT
 from cluster.demo import __main__ as demo
 from cluster.demo import copies
 from cluster.demo.account import Account
+from cluster.demo.console import Operator
+from cluster.demo.rooms import move_while_it_advances
 from cluster.demo.story import StepFailed, Story, check
 from cluster.process import StartError
+from tests.servers import without_embedded_servers
 from transactions.ethereum import keccak256
 
 
@@ -56,32 +66,68 @@ def test_failed_step_is_named() -> None:
     assert [(title, output) for title, output, _ in story.steps] == [("first", ["something"])]
 
 
-def test_demo_fails_when_a_step_fails(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    class Broken:
-        def __init__(self, *_: object, **__: object) -> None:
-            raise StartError("no vertex today")
+def test_failed_demo_names_the_step_and_its_log_without_a_traceback(monkeypatch, capsys, tmp_path) -> None:
+    monkeypatch.setattr(demo, "Cluster", Mock(side_effect=StartError("no [vertex] today")))
+    monkeypatch.setattr(signal, "signal", Mock())
+    assert demo.main(["--run-dir", str(tmp_path)]) == 1
+    assert capsys.readouterr().out.splitlines()[1:] == [
+        "FAILED step 1, Four vertices and a relay start: no [vertex] today",
+        f"The logs are in {tmp_path}",
+    ]
+    assert "Traceback" in (tmp_path / "demo.log").read_text()
 
-    monkeypatch.setattr(demo, "Cluster", Broken)
-    monkeypatch.setattr(sys, "argv", ["demo"])
-    assert demo.main() == 1
-    assert "FAILED step 1, Six vertices and a relay start: no vertex today" in capsys.readouterr().out
+
+def slow_quorum(*stages: str) -> Mock:
+    """Return a quorum whose moves report one of these stages each, and run out of time unless the key has moved."""
+
+    def move(stage: str) -> Iterator[MoveProgress]:
+        yield MoveProgress([], {stage: 1}, {}, {})
+        if stage != "moved":
+            raise TimeoutError
+
+    return Mock(move=Mock(side_effect=map(move, stages)))
+
+
+def test_slow_move_is_awaited_only_while_it_advances() -> None:
+    assert move_while_it_advances(None, slow_quorum("waiting", "stored", "moved"), []).stages == {"moved": 1}
+    with pytest.raises(TimeoutError):
+        move_while_it_advances(None, slow_quorum("waiting", "stored", "stored", "moved"), [])
+
+
+@contextmanager
+def running_demo(run_dir: Path, option: str) -> Iterator[subprocess.Popen[str]]:
+    """Start `vertex demo` with servers of its own."""
+    command = [sys.executable, "manage.py", "demo", option, "--run-dir", str(run_dir)]
+    output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+    with subprocess.Popen(command, cwd=CHECKOUT, env=without_embedded_servers(), **output) as process:
+        try:
+            yield process
+        finally:
+            process.terminate()
 
 
 @pytest.mark.timeout(1_200)
-def test_complete_demo_succeeds(tmp_path: Path) -> None:
-    """Run the whole demo with servers of its own."""
-    environment = {name: value for name, value in os.environ.items() if name not in ("DATABASE_URL", "REDIS_URL")}
-    ran = subprocess.run(
-        [sys.executable, "-m", "cluster.demo", "--run-dir", str(tmp_path)],
-        cwd=CHECKOUT,
-        env=environment | {"PYTHONPATH": str(CHECKOUT / "client" / "src")},
-        capture_output=True,
-        text=True,
-        timeout=1_100,
-        check=False,
-    )
-    assert ran.returncode == 0, ran.stdout + ran.stderr
-    assert ran.stdout.endswith("Every step succeeded.\n")
+def test_demo_changes_a_quorum_and_keeps_the_consoles_open(tmp_path: Path) -> None:
+    with running_demo(tmp_path, "--keep") as process:
+        printed = "".join(takewhile(lambda line: not line.startswith("Ctrl-C"), process.stdout))
+        story = r"public key (\w{66}).*replaces C by D.*pending .*→ confirmed .*→ erased .*A, D signed.*is still \1"
+        assert re.search(story + r"\nEvery step succeeded", printed, re.DOTALL), printed
+        [user] = re.findall(r"Sign in as (\w+)", printed)
+        [(url, password)] = re.findall(r"C  (\S+)/console/  (\S+)", printed)
+        leaver = Operator(SimpleNamespace(name="c", url=url, admin_user=user, admin_password=password))
+        assert leaver.ledger("") == ["erased"] * 3
+        process.terminate()
+        assert process.wait() == 0
+    assert list(tmp_path.glob("vertices/*/keystore")) == []
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1_800)
+def test_demo_with_all_steps_succeeds(tmp_path: Path) -> None:
+    with running_demo(tmp_path, "--all") as process:
+        printed = process.stdout.read()
+        assert process.wait() == 0, printed
+    assert printed.endswith("Every step succeeded.\n")
     through_one = ("One call to A replaces C by D", "Treasury", "C: pending ", "→ confirmed ", "→ erased ")
     with_room = ("With a room", "under a taproot key", "not complete, nobody signs", "4 of 5 erased", "events: A ")
-    assert max(map(ran.stdout.index, through_one)) < min(map(ran.stdout.index, with_room))
+    assert max(map(printed.index, through_one)) < min(map(printed.index, with_room))

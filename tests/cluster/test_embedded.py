@@ -21,6 +21,7 @@ from redis.retry import Retry
 
 from cluster import Cluster, embedded
 from cluster.embedded import EmbeddedServers, ExistingServers, StartError, open_servers
+from cluster.ports import reserve_port
 from cluster.rundir import PREFIX, RunDir, clean_stale, server_user
 
 OWNER = """
@@ -136,20 +137,14 @@ def test_redis_restarts_on_the_same_port(servers: EmbeddedServers) -> None:
         assert client.ping()
 
 
-def test_start_is_repeated_if_another_process_takes_the_port(monkeypatch: pytest.MonkeyPatch) -> None:
-    with socket.socket() as winner:
-        winner.bind(("127.0.0.1", 0))
-        taken, free = winner.getsockname()[1], embedded.free_port()
-        ports = iter([taken, free])
-        monkeypatch.setattr(embedded, "free_port", lambda: next(ports))
-        run_dir = RunDir(tmpfs=True)
-        server = embedded.Valkey(run_dir)
-        try:
-            server.start()
-            assert server.port == free
-        finally:
-            server.stop()
-            run_dir.remove()
+def test_reserved_port_stays_taken_between_the_starts_of_its_server() -> None:
+    address = ("127.0.0.1", reserve_port())
+    for _ in range(2):
+        with socket.socket() as other, pytest.raises(OSError, match="in use"):
+            other.bind(address)
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(address)
+        socket.create_server(address).close()
 
 
 def test_close_removes_processes_and_files() -> None:

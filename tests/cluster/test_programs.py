@@ -8,6 +8,7 @@ import re
 import socket
 import stat
 import subprocess
+import sys
 import tarfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -104,6 +105,21 @@ def test_error_without_a_network_names_the_package_and_the_settings(greet):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         assert FILE in refusal(replace(greet, channel=f"http://127.0.0.1:{closed.getsockname()[1]}/channel"))
+
+
+def test_channel_that_never_answers_is_given_up():
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+        script = f"from cluster import conda; conda.ANSWER_TIMEOUT = 0.01; conda.check_answers({url!r})"
+        done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)
+    assert "TimeoutError: no answer within" in done.stderr
+
+
+@pytest.mark.parametrize("libc", [("glibc", "2.17"), ("", "")], ids=["old", "musl"])
+def test_builds_that_would_not_run_are_not_downloaded(greet, channel, monkeypatch, libc):
+    monkeypatch.setattr(programs, "libc_ver", lambda: libc)
+    assert "glibc 2.28" in refusal(greet)
+    assert channel.requests == []
 
 
 def test_error_for_a_platform_without_a_lock_names_the_platform(greet):

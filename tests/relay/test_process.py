@@ -8,7 +8,7 @@ from typing import Any
 import httpx
 import pytest
 
-from cluster.embedded import free_port
+from cluster.ports import reserve_port
 from cluster.relay import Relay as Server
 from relay.asgi import Application
 from relay.settings import Settings, SettingsError, hash_api_key
@@ -80,7 +80,7 @@ def test_health_needs_no_api_key(server: Server) -> None:
 
 
 def test_relay_is_live_but_not_ready_without_redis() -> None:
-    app = Application({"RELAY_API_KEYS": KEY, "RELAY_REDIS_URL": f"redis://127.0.0.1:{free_port()}/0"})
+    app = Application({"RELAY_API_KEYS": KEY, "RELAY_REDIS_URL": f"redis://127.0.0.1:{reserve_port()}/0"})
     asyncio.run(_with_lifespan(app, _ask))
 
 
@@ -91,7 +91,7 @@ def test_metrics_report_a_missing_redis_and_no_partial_totals() -> None:
         samples = [line for line in response.text.splitlines() if not line.startswith("#")]
         assert samples == [f'relay_info{{version="{VERSION}"}} 1.0', "relay_ready 0.0"]
 
-    token, url = "t" * 32, f"redis://127.0.0.1:{free_port()}/0"
+    token, url = "t" * 32, f"redis://127.0.0.1:{reserve_port()}/0"
     app = Application({"RELAY_API_KEYS": KEY, "RELAY_REDIS_URL": url, "RELAY_METRICS_TOKEN": token})
     asyncio.run(_with_lifespan(app, scrape))
 

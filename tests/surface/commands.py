@@ -6,7 +6,7 @@ import pkgutil
 import runpy
 import sys
 import tomllib
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import redirect_stderr, redirect_stdout, suppress
 from functools import partial
 from io import StringIO
@@ -41,16 +41,11 @@ def _run_module(name: str) -> None:
 
 
 def _management(program: str, main: Callable[[], Any]) -> Iterator[Line]:
-    """Yield a program's commands. Django documents the flags of its own commands, so only their names are listed."""
-    from django.core.management import BaseCommand, get_commands
-
-    common = BaseCommand().create_parser(program, "")._option_string_actions.keys()
-    apps = get_commands()
+    """Yield a program's commands and their flags, also those that Django provides."""
     for name in {*_printed_names(main), "init"}:  # one release's help lacks `init`
         if parser := _parser_of(main, name):
             yield program, [name]
-            if not apps.get(name, "").startswith(("django", "rest_framework", "drf_")):
-                yield from _argparse(f"{program} {name}", parser, common if name in apps else ())
+            yield from _argparse(f"{program} {name}", parser)
 
 
 def _printed_names(main: Callable[[], Any]) -> list[str]:
@@ -88,8 +83,8 @@ def _parser_of(main: Callable[[], Any], *arguments: str) -> argparse.ArgumentPar
     return None
 
 
-def _argparse(subject: str, parser: argparse.ArgumentParser, skipped: Collection[str] = ()) -> Iterator[Line]:
-    """Yield a parser's lines without the `skipped` flags. Arguments are named by their position."""
+def _argparse(subject: str, parser: argparse.ArgumentParser) -> Iterator[Line]:
+    """Yield a parser's lines. Arguments are named by their position."""
     positions = {action: f"<{n}>" for n, action in enumerate(parser._get_positional_actions(), 1)}
     required = []
     for action in parser._actions:
@@ -97,7 +92,7 @@ def _argparse(subject: str, parser: argparse.ArgumentParser, skipped: Collection
             yield subject, action.choices
             for name, each in action.choices.items():
                 yield from _argparse(f"{subject} {name}", each)
-        elif not isinstance(action, argparse._HelpAction) and set(action.option_strings).isdisjoint(skipped):
+        elif not isinstance(action, argparse._HelpAction):
             names = action.option_strings or [positions[action]]
             yield subject, names
             yield f"{subject} {names[-1]}", map(str, action.choices or ())

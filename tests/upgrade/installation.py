@@ -40,10 +40,6 @@ class OldVertex(Vertex):
             return self.old.command(*self.release.web.format(fd=argv[argv.index("--fd") + 1]).split())
         return self.old.command("manage.py", "ensure_operators" if process == OPERATORS else "listen")
 
-    @property
-    def operators_made(self):
-        return OPERATORS not in self.children or super().operators_made
-
 
 class Installation(Cluster):
     """Three vertices and a relay of a release. Two operators decide at vertex c, and vertex a allows backups."""

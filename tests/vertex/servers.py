@@ -12,10 +12,11 @@ import redis
 from django.db import connections
 from psycopg import sql
 
-from cluster.embedded import free_port, until
+from cluster.embedded import until
+from cluster.ports import reserve_port
 from cluster.process import spawn
-from cluster.programs import SERVERS
 from cluster.rundir import RunDir
+from cluster.server_programs import server_programs
 from tests.faults.wire import Address
 from vertex import back_ends, liveness, postgres, redis_commands
 from vertex.postgres.base import DatabaseWrapper
@@ -67,10 +68,10 @@ def read_only_database() -> Iterator[None]:
 @contextmanager
 def valkey(*settings: str) -> Iterator[int]:
     """Run a Valkey without a password, with these lines in its configuration. Yield its plain port."""
-    port, run_dir = free_port(), RunDir(tmpfs=True)
+    port, run_dir = reserve_port(), RunDir(tmpfs=True)
     lines = ["bind 127.0.0.1", f"port {port}", 'save ""', f"dir {run_dir.path}", *settings]
     log = run_dir.path / "log"
-    child = spawn("valkey", [SERVERS.folder() / "valkey-server", "-"], log=log, env={}, stdin="\n".join(lines).encode())
+    child = spawn("valkey", [server_programs().redis, "-"], log=log, env={}, stdin="\n".join(lines).encode())
     try:
         until(lambda: "Ready to accept" in log.read_text(), child)
         yield port
@@ -83,7 +84,7 @@ def valkey(*settings: str) -> Iterator[int]:
 def demote(port: int) -> None:
     """Make a Valkey the replica of a server that doesn't run. Its clients stay connected."""
     with redis.Redis("127.0.0.1", port) as client:
-        client.replicaof("127.0.0.1", free_port())
+        client.replicaof("127.0.0.1", reserve_port())
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ import psycopg
 import pytest
 from django.db import OperationalError, connection, transaction
 
-from cluster.embedded import free_port
+from cluster.ports import reserve_port
 from keys.models import Operation
 from keys.sessions.protocol_errors import TRANSIENT_ERRORS
 from node import doctor, health
@@ -120,7 +120,7 @@ def test_url_can_allow_a_read_only_server(wire: Wire) -> None:
 
 
 def test_url_can_list_several_hosts(wire: Wire) -> None:
-    with using_database(database_url(free_port(), wire.port)) as database:
+    with using_database(database_url(reserve_port(), wire.port)) as database:
         assert rows.execute(WRITE) == 0
         assert database.connection.info.port == wire.port
 
@@ -167,7 +167,7 @@ def test_listen_notices_that_its_lock_has_a_silent_connection(wire: Wire, databa
 
 def test_call_ends_if_new_connections_are_refused_too(wire: Wire, database: Any) -> None:
     queries.ping()
-    wire.target = ("127.0.0.1", free_port())
+    wire.target = ("127.0.0.1", reserve_port())
     wire.silence()
     with checked_often(), pytest.raises(OperationalError):
         queries.ping()

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 from django.db import OperationalError, connection
 
-from cluster.embedded import free_port, until
+from cluster.embedded import until
+from cluster.ports import reserve_port
 from cluster.process import spawn
 from cluster.rundir import RunDir, server_user
 from node import doctor, server_checks
@@ -34,7 +35,7 @@ def pgbouncer(query: str = "", **changes: str) -> Iterator[Any]:
     [block] = re.findall(r"```ini\n(pool_mode.*?)```", MANUAL.read_text(), re.DOTALL)
     user, password = connection.settings_dict["USER"], connection.settings_dict["PASSWORD"]
     documented = dict(line.split(" = ") for line in block.replace("vertex_app", user).splitlines())
-    run_dir, port = RunDir(tmpfs=True), free_port()
+    run_dir, port = RunDir(tmpfs=True), reserve_port()
     home, log = run_dir.make("pgbouncer", user=server_user()), run_dir.path / "log"
     own = {"listen_addr": "127.0.0.1", "listen_port": port, "unix_socket_dir": "", "auth_file": "users"}
     lines = "".join(f"{name} = {value}\n" for name, value in (own | documented | changes).items())

@@ -10,7 +10,7 @@ import redis
 from celery import Celery
 from django.conf import settings
 
-from cluster.embedded import free_port
+from cluster.ports import reserve_port
 from deploy.credentials import self_signed
 from node import doctor, health
 from relay import wakes
@@ -145,7 +145,7 @@ def test_all_clients_verify_the_certificate(
     monkeypatch.setitem(settings.CELERY_BROKER_TRANSPORT_OPTIONS, "max_retries", 0)
     monkeypatch.setitem(settings.CELERY_BROKER_TRANSPORT_OPTIONS, "socket_connect_timeout", 50)
     monkeypatch.setitem(settings.CELERY_BROKER_TRANSPORT_OPTIONS, "socket_timeout", 50)
-    pem, tls = tmp_path / "pem", free_port()
+    pem, tls = tmp_path / "pem", reserve_port()
     pem.write_text("".join(self_signed(host, 1)))
     with valkey(f"tls-port {tls}", f"tls-cert-file {pem}", f"tls-key-file {pem}", "tls-auth-clients no") as port:
         own_redis.REDIS_URL = load(REDIS_URL=f"rediss://127.0.0.1:{tls}/0{query.format(pem)}")["REDIS_URL"]

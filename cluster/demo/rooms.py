@@ -1,4 +1,4 @@
-"""The demo's steps. After those through one vertex (`peers`), calls with a room show a reshare from close up.
+"""The further steps of `vertex demo --all`, in which calls with a room show a reshare from close up.
 
 There a 2-of-3 key signs, changes its quorum to 3-of-5, loses a vertex, and stays the same key.
 Ed25519 and BIP340 keys take part in some steps.
@@ -13,9 +13,10 @@ from dataclasses import asdict
 import httpx
 from vertex_client import Key, Quorum
 from vertex_client.answers import Reshare
+from vertex_client.quorum.moving import MoveProgress
 
 from cluster.cluster import CHECKOUT, Cluster
-from cluster.demo import copies, peers, schnorr
+from cluster.demo import copies, schnorr
 from cluster.demo.account import Account
 from cluster.demo.client import PATIENCE, mixed_key, names_text, quorum_of, sign_refusals, states, until, user_at
 from cluster.demo.console import Operator, confirm
@@ -24,9 +25,8 @@ from cluster.process import Child, base_env, manage, spawn
 from cluster.vertex import WORKER, Vertex
 
 
-def run_demo(story: Story, cluster: Cluster) -> None:
-    """Run all steps of the demo with six vertices. Raise StepFailed if a step fails."""
-    peers.through_one_vertex(story, cluster)
+def with_rooms(story: Story, cluster: Cluster) -> None:
+    """Run the steps with six vertices. Raise StepFailed if a step fails."""
     with quorum_of(cluster) as quorum:
         with story.step("With a room, a program calls each vertex: A, B and C generate another key, 2 of 3") as show:
             wallet = Wallet(quorum, quorum.keygen("ecdsa", 2, ["a", "b", "c"]))
@@ -190,14 +190,29 @@ def leaving_company(story: Story, cluster: Cluster, wallet: Wallet) -> None:
         for scheme in schnorr.SCHEMES:
             quorum.keygen(scheme, 2, ["d", "e", "f"])
         keys = quorum.keys_at("f")
-        for progress in quorum.move(keys, "f", "c", timeout=PATIENCE):
-            for name in progress.undecided:
-                decide_about_moves(quorum, cluster.vertex(name))
+        progress = move_while_it_advances(cluster, quorum, keys)
         check(progress.stages == {"moved": 3}, f"not every key has moved: {progress}")
         check(not quorum.keys_at("f"), "F can still sign")
         wallet.key = quorum.find(wallet.key.public_key)
         show(f"{len(keys)} keys have moved, and F's shares are erased")
         show(wallet.pay(["a", "c", "g"]))
+
+
+def move_while_it_advances(cluster: Cluster, quorum: Quorum, keys: Sequence[Key]) -> MoveProgress:
+    """Move keys from F to C, and return the last progress. Raise TimeoutError after `PATIENCE` seconds without any."""
+    seen: list[MoveProgress] = []
+    while True:
+        advanced = False
+        try:
+            for progress in quorum.move(keys, "f", "c", timeout=PATIENCE):
+                advanced |= progress not in seen
+                seen.append(progress)
+                for name in progress.undecided:
+                    decide_about_moves(quorum, cluster.vertex(name))
+            return seen[-1]
+        except TimeoutError:  # the next call continues the move
+            if not advanced:
+                raise
 
 
 def decide_about_moves(quorum: Quorum, vertex: Vertex) -> None:
@@ -222,7 +237,7 @@ def audit_verify(cluster: Cluster) -> str:
     """Run `vertex audit_verify` on each vertex's database, with the key that the vertex publishes."""
     running = {vertex.name.upper(): _audit_verify(vertex) for vertex in cluster.vertices}
     for name, child in running.items():
-        child.wait(60)
+        child.wait(PATIENCE)
         check(child.popen.returncode == 0, f"{name}: {child.tail()}")
     counts = {name: child.tail().split("ok: ")[1].split()[0] for name, child in running.items()}
     return "events: " + ", ".join(f"{name} {count}" for name, count in counts.items())
