@@ -9,9 +9,11 @@ from cluster.cluster import Cluster
 from cluster.peers import introduce
 from cluster.process import StartError
 from tests.ethereum.accounts import Account, ether
-from tests.ethereum.at_once import PAYMENTS, pay_at_once
+from tests.ethereum.at_once import pay_at_once
 from tests.ethereum.chain import CHAIN_ID, ETHER, anvil
 from tests.ethereum.programs import install
+
+PAYMENTS = 100
 
 
 def main() -> None:
@@ -28,7 +30,7 @@ def main() -> None:
             account.set_rule(assets=[ether(max_per_day=50 * ETHER)])
             chain.fund(account.address)
             begun = time.monotonic()
-            paid = pay_at_once(account, chain)
+            paid = pay_at_once(account, chain, PAYMENTS)
             more = {"seconds": time.monotonic() - begun, "repeated calls": len(paid.errors)}
     in_a_row = len(set(paid.nonces) & set(range(PAYMENTS)))
     Figure(f"wallet nonces in a row, {PAYMENTS} payments at once", in_a_row, "", PAYMENTS, more, at_least=True).show()

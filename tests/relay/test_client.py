@@ -69,6 +69,8 @@ class Answers(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def fake_relay() -> Iterator[FakeRelay]:
+    # A new server can get an earlier one's port. A kept connection would then still lead to the earlier one's thread.
+    connection.idle_connections.cache_clear()
     with FakeRelay() as server:
         thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
         thread.start()

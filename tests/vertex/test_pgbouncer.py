@@ -7,6 +7,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+import psycopg
 import pytest
 from django.db import OperationalError, connection
 
@@ -84,13 +85,16 @@ def test_ending_an_abandoned_session_spares_the_next_client_of_its_process() -> 
 
 
 def test_long_statement_outlasts_a_full_pool(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watch, "EVERY", 0.1)
+    # Only this test checks, and it shortens only the wait for an answer that the full pool never gives.
+    check = watch.check
+    monkeypatch.setattr(watch, "check", lambda: None)
+    monkeypatch.setattr(watch._Brief, "wait", lambda self, gen, **_: psycopg.Connection.wait(self, gen, 0.01, 0.01))
     with pgbouncer(default_pool_size="1") as database:
         queries.ping()
         ours = database.connection._watch
         with ours:  # as if a statement ran
             for _ in range(watch.STRIKES + 2):
-                watch.check()
+                check()
             assert ours.strikes > watch.STRIKES
         assert database.connection.execute("SELECT 1").fetchone() == (1,)
 
