@@ -78,9 +78,11 @@ class RunDir:
             raise StartError("no temporary directory has 1 GiB free: set DATABASE_URL and REDIS_URL")
         for base in bases:
             clean_stale(base)
-        self.path = Path(tempfile.mkdtemp(prefix=PREFIX, dir=bases[0]))
-        self.path.chmod(0o711)
-        self._descriptor = _lock(self.path)
+        # It gets its name only once it is locked, because another process would otherwise take it for a stale one.
+        hidden = Path(tempfile.mkdtemp(prefix=f".{PREFIX}", dir=bases[0]))
+        hidden.chmod(0o711)
+        self._descriptor = _lock(hidden)
+        self.path = hidden.rename(hidden.with_name(hidden.name.removeprefix(".")))
 
     def make(self, name: str, *, user: int | None, mode: int = 0o700) -> Path:
         """Create a directory in this one, owned by `user`."""

@@ -104,12 +104,10 @@ def bob(new_user: Callable[[str], Api]) -> Api:
 
 
 @pytest.fixture
-def new_operator(db: None, settings: Any) -> Callable[..., tuple[Operator, Api]]:
+def new_operator(db: None) -> Callable[..., tuple[Operator, Api]]:
     """A function that creates an operator in the given groups. It returns the operator and a client of the REST API
     with the operator's token.
     """
-
-    settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 
     def make(username: str, *groups: str) -> tuple[Operator, Api]:
         groups_ensure()

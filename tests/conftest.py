@@ -1,10 +1,19 @@
-"""Hooks for all tests. PostgreSQL and Redis are started by the plugin `tests.servers`, which pyproject.toml loads."""
+"""Hooks and fixtures for all tests. The plugin `tests.servers` starts PostgreSQL and Redis."""
+
+import gc
+import os
+from collections.abc import Iterator
 
 import pytest
 from django.apps import apps
 from django.db import connection, transaction
 from django.test import TransactionTestCase
 
+from cluster.queries import end_connections
+from tests.api import admin, alice, anonymous, bob, new_operator, new_user  # noqa: F401
+from tests.audit.console import operators  # noqa: F401
+from tests.life import vertex  # noqa: F401
+from tests.shortcuts import shortcuts  # noqa: F401
 from tests.skips import (  # noqa: F401
     pytest_collectreport,
     pytest_runtest_logreport,
@@ -16,7 +25,7 @@ APPEND_ONLY = ("audit_event", "audit_audithead")  # these tables refuse DELETE
 WRITTEN_BY_MIGRATE = ("django_content_type", "auth_permission")
 
 
-def empty_tables(case: TransactionTestCase) -> None:
+def empty_tables(case: TransactionTestCase | None = None) -> None:
     """Delete all rows that a test has committed. This is faster than Django's method, which truncates all tables."""
     tables = {model._meta.db_table for model in apps.get_models(include_auto_created=True)}
     deleted = (f'DELETE FROM "{table}"' for table in tables.difference(APPEND_ONLY, WRITTEN_BY_MIGRATE))
@@ -32,3 +41,25 @@ def django_db_modify_db_settings(django_db_modify_db_settings: None) -> None:
     """Empty the pool before the test database is made. Its connections lead to the database of the settings."""
     connection.close()
     connection.close_pool()
+
+
+@pytest.fixture(scope="session")
+def django_db_setup(django_db_setup: None, django_db_blocker) -> Iterator[None]:
+    """Give the first test the same empty tables as all later ones. In the end, let no thread keep the database."""
+    name = connection.settings_dict["NAME"]
+    assert name.startswith("test_"), "no test database was made: give the test the mark django_db"
+    with django_db_blocker.unblock():
+        empty_tables()
+    yield
+    connection.close()
+    end_connections(os.environ["DATABASE_URL"], name)
+
+
+@pytest.fixture(autouse=True)
+def no_repeats_to_the_relay(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let calls to the default relay, which doesn't run, fail without waiting for its restart."""
+    monkeypatch.setattr("relay.client.REPEAT_FOR", 0.0)
+
+
+def pytest_collection_finish() -> None:
+    gc.freeze()  # later collections need not visit all modules and tests

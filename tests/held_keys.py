@@ -8,7 +8,7 @@ from vertex_client import Vertex
 
 from cluster.cluster import Cluster
 from cluster.peers import Share, allow, call, make_key, wait_for_names
-from tests.cluster.outside import until
+from tests.vertices.outside import until
 
 
 @dataclass

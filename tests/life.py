@@ -36,6 +36,7 @@ from relay.client import Exchanged, Joined, Message, Parties, RelayRefused
 from reshare.models import Reshare
 from reshare.tasks import advance_task
 from tests.decided import with_approval
+from tests.shortcuts import SHARED_TRANSFERS
 from vertex.celery import app
 from vertex.postgres.rows import execute
 
@@ -382,6 +383,7 @@ def vertex(transactional_db: None, tmp_path: Path, settings: Any, monkeypatch: p
     made = Vertex(MemoryRelay())
     for module in (services, relays, evidence, rooms):
         monkeypatch.setattr(module, "relay", lambda url: made.relay)
+    monkeypatch.setattr("mpc.setup.base", SHARED_TRANSFERS)
     monkeypatch.setattr(driver, "PARK_AFTER", 0.0)
     monkeypatch.setattr(worker, "SETTLE_WAIT", 0.0)
 

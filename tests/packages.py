@@ -1,7 +1,7 @@
 """The Debian packages that some tests need in addition to Python packages.
 
-`make test` and `make check` install these packages if they run as root. Otherwise tests that need a missing package are
-skipped.
+`make check` installs them if it runs as root. Otherwise it skips the tests that need a missing one.
+`make test` needs none.
 """
 
 import ctypes
@@ -13,6 +13,8 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 import pytest
+
+from tests.stages.targets import not_in_make_test
 
 INSTALL = ("apt-get", "install", "--yes", "--no-install-recommends")
 
@@ -41,20 +43,21 @@ class Package:
         return True
 
 
-BROWSER = frozenset({"end-to-end", "companies", "image"})
+BROWSER = frozenset({"browser", "image"})
 PACKAGES = (
-    Package("softhsm2", "softhsm2-util", frozenset({"unit"}), "the PKCS#11 keystore"),
-    Package("pgbouncer", "/usr/sbin/pgbouncer", frozenset({"unit"}), "the pooler PgBouncer", service="pgbouncer"),
+    Package("softhsm2", "softhsm2-util", frozenset({"console", "keys", "reshare"}), "the PKCS#11 keystore"),
+    Package("pgbouncer", "/usr/sbin/pgbouncer", frozenset({"console"}), "the pooler PgBouncer", service="pgbouncer"),
     Package("chromium", "chromium", BROWSER, "the pages in a browser"),
     Package("libatomic1", "libatomic.so.1", BROWSER, "the pages in a browser"),  # Playwright's driver needs this
-    Package("prometheus", "promtool", frozenset({"monitoring", "alert rules"}), "the alerts", service="prometheus"),
-    Package("curl", "curl", frozenset({"cluster", "image"}), "the documents' commands with curl"),
+    Package("prometheus", "promtool", frozenset({"monitoring"}), "the alerts", service="prometheus"),
+    Package("curl", "curl", frozenset({"peers", "image"}), "the documents' commands with curl"),
     Package("electrum", "electrum", frozenset({"chains"}), "the Bitcoin wallet Electrum"),
 )
 
 
 def need(*names: str) -> None:
     """Skip the current test if one of these packages is not installed."""
+    not_in_make_test(" and ".join(names))
     for package in PACKAGES:
         if package.name in names and not package.installed:
             pytest.skip(f"{package.name} is not installed")

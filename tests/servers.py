@@ -8,11 +8,12 @@ with a Redis database of its own.
 import os
 import re
 import secrets
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
+from contextlib import closing
 
 import pytest
 
-from cluster.embedded import EmbeddedServers, open_servers
+from cluster.embedded import EmbeddedServers, Servers, open_servers
 from cluster.queries import ensure_role
 
 EMBEDDED_FLAG = "VERTEX_TEST_EMBEDDED"
@@ -31,6 +32,13 @@ def without_embedded_servers() -> dict[str, str]:
     """Return the environment in which a cluster starts its own servers, unless the user has named some."""
     hidden = ("DATABASE_URL", "REDIS_URL") if EMBEDDED_FLAG in os.environ else ()
     return {name: value for name, value in os.environ.items() if name not in hidden}
+
+
+@pytest.fixture(scope="session")
+def cluster_servers() -> Iterator[Servers]:
+    """PostgreSQL and Redis for real vertices only, because other tests delete all data in Redis."""
+    with closing(open_servers(without_embedded_servers(), tmpfs=True)) as servers:
+        yield servers
 
 
 def _worker_redis() -> None:

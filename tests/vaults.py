@@ -11,10 +11,12 @@ from cluster.process import StartError
 from cluster.programs import VAULT
 from cluster.rundir import RunDir
 from cluster.vault import Vault
+from tests.stages.targets import not_in_make_test
 
 
 def need_vault():
     """Skip the current test if Vault can't be installed."""
+    not_in_make_test("Vault")
     try:
         VAULT.folder()
     except StartError as error:

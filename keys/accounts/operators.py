@@ -8,7 +8,6 @@ from django.conf import settings
 from django.contrib.auth.hashers import get_hasher
 from django.contrib.auth.models import Group, Permission
 from django.contrib.auth.password_validation import validate_password
-from django.contrib.contenttypes.models import ContentType
 from django.db import transaction
 from django.utils import timezone
 
@@ -63,9 +62,11 @@ def groups_ensure() -> None:
 
     `migrate` calls this at its end, because the migrations create the permissions.
     """
+    ids = _permission_ids()
+    overview = [each for each in ids for app in _OVERVIEW if each.startswith(f"{app}.view_")]
     for name, permissions in GROUPS.items():
         group, _ = Group.objects.get_or_create(name=name)
-        group.permissions.set(_permissions(permissions))
+        group.permissions.set([ids[each] for each in (*overview, *_AUDIT, *permissions)])
 
 
 @transaction.atomic
@@ -245,9 +246,7 @@ def operator_disable(operator: Operator, *, actor: str) -> None:
         audit.record(action="operator.disabled", actor=actor, subject=f"operator:{operator.username}", data={})
 
 
-def _permissions(names: tuple[str, ...]) -> list[Permission]:
-    types = ContentType.objects.filter(app_label__in=_OVERVIEW)
-    wanted = list(Permission.objects.filter(content_type__in=types, codename__startswith="view_"))
-    for app, codename in (name.split(".") for name in (*_AUDIT, *names)):
-        wanted.append(Permission.objects.get(content_type__app_label=app, codename=codename))
-    return wanted
+def _permission_ids() -> dict[str, int]:
+    """Return the id of each permission, by its name `app.codename`."""
+    rows = Permission.objects.order_by().values_list("content_type__app_label", "codename", "id")
+    return {f"{app}.{codename}": number for app, codename, number in rows}

@@ -3,10 +3,9 @@
 import pytest
 
 from audit import signals
-from tests.audit.console import operators
 from tests.audit.logged import events
 
-__all__ = ["events", "operators"]
+__all__ = ["events"]
 
 
 @pytest.fixture(autouse=True)

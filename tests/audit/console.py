@@ -19,7 +19,6 @@ def operators(db: None, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> 
     """Create one operator in each group. The operator's name is the name of the group."""
     monkeypatch.setattr(user_logged_in, "receivers", [])  # a login would add an event, and these tests count events
     settings.VERTEX_TWO_PERSON = False
-    settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
     groups_ensure()
     for group in Group.objects.all():
         operator = get_user_model().objects.create_user(username=group.name, password=PASSWORD, is_staff=True)

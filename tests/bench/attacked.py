@@ -7,8 +7,8 @@ from functools import partial
 from pathlib import Path
 
 from cluster.bench.figures import Figure, quantile
-from tests.cluster.attackers import SECONDS, SLOW, attackable, attacks, new_parties, repeated
-from tests.cluster.outside import new_user, sign
+from tests.vertices.attackers import SECONDS, SLOW, attackable, attacks, new_parties, repeated
+from tests.vertices.outside import new_user, sign
 
 WARM_UP = 3  # seconds between the start of the attacks and the measurement
 ROUNDS = 2  # each has attacks, and then equally many harmless calls

@@ -1,6 +1,5 @@
 """Three vertices for all tests of this folder. A test that changes a key or its rules makes its own key."""
 
-import os
 import shlex
 import shutil
 import sys
@@ -11,14 +10,14 @@ from pathlib import Path
 import pytest
 
 from cluster.cluster import CHECKOUT, Cluster
-from cluster.embedded import EmbeddedServers, open_servers
+from cluster.embedded import open_servers
 from cluster.peers import introduce
 from cluster.process import StartError
 from tests.chains.programs import install
-from tests.cluster.conftest import listener, pytest_runtest_makereport  # noqa: F401
-from tests.cluster.listener import Listener
 from tests.programs import Project, env_with
-from tests.servers import EMBEDDED_FLAG
+from tests.servers import without_embedded_servers
+from tests.vertices.conftest import listener, pytest_runtest_makereport  # noqa: F401
+from tests.vertices.listener import Listener
 
 # A slow machine must not make the initiator ask another peer, because tests count rooms.
 SETTINGS = {"VERTEX_BITCOIN_NETWORK": "regtest", "VERTEX_PEER_TIMEOUT": "10"}
@@ -37,7 +36,7 @@ def cluster(programs: Path, listener: Listener, tmp_path_factory: pytest.TempPat
     """The vertices a, b and c, which are peers. They don't start if the programs are missing."""
     settings = SETTINGS | {"VERTEX_WEBHOOK_HOSTS": listener.host}
     with (
-        closing(EmbeddedServers(tmpfs=True) if EMBEDDED_FLAG in os.environ else open_servers(os.environ)) as servers,
+        closing(open_servers(without_embedded_servers(), tmpfs=True)) as servers,
         Cluster(3, tmp_path_factory.mktemp("chains"), servers=servers, settings=settings, say=print) as started,
     ):
         introduce(started)

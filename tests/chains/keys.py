@@ -6,8 +6,8 @@ import httpx
 import psycopg
 
 from cluster.peers import call
-from tests.cluster.outside import TIMEOUT, until
 from tests.held_keys import HeldKey
+from tests.vertices.outside import TIMEOUT, until
 
 
 class Key(HeldKey):

@@ -15,9 +15,9 @@ from tests.chains import guides
 from tests.chains.bitcoin import COIN, STRANGER, Bdk, bdk_wallet, funding, outputs_of, txid_of, verdicts
 from tests.chains.keys import Key
 from tests.chains.programs import CLIENTS
-from tests.cluster.listener import Listener
 from tests.programs import Project
 from tests.transactions.bitcoin.samples import BOB_SCRIPT, Output, script_of
+from tests.vertices.listener import Listener
 
 [RECIPIENT] = guides.rule("bitcoin")["recipients"]
 MAX_FEE = int(guides.rule("bitcoin")["assets"][0]["max_fee"])

@@ -7,8 +7,8 @@ from threading import Thread
 
 import httpx
 
-from tests.cluster.outside import TIMEOUT
 from tests.keys.authority import Authority
+from tests.vertices.outside import TIMEOUT
 
 
 @contextmanager

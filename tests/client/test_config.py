@@ -108,7 +108,6 @@ def test_files_saved_on_windows_mean_the_same(encoding: str, folder: Path, monke
 
 
 def test_admin_token_that_init_wrote_is_accepted(open_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("django.contrib.auth.hashers.PBKDF2PasswordHasher.iterations", 1)
     monkeypatch.chdir(open_folder)
     assert init.main(["relay", "relay", "--url", "https://relay.test", "--vertex", "a"]) == 0
     options = ["--url", "https://a.test", "--name", "a", "--relay", "relay/vertices/a.json", "--operator", "ann ben"]

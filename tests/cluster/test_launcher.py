@@ -27,9 +27,11 @@ from cluster.embedded import Servers
 from cluster.process import StartError
 from cluster.transfers import transfer
 from tests.cluster import standin
-from tests.cluster.outside import Caller
 from tests.cluster.test_embedded import alive, eventually
+from tests.vertices.outside import Caller
 from transactions.ethereum import keccak256
+
+pytestmark = pytest.mark.long
 
 VERTEX_KEYS = {
     *("name", "url", "admin_token", "admin_user", "admin_password", "approver_user", "approver_password"),

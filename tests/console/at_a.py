@@ -13,7 +13,7 @@ from node import health
 from peers.models import Plan
 from peers.plans.decisions import kind_of
 from tests.audit.console import PASSWORD, client_of
-from tests.keys.console.pages import visible
+from tests.console.pages import visible
 from tests.peers.plans.scene import Scene
 
 

@@ -17,13 +17,13 @@ from keys.policies.builtin import KINDS
 from peers.letters.plan_kinds import End
 from peers.models import Plan
 from reshare.models import MovedKey
-from tests.audit.console import PASSWORD, operators
+from tests.audit.console import PASSWORD
 from tests.console import cases
 from tests.console.at_a import confirm, decision_page, filled, operator
-from tests.keys.console.pages import buttons, visible
+from tests.console.pages import buttons, visible
 from tests.peers.plans.scene import Scene, scene
 
-__all__ = ["operator", "operators", "scene"]
+__all__ = ["operator", "scene"]
 OVER, OLD_SHARES, LEFT_OUT = "Nothing is left to decide", "old shares are deleted", "is left out of"
 
 

@@ -11,13 +11,13 @@ from keys.models import ApiUser, Policy
 from peers.models import Peer, Plan, StandingApproval
 from peers.plans import facts, terms
 from peers.plans.content import parse
-from tests.audit.console import client_of, operators
+from tests.audit.console import client_of
 from tests.console.at_a import confirm, decision_page, error_at, filled, operator, progress_text
 from tests.console.cases import policy
-from tests.keys.console.pages import buttons, visible
+from tests.console.pages import buttons, visible
 from tests.peers.plans.scene import JUDGING, UNUSABLE, Scene, scene
 
-__all__ = ["operator", "operators", "scene"]
+__all__ = ["operator", "scene"]
 RULE, NO_RULES = "Rule ask", "No rule limits what is signed"
 CLOSED, UNLIMITED = "With these terms this vertex signs for no peer", "No rule limits what the owner can have signed"
 QUORUM = "with the quorum 2 of a (this vertex), b, c"

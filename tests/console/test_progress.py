@@ -17,12 +17,12 @@ from peers.models import Plan
 from peers.plans import facts
 from reshare.engine.deletion_ledger import open_row
 from reshare.models import Move, MovedKey, Reshare
-from tests.audit.console import client_of, operators
+from tests.audit.console import client_of
 from tests.console.at_a import decision_page, operator, progress_text
-from tests.keys.console.pages import visible
+from tests.console.pages import visible
 from tests.peers.plans.scene import Scene, scene
 
-__all__ = ["operator", "operators", "scene"]
+__all__ = ["operator", "scene"]
 TAKE_OVER, CANCEL, PAUSE = "Continue from this vertex", "Cancel this request", "Pause the move"
 
 

@@ -15,13 +15,13 @@ from keys import stopping
 from keys.models import ApiUser, KeyShare
 from peers.models import Peer, Plan
 from peers.plans import facts
-from tests.audit.console import client_of, operators
+from tests.audit.console import client_of
 from tests.console.at_a import error_at, filled, operator
 from tests.console.cases import policy
-from tests.keys.console.pages import visible
+from tests.console.pages import visible
 from tests.peers.plans.scene import Scene, scene
 
-__all__ = ["operator", "operators", "scene"]
+__all__ = ["operator", "scene"]
 NEW_KEY = "/console/keys/keyshare/add/"
 GOOD_KEY = {"name": ["Hot <b>wallet"], "scheme": ["ed25519"], "parties": ["b", "c"], "threshold": ["2"]}
 

@@ -20,13 +20,11 @@ from keys.models import KeyShare, PartyName
 from node import health
 from reshare.engine.deletion_ledger import open_row
 from reshare.models import Move, MovedKey
-from tests.audit.console import client_of, operators
+from tests.audit.console import client_of
 from tests.console import cases
 from tests.console.cases import IDS, MAKERS, PARTIES
-from tests.keys.console.pages import visible
-from tests.life import vertex
+from tests.console.pages import visible
 
-__all__ = ["operators", "vertex"]
 ELSEWHERE = {"new_key"}  # the kinds whose sentences other files test
 USER, OPERATOR, KEY = "The API user treasury asks to", "The operator operator asks to", "the key “Hot wallet”"
 CHANGE, NO_PEER = "gamma leaves and delta joins", "a vertex that is no peer"

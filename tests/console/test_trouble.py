@@ -13,12 +13,11 @@ from keys.models import Stop
 from keys.services.signature_counts import Ending, count
 from keys.sessions import lateness
 from peers.models import PeerParty
-from tests.audit.console import client_of, operators
-from tests.keys.console.pages import visible
+from tests.audit.console import client_of
+from tests.console.pages import visible
 from tests.peers.made import new_peer
 from vertex.errors import ApiError
 
-__all__ = ["operators"]
 pytestmark = pytest.mark.usefixtures("operators")
 
 

@@ -7,7 +7,7 @@ from threading import Event, Thread
 
 import httpx
 
-from tests.cluster.outside import Party, in_parallel, room, sign_body
+from tests.vertices.outside import Party, in_parallel, room, sign_body
 
 
 @dataclass(frozen=True, slots=True)

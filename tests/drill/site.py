@@ -9,9 +9,9 @@ from cluster.cluster import CHECKOUT, Cluster
 from cluster.embedded import START_TIMEOUT, EmbeddedServers, Postgres
 from cluster.process import manage, run
 from cluster.rundir import RunDir
-from tests.cluster.copies import ask, data_of
-from tests.cluster.outside import PATIENCE, Caller, until
+from tests.deploy.copies import ask, data_of
 from tests.faults.wire import Wire
+from tests.vertices.outside import PATIENCE, Caller, until
 
 # Calls that wait for a failed party end after this time, so that the clients can go on.
 SETTINGS = {"VERTEX_SYNC_TIMEOUT": "20"}

@@ -7,10 +7,10 @@ import httpx
 import pytest
 
 from deploy.update import ADD_BACKUP_ROLE
-from tests.cluster.outside import keygen, new_party, sign
 from tests.deploy.first_release import VARIABLES, write
 from tests.image.engine import as_docker, call, free_ports, keep_bridges, run
 from tests.image.installation import Installation, until_holds
+from tests.vertices.outside import keygen, new_party, sign
 
 COMMIT = "24741f1"
 IMAGE = f"vertex:{COMMIT}"

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.outside import Party, keygen, new_party, room, sign, sign_body
 from tests.drill.signing import Signing
 from tests.image.engine import call
 from tests.image.installation import Installation, until_holds
+from tests.vertices.outside import Party, keygen, new_party, room, sign, sign_body
 
 IN_A_ROW = 100  # calls that must succeed in a row after a server's restart
 

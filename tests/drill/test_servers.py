@@ -13,10 +13,10 @@ import pytest
 from cluster.cluster import Cluster
 from cluster.embedded import EmbeddedServers, Postgres
 from cluster.vertex import PROCESSES
-from tests.cluster.copies import Backup
-from tests.cluster.outside import until
+from tests.deploy.copies import Backup
 from tests.drill.site import SETTINGS, Site, configure, socket_of
 from tests.drill.traffic import Traffic
+from tests.vertices.outside import until
 
 ENDS_OF_A_PRIMARY: dict[str, Callable[[Postgres], None]] = {
     "killed": lambda primary: primary.child.kill(),

@@ -8,10 +8,10 @@ from typing import Self
 import httpx
 
 from cluster.cluster import Cluster
-from tests.cluster.contract import SEEN
-from tests.cluster.outside import Party, keygen, new_party, reshare_of, reshared, room, sign, sign_body, until
 from tests.drill.signing import Signing
 from tests.drill.site import Site
+from tests.vertices.contract import SEEN
+from tests.vertices.outside import Party, keygen, new_party, reshare_of, reshared, room, sign, sign_body, until
 
 IN_A_ROW = 20  # signatures at the site that show its recovery
 ASYNC = {"prefer": "respond-async"}

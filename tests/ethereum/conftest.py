@@ -1,6 +1,5 @@
 """One anvil and five vertices for all tests of this folder. Each test makes its own keys and recipients."""
 
-import os
 import secrets
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,16 +10,16 @@ from typing import Any
 import pytest
 
 from cluster.cluster import Cluster
-from cluster.embedded import EmbeddedServers, open_servers
+from cluster.embedded import open_servers
 from cluster.peers import introduce
 from cluster.process import StartError
-from tests.cluster.conftest import pytest_runtest_makereport  # noqa: F401
 from tests.ethereum.accounts import Account, dollars, ether
 from tests.ethereum.chain import CHAIN_ID, DOLLAR, Chain, anvil
 from tests.ethereum.payer import Payer, ProxiedCluster
 from tests.ethereum.programs import Installed, Project, install
 from tests.ethereum.proxies import RpcProxy, rpc_proxy
-from tests.servers import EMBEDDED_FLAG
+from tests.servers import without_embedded_servers
+from tests.vertices.conftest import pytest_runtest_makereport  # noqa: F401
 
 NewAccount = Callable[..., Account]
 
@@ -68,7 +67,7 @@ def node_url(node: RpcProxy) -> str:
 def cluster(node_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """The vertices a to e, which are all peers. A test must undo what it does to their processes."""
     settings = {"VERTEX_ETHEREUM_NODES": f"{CHAIN_ID}={node_url}"}
-    with closing(EmbeddedServers(tmpfs=True) if EMBEDDED_FLAG in os.environ else open_servers(os.environ)) as servers:
+    with closing(open_servers(without_embedded_servers(), tmpfs=True)) as servers:
         run_dir = tmp_path_factory.mktemp("ethereum")
         with ProxiedCluster(5, run_dir, servers=servers, settings=settings, say=print) as started:
             introduce(started)

@@ -11,11 +11,11 @@ from urllib.parse import urlsplit
 
 import httpx
 
-from tests.cluster.outside import PATIENCE, until
-from tests.cluster.peers.companies import Companies
 from tests.ethereum.accounts import Account, dollars, ether
 from tests.ethereum.chain import ETHER, Chain, RpcError, new_address
 from tests.ethereum.proxies import Gate, RelayProxy, RpcProxy, lose_answer, lose_request
+from tests.vertices.outside import PATIENCE, until
+from tests.vertices.peers.companies import Companies
 
 AMOUNT = ETHER // 10
 SEND = "eth_sendRawTransaction"

@@ -11,8 +11,8 @@ import httpx
 import msgspec
 
 from relay.wire import PROTOCOL_SLOT, Exchanged, RoomAnswer
-from tests.cluster.outside import PATIENCE
 from tests.faults.proxy import Proxy
+from tests.vertices.outside import PATIENCE
 from tests.wallets.nodes import Asked, ScriptedNode, scripted_node
 
 

@@ -3,9 +3,9 @@
 import httpx
 import pytest
 
-from tests.cluster.outside import PATIENCE, until
 from tests.ethereum.payer import AMOUNT, SEND, Payer
 from tests.ethereum.proxies import lose_request
+from tests.vertices.outside import PATIENCE, until
 
 GWEI = 10**9
 REFUSED = "policy_validation_failed"

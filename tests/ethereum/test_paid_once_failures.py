@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from cluster.peers import call
-from tests.cluster.outside import until
 from tests.ethereum.chain import keccak256
 from tests.ethereum.payer import AMOUNT, LAST_ROUND, STEPS, Payer, pay_across_a_kill
+from tests.vertices.outside import until
 from transactions.ethereum import Unsigned
 
 

@@ -4,10 +4,10 @@ from contextlib import suppress
 
 import pytest
 
-from tests.cluster.outside import until
 from tests.ethereum.chain import ETHER, RpcError
 from tests.ethereum.payer import SEND, Payer
 from tests.ethereum.proxies import Fault, change, honest, lose_answer, lose_request, refuse, unavailable
+from tests.vertices.outside import until
 
 NOT_TAKEN = {
     "nonce too low": refuse("nonce too low"),

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.outside import until
 from tests.ethereum.chain import DOLLAR
 from tests.ethereum.payer import Payer
 from tests.ethereum.programs import Project
 from tests.ethereum.proxies import Call, RpcProxy, in_turn, lose_answer, rpc_proxy, unavailable
+from tests.vertices.outside import until
 
 PAY = "eth_sendTransaction"
 VIEM = Path(__file__).parent / "clients" / "viem_impatient.mjs"

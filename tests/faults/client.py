@@ -6,7 +6,7 @@ from typing import Any
 
 import httpx
 
-from tests.cluster.outside import Answer, Caller
+from tests.vertices.outside import Answer, Caller
 
 PAUSE = 0.2  # seconds before a call is repeated
 NO_ROOM = "room_creation_problem"  # the error type that a vertex returns while the relay is unavailable

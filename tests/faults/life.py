@@ -16,10 +16,10 @@ import psycopg
 
 from cluster import peers
 from mpc.identity import decode_keygen_id
-from tests.cluster.outside import Caller, new_user
 from tests.faults.client import Unanswered, call, ok
 from tests.faults.evidence import Witness
 from tests.faults.vertices import STORE_BY, FaultyCluster
+from tests.vertices.outside import Caller, new_user
 
 MESSAGE = b"abc"
 POLL = 0.1  # seconds between two checks of a condition

@@ -9,7 +9,6 @@ import uuid
 from collections.abc import Callable
 
 from cluster.vertex import PROCESSES, WORKER
-from tests.cluster.outside import Caller
 from tests.faults.client import call, ok
 from tests.faults.life import Member, World
 from tests.faults.points import Point, Role, point_named
@@ -18,6 +17,7 @@ from tests.faults.shapes import SAME, Shape
 from tests.faults.struck import AtPoint, Stage, Times
 from tests.faults.supervisor import Supervisor
 from tests.faults.vertices import Snapshot
+from tests.vertices.outside import Caller
 
 # The database and the keystore are copied at these kill points.
 STEPS = (

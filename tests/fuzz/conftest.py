@@ -9,10 +9,7 @@ import pytest
 
 from cluster.cluster import Cluster
 from cluster.embedded import Servers
-from tests.cluster.conftest import cluster_servers
-from tests.cluster.outside import Caller, in_parallel
-
-__all__ = ["cluster_servers"]
+from tests.vertices.outside import Caller, in_parallel
 
 PATIENCE = 60.0  # time limit in seconds for an operation
 

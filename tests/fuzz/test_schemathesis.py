@@ -22,8 +22,8 @@ from schemathesis.specs.openapi.checks import (
     status_code_conformance,
 )
 
-from tests.cluster.outside import Caller
 from tests.fuzz.conftest import Target
+from tests.vertices.outside import Caller
 
 EXAMPLES = int(os.environ.get("VERTEX_FUZZ_EXAMPLES", "2"))
 SEED = int(os.environ.get("VERTEX_FUZZ_SEED", "1"))

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.conftest import browser
+from tests.browser.conftest import browser
 from tests.image.engine import CHECKOUT, as_docker, engine, ensure_proxy_image, free_ports, keep_bridges, run
 from tests.image.installation import Installation
 

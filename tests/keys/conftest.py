@@ -8,40 +8,14 @@ from typing import Any
 
 import pytest
 
-from tests.api import admin, alice, anonymous, bob, new_operator, new_user, worker
-from tests.audit.console import operators
+from tests.api import worker
 from tests.keys.policed import key
 from tests.keys.policies.messages import wallet
 from tests.keys.session_runs import parties, share
 from tests.keys.webhooks.receiver import Receiver
 from tests.keystore.conftest import provider, store, tokens, vault
-from tests.life import vertex
 
-__all__ = [
-    "admin",
-    "alice",
-    "anonymous",
-    "bob",
-    "key",
-    "new_operator",
-    "new_user",
-    "operators",
-    "parties",
-    "provider",
-    "share",
-    "store",
-    "tokens",
-    "vault",
-    "vertex",
-    "wallet",
-    "worker",
-]
-
-
-@pytest.fixture(autouse=True)
-def no_repeats_to_the_relay(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let calls to the default relay, which doesn't run in these tests, fail without waiting for its restart."""
-    monkeypatch.setattr("relay.client.REPEAT_FOR", 0.0)
+__all__ = ["key", "parties", "provider", "share", "store", "tokens", "vault", "wallet", "worker"]
 
 
 @pytest.fixture

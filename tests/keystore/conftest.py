@@ -34,7 +34,14 @@ def vault() -> Iterator[VaultProxy]:
         yield proxy
 
 
-@pytest.fixture(params=["files", "pkcs11", "vault", "vault-on-raft"])
+@pytest.fixture(
+    params=[
+        "files",
+        pytest.param("pkcs11", marks=pytest.mark.check),
+        pytest.param("vault", marks=pytest.mark.check),
+        pytest.param("vault-on-raft", marks=pytest.mark.long),
+    ]
+)
 def provider(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Provider]:
     """A keystore with empty storage. Each test that uses it runs with files, PKCS#11, and Vault on two storages."""
     root = tmp_path / "keystore"

@@ -26,6 +26,8 @@ from tests.keystore.vault_proxy import NOTHING, Fault, VaultProxy, refusal
 from tests.saved import saved_forms
 from tests.vaults import need_vault
 
+pytestmark = pytest.mark.check
+
 NAME = "acceptor/01/02"
 RECORD = f"one/records/{path_of(NAME)}"
 MANUAL = (Path(__file__).parents[2] / "docs/keystore.md").read_text()

@@ -16,6 +16,8 @@ from tests.keystore.test_contract import in_parallel
 from tests.keystore.vault_proxy import VaultProxy
 from tests.vaults import empty_vault
 
+pytestmark = pytest.mark.check
+
 ACCEPTOR = f"acceptor/{'1' * 64}/{'2' * 64}"
 RECORDS = {ACCEPTOR: b"promised", f"share/{'1' * 64}/{'2' * 64}": bytes(40_000), "audit/head": b""}
 

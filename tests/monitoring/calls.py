@@ -2,7 +2,7 @@
 
 from cluster.peers import Share
 from cluster.vertex import Vertex
-from tests.cluster.outside import Answer, Caller
+from tests.vertices.outside import Answer, Caller
 
 
 def sign_with(share: Share, signer: str, *, through: Vertex | None = None) -> Answer:

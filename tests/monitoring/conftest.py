@@ -13,10 +13,10 @@ from cluster.embedded import EmbeddedServers
 from cluster.vertex import WEB, WORKER, Vertex
 from deploy.credentials import self_signed
 from tests import packages
-from tests.cluster.conftest import listener, pytest_runtest_makereport  # noqa: F401
-from tests.cluster.listener import Listener
-from tests.cluster.outside import until
 from tests.monitoring.prometheus import Prometheus
+from tests.vertices.conftest import listener, pytest_runtest_makereport  # noqa: F401
+from tests.vertices.listener import Listener
+from tests.vertices.outside import until
 
 
 class PatientCluster(Cluster):

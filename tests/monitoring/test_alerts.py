@@ -10,10 +10,10 @@ import pytest
 from cluster.cluster import Cluster
 from cluster.peers import Share, call
 from cluster.vertex import WORKER, Vertex
-from tests.cluster.outside import keygen, new_party, reshared, until
-from tests.cluster.test_outcomes import vote
 from tests.monitoring.calls import sign_with
 from tests.monitoring.prometheus import Prometheus
+from tests.vertices.outside import keygen, new_party, reshared, until
+from tests.vertices.test_outcomes import vote
 
 
 @contextmanager

@@ -3,9 +3,9 @@
 from cluster.cluster import Cluster
 from cluster.peers import Share
 from cluster.vertex import WEB, WORKER, Vertex
-from tests.cluster.outside import Caller, until
 from tests.monitoring.calls import sign_with
 from tests.monitoring.prometheus import Prometheus
+from tests.vertices.outside import Caller, until
 
 # One round of `call_both` adds this much to each total.
 TOTALS = {

@@ -6,9 +6,9 @@ import pytest
 
 from cluster.cluster import CHECKOUT
 from cluster.peers import Share
-from tests.cluster.outside import Caller, until
 from tests.monitoring import shipped
 from tests.monitoring.prometheus import Prometheus
+from tests.vertices.outside import Caller, until
 
 OWN = '{__name__=~"(vertex|relay)_.*"}'
 PANELS = [

@@ -23,6 +23,7 @@ from mpc.hashing import TH
 from mpc.identity import Identity
 from mpc.importing import ImportedKey, import_key
 from mpc.keygen import KeygenConfig, KeygenResult, keygen
+from mpc.ot import base
 from mpc.protocol import BROADCAST, Checkpoint, Frame, Protocol, Rng, Step, SystemRng
 from mpc.quorums import ReshareConfig
 from mpc.reshare import ReshareResult, reshare
@@ -268,7 +269,8 @@ def run_keygen(
 @cache
 def key(names: str, t: int, scheme: str = "ecdsa") -> dict[bytes, KeygenResult]:
     """Return the results of a key generation by these parties. They are cached, because no test changes them."""
-    outcomes = run_keygen(identities(names), t, scheme=scheme)
+    with patch("mpc.setup.base", base):  # the cached key must not depend on the first caller's shortcuts
+        outcomes = run_keygen(identities(names), t, scheme=scheme)
     assert all(isinstance(outcome, KeygenResult) for outcome in outcomes.values()), outcomes
     return outcomes
 

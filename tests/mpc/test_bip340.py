@@ -59,6 +59,7 @@ def test_only_valid_signatures_verify(name: str) -> None:
     assert bip340.verify(*case) == secp256k1.verify(*case) == (name in VALID)
 
 
+@pytest.mark.check
 def test_published_signatures_of_bip340() -> None:
     published = vectors.load("bip340")["vectors"]
     assert [vector["index"] for vector in published] == list(range(19))
@@ -94,6 +95,7 @@ def test_tweaks_match_the_reference() -> None:
     assert len(kinds) == 8, "the seeds must cover both parities of both keys, with and without a script tree"
 
 
+@pytest.mark.check
 def test_published_tweaks_of_bip341() -> None:
     published = vectors.load("bip341")["vectors"]
     assert len(published) == 7

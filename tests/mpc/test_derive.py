@@ -25,6 +25,7 @@ def parse_xpub(text: str) -> tuple[bytes, bytes]:
     return raw[45:78], raw[13:45]
 
 
+@pytest.mark.check
 def test_children_match_the_published_vectors() -> None:
     steps = vectors.load("bip32")["steps"]
     assert steps
@@ -32,6 +33,7 @@ def test_children_match_the_published_vectors() -> None:
         assert child(*parse_xpub(step["parent"]), (step["index"],)) == parse_xpub(step["child"]), step["name"]
 
 
+@pytest.mark.check
 def test_published_invalid_keys_are_refused() -> None:
     keys = [parse_xpub(invalid["xpub"]) for invalid in vectors.load("bip32")["invalid"]]
     assert keys

@@ -53,7 +53,7 @@ def run(request: pytest.FixtureRequest, source: str) -> Run:
     return Run(name, vectors.load(f"frost-{name}") if source == "published" else frost.vector(name, *SEEDED[source]))
 
 
-with_every_vector = pytest.mark.parametrize("source", [*SEEDED, "published"])
+with_every_vector = pytest.mark.parametrize("source", [*SEEDED, pytest.param("published", marks=pytest.mark.check)])
 
 
 def test_seeded_vectors_of_bip340_have_nonce_points_of_both_parities() -> None:

@@ -76,6 +76,7 @@ def test_xof_matches_shake128_of_a_second_library(size, monkeypatch):
     assert_xof_gives(SHAKE128.new(message).read(512), message, monkeypatch)
 
 
+@pytest.mark.check
 def test_xof_matches_the_published_vectors_of_shake128(monkeypatch):
     published = vectors.load("shake128")
     assert published

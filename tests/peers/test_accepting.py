@@ -22,12 +22,10 @@ from peers.own_keys import OwnKeys
 from peers.services.accepting import peer_accept, peer_request
 from peers.services.suspending import peer_remove, peer_resume, peer_suspend
 from peers.signals import peer_admitted, peer_barred
-from tests.audit.console import operators
 from tests.audit.logged import as_owner
 from tests.peers.made import new_keys, new_own_card, new_peer
 from vertex.errors import ApiError
 
-__all__ = ["operators"]
 FIRST, SECOND = "operator:operator", "operator:approver"
 BETA = new_keys()
 

@@ -16,11 +16,10 @@ from peers.signing import requests
 from peers.signing.history import Conduct, Step
 from peers.signing.initiator import SILENT, InitiatorHandler
 from peers.signing.planning import plan_share
-from tests.api import Api, admin, alice, bob, error_of, new_operator, new_user
+from tests.api import Api, error_of
 from tests.peers.waiting import DIGEST, new_key, waiting_batch, waiting_call
 from vertex.celery import app
 
-__all__ = ["admin", "alice", "bob", "new_operator", "new_user"]
 AT_BETA = uuid4()
 APPROVAL = {"conduct": {"beta": Conduct("approval", out=True)}, "decisions": {"beta": AT_BETA}}
 BETA_WAITS = {"name": "beta", "outcome": "approval", "decision_id": str(AT_BETA)}

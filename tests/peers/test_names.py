@@ -39,13 +39,11 @@ from peers.models import Peer, PeerParty
 from reshare.models import Move, Reshare
 from reshare.orders.move_decision import statement_of
 from reshare.services import move_keys
-from tests.api import Api, admin
-from tests.audit.console import client_of, operators
-from tests.life import vertex
+from tests.api import Api
+from tests.audit.console import client_of
 from tests.peers.made import new_peer
 from vertex.errors import ApiError
 
-__all__ = ["admin", "operators", "vertex"]
 pytestmark = pytest.mark.usefixtures("operators")
 OWN_PARTY, BETA_PARTY, OTHER_PARTY, JOINING_PARTY = (bytes([number] * 32) for number in (7, 8, 9, 10))
 OWN, BETA, OTHER, JOINING = map(encode_keygen_id, (OWN_PARTY, BETA_PARTY, OTHER_PARTY, JOINING_PARTY))

@@ -21,14 +21,12 @@ from peers.signing import planning
 from peers.signing.bodies import fields_of
 from peers.signing.calls import SigningCall
 from peers.signing.invitations import handle_invitation
-from tests.api import Api, admin, alice, new_operator, new_user
+from tests.api import Api
 from tests.keys.policed import policy_of, rule
 from tests.peers.waiting import _new_operation, new_key
 from tests.transactions.bitcoin import samples
 from transactions.bitcoin import read, with_signatures
 from vertex.errors import ApiError
-
-__all__ = ["admin", "alice", "new_operator", "new_user"]
 
 WALLET = samples.wallet(taproot=True)
 

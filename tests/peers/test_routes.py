@@ -11,10 +11,8 @@ from audit.models import Decision
 from keys.models import ApiKey
 from peers.cards import own_card, read_card
 from peers.models import Activity, OwnCard, Peer
-from tests.api import Api, admin, alice, anonymous, error_of, new_operator, new_user
+from tests.api import Api, error_of
 from tests.peers.made import new_keys, new_own_card, new_peer
-
-__all__ = ["admin", "alice", "anonymous", "new_operator", "new_user"]
 
 
 @pytest.fixture(autouse=True)

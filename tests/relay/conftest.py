@@ -61,6 +61,11 @@ def _serve(redis_url: str, log_dir: Path, limits: dict[str, str]) -> Iterator[Li
     server.stop()
 
 
+@pytest.fixture
+def no_repeats_to_the_relay() -> None:
+    """Keep the client's repetitions, which the tests of other folders turn off."""
+
+
 @pytest.fixture(scope="session")
 def relay_redis_url() -> str:
     url, number = re.fullmatch(r"(.*)/(\d*)", os.environ["REDIS_URL"]).groups()

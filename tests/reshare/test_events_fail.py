@@ -515,7 +515,6 @@ def isolated(
 ) -> None:
     settings.VERTEX_KEYSTORE = str(tmp_path / "keystore")
     settings.VERTEX_TWO_PERSON = True
-    settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
     for signal in (signals.deletion_confirmed, signals.deletion_rejected):
         monkeypatch.setattr(signal, "receivers", [])
         signal.sender_receivers_cache.clear()

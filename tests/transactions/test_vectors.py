@@ -6,6 +6,8 @@ from tests import vectors
 from tests.transactions.samples import encoded, raw
 from transactions.ethereum import Unsigned, keccak256, read, typed_data_message
 
+pytestmark = pytest.mark.check
+
 FORMS = {"Legacy": 0, "Eip155": 0, "Berlin": 1, "London": 2, "Cancun": 3}
 
 

@@ -8,8 +8,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from cluster import peers
 from cluster.demo.console import Operator, _Page
-from tests.cluster.outside import Caller
 from tests.upgrade.checks import contains, same
+from tests.vertices.outside import Caller
 
 PAIR, ALL = "ecdsa", "ed25519"  # the schemes of the 2-of-3 key and of the 3-of-3 key
 

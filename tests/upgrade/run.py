@@ -5,13 +5,13 @@ import subprocess
 
 from cluster.process import base_env
 from mpc.params import VERSION as PROTOCOL
-from tests.cluster.listener import Listener
 from tests.upgrade.checkout import CHECKOUT
 from tests.upgrade.checks import until
 from tests.upgrade.installation import Installation
 from tests.upgrade.operators import Operators
 from tests.upgrade.peers import Peers
 from tests.upgrade.releases import RELEASES
+from tests.vertices.listener import Listener
 
 STAGE_TIMEOUT = 1800
 

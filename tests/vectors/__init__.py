@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.stages.targets import not_in_make_test
+
 VARIABLE = "VERTEX_VECTORS"
 NOT_SET = f"{VARIABLE} is not set"
 README = "tests/vectors/README.md"
@@ -17,6 +19,7 @@ def load(name: str) -> Any:
 
     Skips the test if the variable is not set. Fails it if the folder or the file is missing or can't be read.
     """
+    not_in_make_test("the standards' vectors")
     if left_out():
         pytest.skip(NOT_SET)
     folder = Path(os.environ[VARIABLE])

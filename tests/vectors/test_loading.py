@@ -9,6 +9,8 @@ import pytest
 
 from tests import vectors
 
+pytestmark = pytest.mark.check
+
 CHECKOUT = Path(__file__).resolve().parent.parent.parent
 NEEDS_A_FILE = "from tests import vectors\ndef test_file(): assert vectors.load('some') == [1]\n"
 SKIPS = "import pytest\ndef test_other(): pytest.skip('another reason')\n"

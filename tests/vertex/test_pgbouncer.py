@@ -23,7 +23,7 @@ from vertex import postgres, queries
 from vertex.postgres import queries as sessions
 from vertex.postgres import rows, watch
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
 
 MANUAL = Path(__file__).parents[2] / "docs/operators.md"
 WRITE = "DELETE FROM keys_operation WHERE false"

@@ -17,8 +17,8 @@ from relay import wakes
 from relay.asgi import Service
 from relay.settings import Settings
 from tests.faults.wire import Wire
-from tests.settings.loading import load
 from tests.vertex.servers import demote, own_redis, valkey
+from tests.vertex.settings.loading import load
 from vertex import back_ends, liveness, redis_commands
 from vertex.celery import Broker
 from vertex.errors import is_backend_down

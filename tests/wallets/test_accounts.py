@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from keys.models import KeyShare
 from keys.services.users import user_delete
-from tests.api import Api, admin, alice, bob, error_of, new_user
+from tests.api import Api, error_of
 from tests.keys.views.test_keys import CHAIN, NO_KEY, SECRET, new_active_key, new_key
 from tests.references import secp256k1
 from transactions.ethereum import checksum_address
@@ -20,7 +20,6 @@ from wallets.ethereum import accounts
 from wallets.ethereum.accounts import Signer, addresses_of, path_of, signer_of
 from wallets.models import Account
 
-__all__ = ["admin", "alice", "bob", "new_user"]
 BAD = (400, "bad_request_params")
 
 

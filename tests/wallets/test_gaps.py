@@ -7,7 +7,6 @@ from django.db.models.functions import Now
 
 from keys.models import Operation
 from peers.signing.calls import SigningCall
-from tests.api import alice, new_user
 from tests.wallets.cases import (
     BY_PEER,
     COUNT,
@@ -32,7 +31,7 @@ from tests.wallets.scene import (
 from vertex.errors import ApiError
 from wallets.models import Payment
 
-__all__ = ["alice", "new_user", "scene"]
+__all__ = ["scene"]
 
 
 def test_too_high_count_makes_no_gaps_to_fill_and_blocks_nothing(scene: Scene) -> None:

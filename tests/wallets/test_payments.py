@@ -7,7 +7,6 @@ from django.db.models.functions import Now
 
 from keys import stopping
 from keys.models import Stop
-from tests.api import alice, new_user
 from tests.wallets.cases import (
     BY_PEER,
     COUNT,
@@ -39,7 +38,7 @@ from tests.wallets.scene import (
 from transactions.ethereum import keccak256
 from wallets.models import Payment
 
-__all__ = ["alice", "new_user", "scene"]
+__all__ = ["scene"]
 
 
 def test_equal_payments_are_both_made(scene: Scene) -> None:

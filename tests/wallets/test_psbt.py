@@ -15,15 +15,13 @@ from keys.sessions.psbts import signed_psbt
 from peers.models import PeerParty
 from peers.signing import calls
 from peers.signing.requests import Request
-from tests.api import Api, alice, bob, error_of, new_user
+from tests.api import Api, error_of
 from tests.keys.policed import bind, decide_waiting_call, rule
 from tests.keys.views.test_keys import new_active_key, new_key
 from tests.peers.made import new_peer
 from tests.transactions.bitcoin import samples
 from tests.transactions.bitcoin.samples import BOB, CAROL, draft, text
 from vertex.errors import ApiError
-
-__all__ = ["alice", "bob", "new_user"]
 
 URL = "POST /wallets/bitcoin/psbt"
 BAD, REFUSED = (400, "bad_request_params"), (400, "policy_validation_failed")

@@ -7,7 +7,6 @@ from django.db.models.functions import Now
 
 from audit.models import Decision
 from peers.signing import requests
-from tests.api import alice, new_user
 from tests.keys.policed import decide_waiting_call
 from tests.wallets.cases import (
     BY_PEER,
@@ -33,7 +32,7 @@ from vertex.errors import ApiError
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
 
-__all__ = ["alice", "new_user", "scene"]
+__all__ = ["scene"]
 
 
 def test_late_approval_passes_once_and_holds_no_nonce(scene: Scene) -> None:

@@ -6,7 +6,7 @@ from base64 import b64encode
 import pytest
 
 from audit.models import Decision
-from tests.api import Api, admin, alice, error_of, new_user
+from tests.api import Api, error_of
 from tests.keys.policed import bind, decide_waiting_call, rule
 from tests.vertex.nasty import BODIES, VALUES, with_field
 from tests.wallets.scene import ETHER, FRIEND, GWEI, PAYMENT, SENDER, SILENCE, URL, Scene, refusing, scene
@@ -14,7 +14,7 @@ from transactions.ethereum import keccak256, recover_address, text_message, type
 from vertex.rates import Rate
 from wallets.models import Payment
 
-__all__ = ["admin", "alice", "new_user", "scene"]
+__all__ = ["scene"]
 CHAIN_ID = {"id": 0, "method": "eth_chainId"}
 WHOLE = PAYMENT | {"nonce": "0x7", "gas": "0x5208", "maxFeePerGas": hex(20 * GWEI), "maxPriorityFeePerGas": "0x1"}
 TYPED = {

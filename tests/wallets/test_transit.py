@@ -18,7 +18,7 @@ from keys.policies.check import Permit, use_permits
 from peers.models import PeerParty
 from peers.signing import calls
 from peers.signing.requests import Request
-from tests.api import Api, admin, alice, error_of, new_user
+from tests.api import Api, error_of
 from tests.keys.policed import bind, decide_waiting_call, rule
 from tests.keys.views.test_keys import new_active_key
 from tests.peers.made import new_peer
@@ -28,7 +28,7 @@ from vertex import liveness
 from vertex.errors import ApiError
 from vertex.rates import Rate
 
-__all__ = ["admin", "alice", "new_user", "written"]
+__all__ = ["written"]
 BASE = "/wallets/transit/v1"
 LOGIN, PAYMENT = f"POST {BASE}/auth/approle/login", s.message(s.transfer(s.BOB, 5))
 INVALID, UNKNOWN = (400, "bad_request_params"), (400, "key_id_not_exists")

@@ -10,7 +10,6 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from tests.api import alice, new_user
 from tests.wallets.scene import ETHER, FRIEND, PAYMENT, Scene, scene
 from vertex import asgi, redis_commands
 from wallets import visits
@@ -18,7 +17,7 @@ from wallets.ethereum.payments import finding
 from wallets.ethereum.payments.finding import Payer
 from wallets.models import Payment
 
-__all__ = ["alice", "new_user", "scene"]
+__all__ = ["scene"]
 ONCE, TWICE = [(0, FRIEND, ETHER)], [(0, FRIEND, ETHER), (1, FRIEND, ETHER)]
 
 

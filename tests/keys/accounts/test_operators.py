@@ -20,11 +20,6 @@ pytestmark = pytest.mark.django_db
 ENTRY: dict[str, Any] = {"username": "anna", "password": "correct horse battery", "groups": ["approver"]}
 
 
-@pytest.fixture(autouse=True)
-def fast_hashes(settings: Any) -> None:
-    settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
-
-
 def ensure(monkeypatch: pytest.MonkeyPatch, entries: Any, *options: str) -> str:
     text = entries if isinstance(entries, str) else json.dumps(entries)
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(text.encode())))

@@ -54,6 +54,7 @@ def test_eip_155_transaction_is_parsed() -> None:
     assert (seen.chain_id, seen.to, seen.value, seen.max_fee, seen.data) == (1, TO, ETHER, 20 * 10**9 * 21_000, b"")
 
 
+@pytest.mark.check
 @pytest.mark.parametrize(
     ("form", "price"),
     [("unsignedLegacy", "gasPrice"), ("unsignedEip155", "gasPrice"), ("unsignedLondon", "maxFeePerGas")],

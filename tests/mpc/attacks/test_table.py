@@ -33,6 +33,8 @@ from tests.mpc.attacks.places import (
 from tests.mpc.attacks.verdicts import Row, Verdict
 from tests.mpc.simulator import Stalled, batch_item, identities, key, run_sign
 
+pytestmark = pytest.mark.check
+
 TABLES = {
     "keygen": table_keygen.ROWS,
     "sign": table_sign.ROWS,

@@ -13,6 +13,8 @@ from transactions.bitcoin.fields import join, split
 from transactions.bitcoin.psbt import parse, transaction
 from transactions.bitcoin.sighashes import Sighashes
 
+pytestmark = pytest.mark.check
+
 
 def psbts(expected: str) -> list[bytes]:
     return [b64decode(each["psbt"]) for each in vectors.load("psbt") if each["expected"] == expected]

@@ -1,0 +1,68 @@
+"""Fixtures for tests in a browser: a small cluster of real vertices, and Chromium."""
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from oidc_provider_mock import User, run_server_in_thread
+from playwright.sync_api import Browser, expect, sync_playwright
+
+from cluster.cluster import Cluster
+from cluster.embedded import Servers
+from tests import packages
+from tests.vertices.outside import Party, new_party
+
+expect.set_options(timeout=60_000)  # only a hang should fail an expectation
+HOST = "vertex.test"  # the browser resolves this name to 127.0.0.1
+# These options prevent requests by the browser itself, so that only the tested pages send requests.
+QUIET = (
+    f"--host-resolver-rules=MAP {HOST} 127.0.0.1",
+    "--no-sandbox",
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+)
+
+
+@pytest.fixture(scope="session")
+def cluster(cluster_servers: Servers, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Three running vertices, and an OpenID provider."""
+    run_dir = tmp_path_factory.mktemp("cluster")
+    with run_server_in_thread(
+        user_claims=[User(sub="people-4711", claims={"groups": ["operator", "approver"]})]
+    ) as provider:
+        settings = {
+            "VERTEX_ALLOWED_HOSTS": f"127.0.0.1,localhost,{HOST}",
+            "VERTEX_WEBHOOK_HOSTS": "hooks.example",
+            "VERTEX_OIDC_URL": f"http://localhost:{provider.server_port}",
+            "VERTEX_OIDC_CLIENT": "vertex",
+            "VERTEX_OIDC_SECRET": "secret",
+        }
+        with Cluster(3, run_dir, servers=cluster_servers, settings=settings, say=print) as started:
+            yield started
+
+
+@pytest.fixture
+def parties(cluster: Cluster) -> list[Party]:
+    """Three new parties. Their keys are not generated yet."""
+    return [new_party(vertex.url, vertex.admin_token) for vertex in cluster.vertices]
+
+
+@pytest.fixture(scope="session")
+def browser() -> Iterator[Browser]:
+    """Debian's Chromium, headless."""
+    packages.need("chromium", "libatomic1")
+    with sync_playwright() as playwright:
+        started = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=list(QUIET))
+        yield started
+        started.close()
+
+
+@pytest.fixture
+def shots(tmp_path: Path) -> Path:
+    """The directory for a test's screenshots."""
+    return tmp_path

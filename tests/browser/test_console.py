@@ -1,0 +1,107 @@
+"""Tests of the operators' console in a browser: the sign-in page, and a reshare whose old shares are deleted there."""
+
+import re
+from pathlib import Path
+from typing import Any, cast
+
+from playwright.sync_api import Browser, Page, expect
+
+from cluster.cluster import Cluster
+from cluster.vertex import Vertex
+from tests.vertices.outside import Party, keygen, reshare_of, sign, until
+from tests.vertices.test_outcomes import refused, reshared
+
+
+def signed_in(browser: Browser, vertex: Vertex) -> Page:
+    page = browser.new_page(viewport={"width": 1280, "height": 1000})
+    page.goto(f"{vertex.url}/console/")
+    page.fill("input[name=username]", vertex.admin_user)
+    page.fill("input[name=password]", vertex.admin_password)
+    page.click("button[type=submit]")
+    expect(page).to_have_url(f"{vertex.url}/console/")
+    return page
+
+
+def test_sign_in_page_loads_all_its_files_and_its_icon(browser: Browser, cluster: Cluster) -> None:
+    vertex = cluster.vertices[0]
+    page = browser.new_page()
+    missing: list[str] = []
+    page.on("response", lambda answer: missing.append(answer.url) if answer.status >= 400 else None)
+    page.goto(f"{vertex.url}/console/")
+    icon = page.request.get(vertex.url + str(page.locator("link[rel=icon]").get_attribute("href")))
+    assert (icon.status, icon.headers["content-type"]) == (200, "image/svg+xml")
+    assert missing == []
+    page.close()
+
+
+def open_deletion(page: Page, vertex: Vertex, reshare: dict[str, Any]) -> None:
+    """Wait until all parties have stored their new shares, and open the console page where the operator decides whether
+    the old share is deleted.
+    """
+    page.goto(f"{vertex.url}/console/reshare/reshare/{reshare['reshare_id']}/change/")
+    expect(page.locator("h1", has_text="the threshold goes from 2 to 3")).to_be_visible()
+    page.click("a.vx-button")
+    confirm = page.locator("button", has_text="Confirm deletion")
+    for _ in range(240):
+        if confirm.count():
+            return
+        page.wait_for_timeout(250)
+        page.reload()
+    expect(confirm).to_be_visible()
+
+
+def own_vote(party: Party) -> str | None:
+    [vote] = [each["vote"] for each in reshare_of(party)["parties"] if each["here"]]
+    return cast("str | None", vote)
+
+
+def test_deletions_are_confirmed_in_the_browser(
+    browser: Browser, cluster: Cluster, parties: list[Party], shots: Path
+) -> None:
+    keygen(parties, 2)
+    new = reshared(parties, 3)
+    for vertex, party in list(zip(cluster.vertices, parties, strict=True))[:2]:
+        page = signed_in(browser, vertex)
+        open_deletion(page, vertex, reshare_of(party))
+        expect(page.locator("#ids [data-copy]").first).to_have_attribute("data-copy", party.key_id)
+        expect(page.get_by_text("None was ever exported.")).to_be_visible()
+
+        page.fill("textarea[name=reason]", "the quorum changes")
+        page.fill("input[name=password]", "not the password")
+        page.click("button:has-text('Confirm deletion')")
+        expect(page.locator("p.vx-error", has_text="This is not your password.")).to_be_visible()
+        assert own_vote(party) is None, "a vote with a wrong password was counted"
+
+        page.fill("textarea[name=reason]", "the quorum changes")
+        page.fill("input[name=password]", vertex.admin_password)
+        page.screenshot(path=shots / f"{vertex.name}-decide.png", full_page=True)
+        page.click("button:has-text('Confirm deletion')")
+        expect(page.get_by_text(re.compile("Confirmed: the share is erased"))).to_be_visible()
+        until(lambda party=party: own_vote(party), "confirmed")  # a worker casts the vote
+        page.close()
+
+    vertex, party = cluster.vertices[0], parties[0]
+    page = signed_in(browser, vertex)
+    page.goto(f"{vertex.url}/console/reshare/reshare/{reshare_of(party)['reshare_id']}/change/")
+    expect(page.locator(".vx-state")).to_have_text("clean")  # the page refreshes itself
+    page.screenshot(path=shots / "clean.png", full_page=True)
+    page.close()
+
+    sign(new)
+    assert refused(parties[0]) == "share_erased"
+
+
+def test_menu_opens_on_a_phone_with_the_keyboard(browser: Browser, cluster: Cluster) -> None:
+    page = signed_in(browser, cluster.vertices[0])
+    page.set_viewport_size({"width": 390, "height": 800})
+    page.reload()
+    keys = page.get_by_role("link", name="Keys", exact=True)
+    expect(keys).to_be_hidden()
+    page.keyboard.press("Tab")
+    expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(keys).to_be_visible()
+    page.keyboard.press("Escape")
+    expect(keys).to_be_hidden()
+    page.close()

@@ -1,0 +1,118 @@
+"""Tests of what the console shows about the peers that may ask for signatures, and about their calls."""
+
+import time
+
+import pytest
+from django.contrib.auth import get_user_model
+from django.db import transaction
+from pytest_django import Settings
+
+from audit import services as audit
+from audit.models import Decision
+from keys.models import KeyShare, Policy, ProtocolSession
+from keys.policies import attaching
+from tests.audit.console import PASSWORD, client_of
+from tests.console.pages import visible
+from tests.console.test_key_pages import url
+from tests.console.test_payments import PAY, SHOWN, key, page_of
+from tests.keys.policed import rule
+from tests.keys.policies.called import attach, denial, policy_for
+from tests.keys.policies.test_ethereum import dynamic
+
+__all__ = ["key"]
+pytestmark = pytest.mark.usefixtures("operators")
+
+
+def test_pages_of_key_and_policy_name_the_callers_and_the_waiver(key: KeyShare) -> None:
+    client, page = client_of("viewer"), url(KeyShare, "change", key.pk)
+    assert "Who may ask only its owner" in visible(client.get(page))
+    attach(key, policy_for("c", waiver=True, name="waived"))
+    assert "The peer c can have anything signed with this key. " in visible(client.get(page))
+    attach(key, judged := policy_for("<b>", rules=(rule("operator_approval"),), name="judged"), default=True)
+    text = visible(client.get(page))
+    assert "Who may ask its owner and the peers <b>, c" in text
+    assert "The peer c can have anything signed with this key, unless one of its rules refuses it." in text
+    assert "The peer <b> may ask for signatures." in visible(client.get(url(Policy, "change", judged.pk)), "body")
+    policy_for("d", name="unjudged")
+    listed = visible(client.get(url(Policy)), "table")
+    assert [each for each in ("c, for anything", "d, once a rule of this policy") if each not in listed] == []
+
+
+def test_second_operator_confirms_the_waiver(key: KeyShare, settings: Settings) -> None:
+    settings.VERTEX_TWO_PERSON = True
+    policy = policy_for("b", waiver=True, name="waived")
+    proposal = attaching.key_policy_set(
+        key_id=key.id, policy_id=policy.id, callers_sign_anything=True, actor="operator:operator"
+    )
+    assert proposal is not None
+    client = client_of("approver")
+    shown = client.get(page_of(proposal), follow=True)
+    assert "Confirm that the peer b can have anything signed with this key" in visible(shown)
+    seen = bytes(proposal.statement_hash).hex()
+    answer = {"decision": "confirm", "reason": "ours", "password": PASSWORD, "statement_hash": seen}
+    for ticked, state in (({}, "proposed"), ({"acknowledged": "on"}, "taken")):
+        client.post(shown.request["PATH_INFO"], answer | ticked)
+        assert Decision.objects.get().state == state
+
+
+def test_page_of_a_decision_begins_with_the_peer_that_asks(key: KeyShare) -> None:
+    attach(key, policy_for("bank", rules=(rule("operator_approval"),), name="granted"))
+    denial(key, "bank", int(time.time()) + 9000, msg=dynamic(**PAY), hash_algo="keccak256")
+    client, decision = client_of("approver"), Decision.objects.get()
+    page = visible(client.get(page_of(decision), follow=True))
+    assert page.startswith(f"Decision The peer bank asks to pay 0.3 ETH to {SHOWN}")
+    assert f"stays open until {decision.statement['open_until']}" in page
+    assert ("signed as soon as enough have approved" in page, "can then repeat" in page) == (True, False)
+    assert "Missing: an approver, such as you." in page
+    assert "The peer bank asks to pay" in visible(client.get("/console/"))
+    assert "bank" in visible(client.get("/console/audit/decision/"), "table")
+
+
+def test_owner_of_the_user_is_not_named_as_the_source_of_a_peers_call(key: KeyShare, settings: Settings) -> None:
+    attach(key, policy_for("bank", rules=(rule("operator_approval"),), name="granted"))
+    settings.VERTEX_TWO_PERSON = True
+    key.user.owner = get_user_model().objects.get(username="approver")
+    key.user.save()
+    denial(key, "bank")
+    page = visible(client_of("approver").get(page_of(Decision.objects.get()), follow=True))
+    assert "This concerns your account, your API user, or a user whose API key you have seen" in page
+    assert "Its caller can then repeat the call once" in page
+
+
+def test_refusal_without_a_rule_is_logged_with_its_reason(key: KeyShare) -> None:
+    denial(key, "bank")
+    page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+    assert "no policy of this key lets the peer bank ask for signatures" in page
+
+
+def test_pages_of_key_and_sessions_name_the_peer_of_a_signature(key: KeyShare) -> None:
+    items = [{"error": {}}, {"digest": "11" * 32}]
+    place = {"room": "room", "relay": "http://relay", "deadline": "2030-01-01T00:00Z"}
+    session = ProtocolSession.objects.create(kind="sign", share=key, peer="bank", params={"items": items}, **place)
+    with transaction.atomic():
+        data = {"session": str(session.id), "digest": "11" * 32}
+        audit.record(action="sign.done", actor="system", subject=str(key.id), data=data)
+    client = client_of("viewer")
+    assert "asked by the peer bank" in visible(client.get(url(KeyShare, "change", key.pk)))
+    for page in (url(ProtocolSession), url(ProtocolSession, "change", session.pk)):
+        assert " bank " in visible(client.get(page), "body")
+
+
+@pytest.mark.parametrize(
+    ("threshold", "parties", "in_all", "taken_over"),
+    [
+        (2, 3, "1.5", "2 ETH if 1 of them is taken over"),
+        (3, 4, "1.3334", "1.5 ETH if 1 of them is taken over"),
+        (2, 2, "1", "1 ETH if 1 of them is taken over"),
+        (3, 6, "2", "2.5 ETH if 1 of them is taken over 4 ETH if 2 of them are taken over"),
+        (6, 12, "2", "2.2 ETH if 1 of them is taken over 2.5 ETH if 2 of them are taken over 7 ETH if 5 of them are"),
+    ],
+)
+def test_daily_limit_is_shown_for_vertices_that_are_taken_over(
+    key: KeyShare, threshold: int, parties: int, in_all: str, taken_over: str
+) -> None:
+    assert key.policy is not None
+    key.policy.rules.add(rule("ethereum", chain_ids=[1], max_value_per_day=str(10**18)))
+    KeyShare.objects.update(threshold=threshold, parties=["07" * 32] * parties)
+    page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+    assert f"{in_all} ETH in all, if each of the {parties} vertices allows 1 ETH {taken_over}" in page

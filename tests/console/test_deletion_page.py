@@ -1,0 +1,301 @@
+"""Tests of the console page where operators decide whether an old share is deleted: its content, who may decide, and
+which forms are refused.
+"""
+
+import re
+from html import unescape
+
+import pytest
+from django.contrib.auth import get_user_model
+from django.db import transaction
+from django.test import Client
+from django.urls import reverse
+from pytest_django import Settings
+
+from audit.models import Deletion, Event, Segment
+from audit.services import deletion_mark, record, statement_hash
+from console.toolkit.labels import badge, short
+from tests.audit.conftest import no_signal_receivers  # noqa: F401
+from tests.audit.console import PASSWORD, client_of
+from tests.audit.shown import KEY_ID, PARTIES, RID, keygen_id_of, open_deletion, ready_deletion
+from vertex.rates import Rate
+
+pytestmark = pytest.mark.usefixtures("operators")
+EXPORTS = [{"time": "2026-01-02T03:04:05+00:00", "caller": "user:<script>", "kind": "plaintext"}]
+
+
+def url(deletion: Deletion) -> str:
+    return reverse("admin:audit_deletion_change", args=[deletion.pk])
+
+
+def form(deletion: Deletion, **changes: str) -> dict[str, str]:
+    fields = {
+        "statement_hash": statement_hash(deletion.statement).hex(),
+        "decision": "confirm",
+        "reason": "planned change of the quorum",
+        "password": PASSWORD,
+    }
+    return fields | changes
+
+
+def state(deletion: Deletion) -> str:
+    return Deletion.objects.get(pk=deletion.pk).state
+
+
+def page_text(client: Client, deletion: Deletion) -> str:
+    answer = client.get(url(deletion))
+    assert answer.status_code == 200
+    return re.sub(r"\s+", " ", unescape(answer.content.decode()))
+
+
+def test_page_shows_the_old_and_the_new_quorum() -> None:
+    deletion = ready_deletion()
+    for party in PARTIES[1:3]:
+        open_deletion(own=False, party=party)
+    deletion_mark(attempt=RID, party=PARTIES[1], state="confirmed")
+    page = page_text(client_of("approver"), deletion)
+    for expected in (
+        f'data-copy="{KEY_ID}"',
+        'data-copy="' + "cc" * 32,
+        'data-copy="02' + "ab" * 32,
+        'Old quorum</dt><dd>2 of <span class="vx-stranger">3 vertices that are no peers',
+        'New quorum</dt><dd>3 of <span class="vx-stranger">5 vertices that are no peers',
+        "Deletions needed</dt><dd>2 <small>of 3</small>",
+        "Confirmed</dt><dd>1<",
+        "Erased</dt><dd>0<",
+        "None was ever exported",
+    ):
+        assert expected in page
+    rows = re.findall(r"<tr(?: class=\"vx-here\")?> <td>.*?</tr>", page)
+    assert [re.findall(r'data-copy="(\w+)"', row)[0] for row in rows] == [keygen_id_of(party) for party in PARTIES]
+    states = [re.sub(r"<[^>]+>", " ", row).split()[-3:] for row in rows]
+    assert states == [
+        ["stays", "stored", "pending"],
+        ["stays", "stored", "confirmed"],
+        ["leaves", "none", "pending"],
+        *[["joins", "stored", "none"]] * 3,
+    ]
+
+
+@pytest.mark.parametrize(("decision", "becomes"), [("confirm", "confirmed"), ("reject", "aborted")])
+@pytest.mark.parametrize("group", ["operator", "approver"])
+def test_operators_and_approvers_can_confirm_or_reject(group: str, decision: str, becomes: str) -> None:
+    deletion = ready_deletion()
+    answer = client_of(group).post(url(deletion), form(deletion, decision=decision), follow=True)
+    assert answer.redirect_chain == [(url(deletion), 302)]
+    assert state(deletion) == becomes
+    event = Event.objects.get(action=f"deletion.{'confirmed' if decision == 'confirm' else 'rejected'}")
+    assert event.actor == f"operator:{group}"
+    assert event.data["reason"] == "planned change of the quorum"
+    assert f"{group} decided on" in answer.content.decode()
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"password": "wrong"},
+        {"password": ""},
+        {"reason": ""},
+        {"reason": "   "},
+        {"reason": "x" * 1001},
+        {"decision": ""},
+        {"decision": "erase"},
+        {"statement_hash": ""},
+        {"statement_hash": "zz"},
+        {"statement_hash": "00" * 32},
+        {"reason": "a\0b"},
+    ],
+    ids=str,
+)
+def test_invalid_form_decides_nothing(changes: dict[str, str]) -> None:
+    deletion = ready_deletion()
+    answer = client_of("approver").post(url(deletion), form(deletion, **changes), follow=True)
+    assert answer.status_code == 200
+    assert state(deletion) == "pending"
+    assert not Event.objects.exclude(action__endswith=".password_refused").exists()
+    assert PASSWORD not in answer.content.decode()
+
+
+def test_get_request_decides_nothing() -> None:
+    deletion = ready_deletion()
+    client_of("approver").get(url(deletion), form(deletion))
+    assert state(deletion) == "pending"
+
+
+def test_form_without_csrf_token_decides_nothing() -> None:
+    deletion = ready_deletion()
+    client = client_of("approver", enforce_csrf_checks=True)
+    assert client.post(url(deletion), form(deletion)).status_code == 403
+    assert state(deletion) == "pending"
+    token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', client.get(url(deletion)).content.decode())
+    assert token
+    client.post(url(deletion), form(deletion, csrfmiddlewaretoken=token[1]))
+    assert state(deletion) == "confirmed"
+
+
+@pytest.mark.parametrize("group", ["viewer", "auditor"])
+def test_viewers_and_auditors_cannot_decide(group: str) -> None:
+    deletion = ready_deletion()
+    client = client_of(group)
+    assert 'id="decide"' not in page_text(client, deletion)
+    assert client.post(url(deletion), form(deletion)).status_code == 403
+    assert state(deletion) == "pending"
+
+
+def test_visitor_without_login_is_sent_to_the_login_page() -> None:
+    deletion = ready_deletion()
+    answer = Client().post(url(deletion), form(deletion))
+    assert (answer.status_code, answer["Location"].split("?")[0]) == (302, "/console/login/")
+    assert state(deletion) == "pending"
+
+
+def test_operator_without_groups_cannot_open_the_page() -> None:
+    deletion = ready_deletion()
+    get_user_model().objects.create_user(username="new", password=PASSWORD, is_staff=True)
+    assert client_of("new").get(url(deletion)).status_code == 403
+
+
+def test_deletion_of_another_party_cannot_be_decided() -> None:
+    deletion = ready_deletion(own=False, party=PARTIES[1])
+    client = client_of("approver")
+    assert 'id="decide"' not in page_text(client, deletion)
+    assert client.post(url(deletion), form(deletion)).status_code == 403
+
+
+def test_wrong_passwords_are_recorded_and_end_the_session() -> None:
+    deletion = ready_deletion()
+    client = client_of("approver")
+    for _ in range(5):
+        client.post(url(deletion), form(deletion, password="guess"))
+    *refused, end = Event.objects.order_by("seq").values_list("action", flat=True)
+    assert (refused, end) == (["decision.password_refused", "deletion.password_refused"] * 5, "operator.logged_out")
+    client.post(url(deletion), form(deletion))
+    assert state(deletion) == "pending"
+    assert client.get(url(deletion)).status_code == 302
+
+
+def test_guesses_of_a_password_are_counted_over_all_sessions(settings: Settings) -> None:
+    settings.VERTEX_PASSWORD_RATE = Rate(3, 3600)
+    deletion = ready_deletion()
+    for _ in range(3):
+        client_of("approver").post(url(deletion), form(deletion, password="guess"))
+    client_of("approver").post(url(deletion), form(deletion))
+    assert state(deletion) == "pending"
+
+
+def test_exports_are_listed_and_must_be_acknowledged_as_destroyed() -> None:
+    deletion = ready_deletion(exports=EXPORTS)
+    client = client_of("approver")
+    raw = client.get(url(deletion)).content.decode()
+    assert "&lt;script&gt;" in raw
+    assert "<script>" not in raw
+    assert 'name="acknowledged"' in raw
+    answer = client.post(url(deletion), form(deletion), follow=True)
+    assert "state that every exported copy of this share is destroyed" in answer.content.decode()
+    assert state(deletion) == "pending"
+    client.post(url(deletion), form(deletion, acknowledged="on"))
+    assert Deletion.objects.get().exports_destroyed
+
+
+@pytest.mark.parametrize("value", ["<b>\"'", '<script>alert("a long identifier")</script>'])
+def test_labels_escape_html(value: str) -> None:
+    for label in (short(value), badge(value)):
+        assert unescape(label) != label
+        assert "<b>" not in label
+        assert "<script" not in label
+        assert "\"'" not in label
+
+
+def test_deletion_can_only_be_rejected_until_all_new_shares_are_stored() -> None:
+    deletion = open_deletion(stored=[])
+    client = client_of("approver")
+    page = page_text(client, deletion)
+    assert 'value="confirm"' not in page
+    assert 'value="reject"' in page
+    answer = client.post(url(deletion), form(deletion), follow=True)
+    assert "a party of the new quorum has not stored its share yet" in answer.content.decode()
+    assert state(deletion) == "pending"
+
+
+def test_second_operator_must_approve_on_the_page(settings: Settings) -> None:
+    settings.VERTEX_TWO_PERSON = True
+    deletion = ready_deletion()
+    operator, approver = client_of("operator"), client_of("approver")
+    answer = operator.post(url(deletion), form(deletion, reason="moving out"), follow=True)
+    assert "Proposed: another operator must approve" in answer.content.decode()
+    assert state(deletion) == "pending"
+    answer = operator.post(url(deletion), form(deletion), follow=True)
+    assert "another operator must approve it" in answer.content.decode()
+    page = page_text(approver, deletion)
+    assert "operator proposed this" in page
+    assert "moving out" in page
+    approver.post(url(deletion), form(deletion))
+    assert state(deletion) == "confirmed"
+
+
+@pytest.mark.parametrize("model", ["event", "audithead", "deletion", "decision"])
+@pytest.mark.parametrize("group", ["operator", "approver", "auditor"])
+def test_rows_cannot_be_added_changed_or_deleted(group: str, model: str) -> None:
+    deletion = ready_deletion()
+    client = client_of(group)
+    answer = client.get(reverse(f"admin:audit_{model}_changelist"))
+    assert answer.status_code == 200
+    assert 'name="action"' not in answer.content.decode()
+    assert client.post(reverse(f"admin:audit_{model}_add"), {}).status_code == 403
+    assert client.post(reverse(f"admin:audit_{model}_delete", args=[deletion.pk]), {"post": "yes"}).status_code in (
+        302,
+        403,
+    )
+    assert Deletion.objects.count() == 1
+
+
+def test_event_list_shows_the_chain_head_and_can_be_searched() -> None:
+    client = client_of("auditor")
+    client_of("approver").post(url(deletion := ready_deletion()), form(deletion))
+    page = client.get(reverse("admin:audit_event_changelist"), {"q": "deletion.confirmed"}).content.decode()
+    event = Event.objects.get(action="deletion.confirmed")
+    assert page.count(bytes(event.hash).hex()) >= 2
+    assert "deletion.confirmed" in page
+    page = client.get(reverse("admin:audit_event_change", args=[event.seq])).content.decode()
+    assert "planned change of the quorum" in page
+    assert client.post(reverse("admin:audit_event_change", args=[event.seq]), {"actor": "admin"}).status_code == 403
+
+
+@pytest.mark.parametrize(
+    ("search", "found"),
+    [
+        ("deletion.confirmed", {2}),
+        (str(KEY_ID), {1, 2}),
+        ("approver", {2, 3}),
+        ("operator:approver", {2, 3}),
+        ("2", {1, 2}),
+        ("deletion", set()),
+    ],
+)
+def test_events_are_found_by_subject_action_operator_and_number(search: str, found: set[int]) -> None:
+    with transaction.atomic():
+        record(action="key.created", actor="admin", subject=str(KEY_ID), data={})
+        record(action="deletion.confirmed", actor="operator:approver", subject=str(KEY_ID), data={})
+        record(action="operator.logged_in", actor="system", subject="operator:approver", data={})
+    page = client_of("viewer").get(reverse("admin:audit_event_changelist"), {"q": search}).content.decode()
+    links = {seq for seq in (1, 2, 3) if reverse("admin:audit_event_change", args=[seq]) in page}
+    assert links == found
+
+
+def test_event_list_names_the_newest_sealed_segment() -> None:
+    client = client_of("viewer")
+    events, segments = reverse("admin:audit_event_changelist"), reverse("admin:audit_segment_changelist")
+    assert "moved to files" not in client.get(events).content.decode()
+    Segment.objects.create(first=1, last=4711, hash=b"h", file="audit-1-4711.jsonl", sha256=b"\xab" * 32)
+    page = client.get(events).content.decode()
+    assert "Events 1 to 4711 were moved to files" in page
+    assert f'<a href="{segments}">audit-1-4711.jsonl</a>' in page
+    assert "ab" * 32 in client.get(segments).content.decode()
+
+
+def test_enter_in_a_field_decides_nothing() -> None:
+    """Enter presses a form's first submit button. If that is disabled, browsers don't send the form."""
+    decide = page_text(client_of("operator"), ready_deletion()).partition('id="decide"')[2]
+    buttons = re.findall(r'<button type="submit"[^>]*>', decide)
+    assert buttons[0] == '<button type="submit" disabled hidden>'
+    assert 'value="confirm"' in buttons[-1]

@@ -1,0 +1,343 @@
+"""Tests of what an approver reads about a payment, and of values that must be shown whole."""
+
+import hashlib
+from datetime import timedelta
+from typing import Any
+from uuid import uuid4
+
+import pytest
+from django.db import connection, transaction
+from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
+
+from audit import services as audit
+from audit.models import Decision, Refusal
+from keys.effects import effect_params
+from keys.message_digest import digest_of
+from keys.models import ApiUser, KeyShare, Policy, ProtocolSession
+from keys.policies.check import policy_check
+from keys.services.signing import signed_data
+from keys.sessions.signing_requests import params_without_messages
+from keys.shares.addresses import ethereum_address
+from tests.audit.console import client_of
+from tests.console.pages import visible
+from tests.console.test_key_pages import SEALED, share, url
+from tests.keys.address_book.messages import (
+    GENERATOR,
+    PAID,
+    SENDER,
+    USDC,
+    fill_book,
+    list_token,
+    signing,
+    token_call,
+    typed,
+)
+from tests.keys.policies.test_ethereum import dynamic, legacy, rlp
+from transactions.ethereum import keccak256, text_message
+from vertex.errors import ApiError
+from wallets.models import Account, Payment
+
+pytestmark = pytest.mark.usefixtures("operators")
+SHOWN = "0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045"
+TO = bytes.fromhex(SHOWN[2:])
+TOKEN = "0x" + "35" * 20
+PAY: dict[str, Any] = {"to": TO, "value": 3 * 10**17}
+TRANSFER = bytes.fromhex("a9059cbb") + TO.rjust(32, b"\0") + (1_500_000).to_bytes(32, "big")
+FEE = "on Ethereum, fee at most 0.000042 ETH"
+
+# A transaction, the words for it, and other texts of its page.
+PAYMENTS = [
+    (dynamic(**PAY), f"pay 0.3 ETH to {SHOWN} {FEE}", ["Chain Ethereum (chain 1)", "Data none", "Nonce 7"]),
+    (
+        dynamic(**PAY, chain=137),
+        f"pay 0.3 POL to {SHOWN} on Polygon, fee at most 0.000042 POL",
+        ["Highest fee 0.000042 POL"],
+    ),
+    (
+        dynamic(**PAY, chain=777),
+        f"pay 0.3 × 10¹⁸ wei to {SHOWN} on chain 777, fee at most 0.000042 × 10¹⁸ wei",
+        ["300,000,000,000,000,000 wei"],
+    ),
+    (
+        legacy(**PAY, price=0),
+        f"pay 0.3 × 10¹⁸ wei to {SHOWN} on any chain, fee at most 0 × 10¹⁸ wei",
+        ["names no chain"],
+    ),
+    (b"\1" + rlp([1, 9, 2 * 10**9, 21_000, TO, 10**18, b"", []]), f"pay 1 ETH to {SHOWN} {FEE}", ["Nonce 9"]),
+    (
+        dynamic(value=0, data=TRANSFER),
+        f"pay 1,500,000 smallest units of the token {TOKEN} to {SHOWN} {FEE} "
+        "(no rule lists the token, so it may not be an ERC-20)",
+        [f"Data 0x{TRANSFER.hex()}"],
+    ),
+]
+
+
+@pytest.fixture
+def key() -> KeyShare:
+    policy = Policy.objects.create(name="p")
+    policy.rules.create(name="by hand", kind="operator_approval", parameters={"actions": ["sign"]})
+    user = ApiUser.objects.create(name="treasury")
+    stored = {"sealed_share": SEALED, "data_key": "1" * 32, "public_key": GENERATOR}
+    return share(user, name="Hot wallet", state="active", policy=policy, **stored)
+
+
+def held(key: KeyShare, msg: bytes, hash_algo: str = "keccak256", **more: Any) -> Decision:
+    with pytest.raises(ApiError) as refused:
+        policy_check(key=key, action="sign", fields={"msg": msg, "hash_algo": hash_algo, **more})
+    return Decision.objects.get(id=refused.value.decision_id)
+
+
+def page_of(decision: Decision) -> str:
+    return f"/console/audit/decision/{decision.pk}/change/"
+
+
+def test_payment_is_the_heading_of_its_page_and_of_its_line_in_lists(key: KeyShare) -> None:
+    client = client_of("approver")
+    for message, heading, texts in PAYMENTS:
+        answer = client.get(page_of(held(key, message)), follow=True)
+        assert visible(answer, "h1") == f"The API user treasury asks to {heading}, with the key “Hot wallet”."
+        page = visible(answer)
+        assert [text for text in (*texts, message.hex()) if text not in page] == []
+        assert ("ETH" in page) == ("ETH" in heading)
+    assert "Missing: an approver, such as approver." in visible(client_of("operator").get("/console/"))
+    for path in ("/console/", "/console/audit/decision/"):
+        page = visible(client.get(path))
+        assert [heading for _, heading, _ in PAYMENTS if heading not in page] == []
+        assert "If it is no ERC-20" in page
+
+
+def test_decision_of_a_release_without_effects_is_shown_in_words(key: KeyShare) -> None:
+    decision = held(key, dynamic(**PAY, chain=137))
+    del decision.statement["effects"]
+    decided = {"state": "used", "decided_by": "admin", "decided_at": decision.created_at}
+    Decision.objects.update(statement=decision.statement, **decided)
+    assert f"asked to pay 0.3 POL to {SHOWN}" in visible(client_of("viewer").get(page_of(decision)), "h1")
+
+
+def test_approver_sees_exact_units_and_the_origin_of_a_name(key: KeyShare) -> None:
+    list_token(key)
+    fill_book(age=timedelta(days=6))
+    client, decision = client_of("approver"), held(key, token_call())
+    page = visible(client.get(page_of(decision), follow=True))
+    texts = [f"pay {PAID}", "12,500 USDC (12,500,000,000 smallest units)", f"olga gave {SHOWN} the name Payroll on 20"]
+    warnings = [f"The name Payroll of {SHOWN} is new", f"The name USDC of {USDC} is new"]
+    assert [text for text in (*texts, *warnings) if text not in page] == []
+
+
+def test_page_of_a_payment_shows_its_highest_fee_and_neither_nonce_nor_message(key: KeyShare) -> None:
+    decision = held(key, dynamic(**PAY), payment={"id": str(uuid4()), "max_fee": str(10**16)})
+    page = visible(client_of("approver").get(page_of(decision), follow=True))
+    assert "fee at most 0.01 ETH" in page
+    assert "until the program repeats its call" in page
+    assert [text for text in ("0.000042", "Nonce", dynamic(**PAY).hex()) if text in page] == []
+
+
+def test_approver_sees_the_address_of_a_derived_account(key: KeyShare) -> None:
+    key.chain_code = bytes(32)
+    key.save()
+    page = visible(client_of("approver").get(page_of(held(key, dynamic(**PAY), derivation_path=(1,))), follow=True))
+    assert f"From the derived account {ethereum_address(GENERATOR, bytes(32), (1,))}" in page
+
+
+def test_texts_of_the_caller_are_marked_escaped_and_shown_whole(key: KeyShare) -> None:
+    client, text = client_of("approver"), "<script>" + "word " * 40 + "end"
+    for fields, whole in (
+        (signing(text_message(text.encode())), f"The caller's text {text}"),
+        (typed("Order", [("note", "string", text)], name="<script>"), f'"note": "{text}" }}, "types": {{'),
+    ):
+        answer = client.get(page_of(held(key, **fields)), follow=True)
+        assert whole in visible(answer)
+        assert r'"\u{3c}script\u{3e}' in visible(answer, "h1")
+        assert "<script>" not in answer.content.decode().partition("<main")[2]
+
+
+def test_approver_is_told_why_a_message_is_unreadable(key: KeyShare) -> None:
+    page = visible(client_of("approver").get(page_of(held(key, dynamic()[:-1])), follow=True))
+    assert "can't read what the message does" in page
+
+
+def test_other_message_is_shown_whole_and_not_as_a_payment(key: KeyShare) -> None:
+    answer = client_of("approver").get(page_of(held(key, dynamic(**PAY), "sha256")), follow=True)
+    assert visible(answer, "h1") == "The API user treasury asks to sign a message with the key “Hot wallet”."
+    assert dynamic(**PAY).hex() in visible(answer)
+
+
+def test_no_fact_of_a_decision_is_shortened() -> None:
+    recipients, target = [hashlib.sha256(bytes([n])).hexdigest()[:40] for n in range(3)], "04" + "ab" * 300
+    statement = {
+        "policies": [{"rules": [{"parameters": {"recipients": recipients}}, {"parameters": {}}]}],
+        "request": {"target": target, "items": [{"msg": "cd" * 500}, "ef" * 40]},
+    }
+    decided = {"state": "taken", "decided_by": "admin", "decided_at": "2030-01-01T00:00Z", "statement_hash": bytes(32)}
+    decision = Decision.objects.create(kind="export", subject="s", asked_by="admin", statement=statement, **decided)
+    page = visible(client_of("viewer").get(page_of(decision)))
+    assert [text for text in (*recipients, target, "cd" * 500, "ef" * 40) if text not in page] == []
+    assert "rules 2: parameters none" in page
+    assert "…" not in page
+
+
+def test_only_the_page_of_an_ecdsa_key_shows_an_ethereum_address(key: KeyShare) -> None:
+    client, page = client_of("viewer"), url(KeyShare, "change", key.pk)
+    assert f"Ethereum address {SENDER}" in visible(client.get(page))
+    KeyShare.objects.update(scheme="bip340")
+    assert "Ethereum address" not in visible(client.get(page))
+
+
+def record_signature(key: KeyShare, message: bytes, params: dict[str, Any] | None = None, **released: Any) -> None:
+    """Record a signature's events. Its session is stored only if it has `params`."""
+    data = {"session": str(uuid4()), "digest": digest_of(message, "keccak256").hex()}
+    if params is not None:
+        place = {"room": data["session"], "relay": "http://relay", "deadline": "2030-01-01T00:00Z", "peer": "bank"}
+        session = ProtocolSession(id=data["session"], kind="sign", share=key, params=data | params, **place)
+        session.params = params_without_messages(session)
+        session.save()
+    with transaction.atomic():
+        audit.record(action="sign.released", actor="system", subject=str(key.id), data=data | released)
+        audit.record(action="sign.done", actor="system", subject=str(key.id), data=data)
+
+
+def test_page_of_a_key_shows_the_payments_that_it_signed(key: KeyShare) -> None:
+    approved, direct, old = (dynamic(to=TO, value=ether * 10**18) for ether in (1, 2, 3))
+    Decision.objects.filter(pk=held(key, approved).pk).update(
+        state="used", decided_by="admin", decided_at="2030-01-01T00:00Z"
+    )
+    list_token(key)
+    record_signature(key, approved)
+    record_signature(key, direct, signed_data(key, signing(direct)))
+    record_signature(
+        key, old, {"payment": {"chain": "1", "to": TO.hex(), "value": str(3 * 10**18), "bytes_of_data": 0}}
+    )
+    record_signature(key, token_call(), **effect_params(signing(token_call())))
+    fill_book()
+    client, to = client_of("viewer"), f"to Payroll ({SHOWN})"
+    page = visible(client.get(url(KeyShare, "change", key.pk))).partition("Its policies")[0]
+    texts = [f"Pay 1 ETH {to}", f"Pay 2 ETH {to} {FEE} asked by the peer bank", f"Pay 3 ETH {to}", f"Pay {PAID}"]
+    assert [text for text in texts if text not in page] == []
+    assert f"The request: pay {PAID}" in visible(client.get("/console/audit/event/"))
+
+
+def derived(key: KeyShare, *path: int) -> str:
+    key.chain_code = bytes(32)
+    key.save()
+    return ethereum_address(GENERATOR, bytes(32), path)
+
+
+def signed_lately(key: KeyShare) -> str:
+    page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+    return page.partition("Signed lately")[2].partition("Its policies")[0]
+
+
+def test_only_a_derived_account_is_named_as_the_sender(key: KeyShare) -> None:
+    message, first, second = dynamic(**PAY), derived(key, 1), derived(key, 2)
+    effects = effect_params(signing(message))
+    for path, sender in (([], SENDER), ([1], first)):
+        record_signature(key, message, effects | {"path": path}, **effects, sender=sender)
+    record_signature(key, message, **effects, sender=second)  # its session is deleted
+    for page in (signed_lately(key), visible(client_of("viewer").get("/console/audit/event/"))):
+        assert [page.count(f"rom the derived account {each}, pay 0.3 ETH") for each in (first, second)] == [1, 1]
+        assert (page.count("ay 0.3 ETH"), SENDER in page) == (3, False)
+
+
+@pytest.mark.parametrize(("requests", "more"), [(1, ""), (3, " and 2 more in its batch")])
+def test_failed_signature_shows_its_payment(key: KeyShare, requests: int, more: str) -> None:
+    item = signed_data(key, signing(dynamic(**PAY)))
+    place = {"room": "r", "relay": "http://relay", "deadline": "2030-01-01T00:00Z"}
+    params = {"items": [item] * requests} if more else item
+    session = ProtocolSession.objects.create(kind="sign", share=key, params=params, **place)
+    with transaction.atomic():
+        audit.record(action="sign.failed", actor="system", subject=str(key.id), data={"session": str(session.id)})
+    assert signed_lately(key).strip().endswith(f"failed Pay 0.3 ETH to {SHOWN} {FEE}{more}")
+
+
+def test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments(key: KeyShare) -> None:
+    now = "2030-01-01T00:00Z"
+    states: dict[str, dict[str, Any]] = {
+        "not yet at the node": {},
+        "sent": {"is_accepted": True},
+        "nonce used": {"is_accepted": True, "used_at": now},
+        "of another account": {"sender": SHOWN},
+    }
+    for nonce, (state, fields) in enumerate(states.items()):
+        message = dynamic(**PAY, nonce=nonce)
+        record_signature(key, message, signed_data(key, signing(message)))
+        stored = {"chain": 1, "sender": SENDER, "nonce": nonce, "message": message, "signed": state.encode()}
+        Payment.objects.create(user=key.user, fingerprint=b"", due_at=now, **stored | fields)
+    page = signed_lately(key)
+    lines = [f"{state} nonce {nonce}, hash 0x{keccak256(state.encode()).hex()}" for nonce, state in enumerate(states)]
+    assert [line in page for line in lines] == [True, True, True, False]
+    assert page.count("hash") == 3
+
+
+def test_key_is_found_by_its_ethereum_addresses(key: KeyShare) -> None:
+    client, used = client_of("viewer"), derived(key, 1)
+    Account.objects.create(user=key.user, address=used, public_key=GENERATOR, path=[1])
+    for text, is_found in ((SENDER, True), (SENDER.lower(), True), (used.lower(), True), (SHOWN, False)):
+        assert ("Hot wallet" in visible(client.get(url(KeyShare), {"q": text}))) == is_found, text
+
+
+def test_log_tells_a_call_that_waits_from_a_refused_one(key: KeyShare) -> None:
+    client, decision = client_of("viewer"), held(key, dynamic(**PAY))
+    page = visible(client.get("/console/audit/event/"))
+    assert "The rule “by hand” asked for an approval of a call (sign) of treasury" in page
+    assert "“by hand” refused" not in page
+    Decision.objects.filter(pk=decision.pk).update(state="rejected", decided_by="admin", decided_at=timezone.now())
+    Refusal.objects.all().delete()
+    held(key, dynamic(**PAY))
+    assert "“by hand” refused" in visible(client.get("/console/audit/event/"))
+
+
+@pytest.mark.parametrize(("state", "can_pass"), [("taken", True), ("used", False), ("rejected", False)])
+def test_only_a_decision_that_can_pass_a_call_speaks_of_repeating_it(key: KeyShare, state: str, can_pass: bool) -> None:
+    decision = held(key, dynamic(**PAY), payment={"id": str(uuid4()), "max_fee": str(10**16)})
+    Decision.objects.filter(pk=decision.pk).update(state=state, decided_by="admin", decided_at=timezone.now())
+    page = visible(client_of("approver").get(page_of(decision), follow=True))
+    assert ("can then repeat the call" in page) == can_pass
+
+
+def test_queries_of_pages_with_effects_do_not_grow_with_their_rows(key: KeyShare) -> None:
+    list_token(key)
+    client, counts = client_of("approver"), []
+    pages = (url(KeyShare, "change", key.pk), "/console/audit/event/", "/console/audit/decision/")
+    for numbers in ((1,), (2, 3, 4)):
+        for number in numbers:
+            message = token_call(to=f"0x{number:040x}")
+            held(key, message)
+            record_signature(key, message, **effect_params(signing(message)))
+            Refusal.objects.all().delete()  # so that the next refusal is an event too
+        client.get(pages[0])
+        with CaptureQueriesContext(connection) as queries:
+            assert [client.get(page).status_code for page in pages] == [200] * 3
+        counts.append(len(queries))
+    assert counts[0] == counts[1]
+
+
+def test_page_of_a_key_shows_the_lowest_daily_limit_of_each_asset(key: KeyShare) -> None:
+    fill_book()
+    list_token(key, max_per_day=str(50_000 * 10**6))
+    list_token(key, max_per_day=str(10_000 * 10**6), daily_limit_of="policy")
+    page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+    assert (
+        f"The coin on Ethereum (chain 1): no limit The token USDC ({USDC}) on Ethereum (chain 1): "
+        "15,000 USDC in all, if each of the 3 vertices allows 10,000 USDC 20,000 USDC if 1 of them is taken over "
+        "Other keys with this rule use up the same limit"
+    ) in page
+
+
+def test_daily_limit_names_the_coin_of_its_chain(key: KeyShare) -> None:
+    assert key.policy is not None
+    key.policy.rules.create(name="l", kind="ethereum", parameters={"max_value_per_day": str(10**18), "chain_ids": [56]})
+    page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+    assert "1.5 BNB in all, if each of the 3 vertices allows 1 BNB" in page
+
+
+def test_key_and_user_without_names_are_shown_once(key: KeyShare) -> None:
+    KeyShare.objects.update(name="")
+    key = KeyShare.objects.get(id=key.id)
+    key.user.name = str(key.user_id)
+    key.user.save()
+    with pytest.raises(ApiError):
+        policy_check(key=key, action="sign", fields={"key_id": str(key.id), "msg": b"hello", "hash_algo": "sha256"})
+    facts = visible(client_of("approver").get(page_of(Decision.objects.get()), follow=True)).partition(" Facts ")[2]
+    assert [facts.count(str(each)[:8]) for each in (key.id, key.user_id)] == [1, 1], facts

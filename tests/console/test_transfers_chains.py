@@ -1,0 +1,151 @@
+"""Tests of the console's form and sentences for rules `transfers` on Bitcoin and Solana."""
+
+import pytest
+
+from console.pages.spending import daily_limits
+from console.toolkit.assets import Asset
+from console.toolkit.fee_warnings import fee_warning
+from console.toolkit.rule_forms import EthereumForm
+from console.toolkit.rule_sentences import rule_sentences
+from keys.models import NamedAddress
+from tests.api import Api
+from tests.console.pages import visible
+from tests.console.test_transfer_sentences import OTHER, PAYROLL, book
+from tests.console.test_transfers_form import Page, stored
+from tests.keys.policed import Fields, bind, rule, validated_parameters
+from tests.keys.policies.chains import BTC, SOL, SPL, stored_key
+from tests.keys.policies.messages import COIN
+from tests.transactions.bitcoin import samples as bitcoin
+from tests.transactions.solana.samples import BOB, MINT, PROGRAM
+
+__all__ = ["book"]
+KEY = f"solana_{MINT}_6"
+TYPED: Fields = {
+    "name": "Payouts",
+    "max_amount_bitcoin": "0.5 BTC",
+    f"max_amount_{KEY}": "12,500 USDC",
+    **{f"no_{name}_{key}": "on" for key in ("bitcoin", KEY) for name in ("max_per_day", "approve_above")},
+    "max_fee_bitcoin": "5000 sat",
+    "max_fee_solana": "0.003",
+    "fees_per_day_solana": "50000000 lamports",
+    "recipients": f"payroll\r\n{BOB}",
+    "calls": f"Solana {PROGRAM} 0x01",
+    "durable_nonces": "on",
+}
+# What differs from `TYPED`, the only field with an error, and a part of that error.
+MISTAKES: list[tuple[Fields, str, str]] = [
+    ({"max_amount_bitcoin": "50000000"}, "max_amount_bitcoin", "looks like satoshi"),
+    ({"max_fee_bitcoin": "30 gwei"}, "max_fee_bitcoin", "no other unit than BTC or satoshi"),
+    ({"recipients": bitcoin.BOB[:-1]}, "recipients", "wrong checksum"),
+    ({"recipients": bitcoin.address(bitcoin.BOB_SCRIPT, "test")}, "recipients", "another Bitcoin network"),
+    ({"recipients": BOB}, "recipients", "No payment on Bitcoin passes"),
+    ({"named": [PAYROLL]}, "named", "only for Ethereum and chains like it"),
+    ({"calls": f"solana {OTHER} 0x01"}, "calls", "address of Ethereum, not of Solana"),
+    ({"new_chain": "btc"}, "new_chain", "Write bitcoin, solana or an id"),
+    ({"new_chain": "bitcoin", "new_contract": OTHER, "new_decimals": "6"}, "new_contract", "Bitcoin has no tokens"),
+    ({"new_chain": "1", "new_contract": MINT, "new_decimals": "6"}, "new_contract", "address of Solana"),
+]
+# A rule, parts of its sentences, and words that they must not have.
+STATED: dict[str, tuple[Fields, list[str], list[str]]] = {
+    "Bitcoin": (
+        {"assets": [BTC | {"max_amount": "50000000"}], "recipients": [bitcoin.BOB]},
+        ["BTC on Bitcoin: at most 0.5 BTC a payment", "at most 0.00001 BTC", f"Payroll ({bitcoin.BOB})", "No text may"],
+        ["Solana", "contracts", "another one"],
+    ),
+    "received with another network": (
+        {"assets": [BTC], "recipients": [bitcoin.address(bitcoin.BOB_SCRIPT, "test")]},
+        ["no payment passes to this address of another one: tb1"],
+        [],
+    ),
+    "token without SOL": (
+        {"assets": [SPL | {"max_amount": "1500000"}], "recipients": [BOB], "texts": "any"},
+        [
+            "at most 1.5 USDC",
+            "only if another account pays",
+            "associated token account",
+            "refuses a Solana transaction",
+        ],
+        ["Safe", "allowance", "Permits", "Bitcoin"],
+    ),
+    "permissions": (
+        {
+            "assets": [SOL],
+            "durable_nonces": True,
+            "calls": [{"chain": "solana", "contract": PROGRAM, "selector": "01"}],
+        },
+        ["Such a transaction never expires", f"0x01 on Solana, at the program ({PROGRAM})", "the priority fee"],
+        ["carry coins"],
+    ),
+}
+
+
+@pytest.fixture
+def names(book: None) -> None:
+    NamedAddress.objects.create(name="USDC", address=MINT, chain="solana", decimals=6)
+    NamedAddress.objects.create(name="Payroll", address=bitcoin.BOB, chain="bitcoin")
+
+
+@pytest.fixture
+def page(operators: None, names: None) -> Page:
+    empty = Page()
+    assert all(f'<option value="{each}"' in empty.answer.content.decode() for each in ("bitcoin", "solana", KEY))
+    return empty.send({"new_asset": "bitcoin"}).send({"new_chain": "solana", "new_contract": MINT})
+
+
+def test_operator_writes_a_rule_in_btc_sol_and_tokens(page: Page) -> None:
+    page.send(TYPED).send({"new_asset": "1"}).send({"remove": "1"})  # these steps must lose no input
+    assert "0.00005 BTC, zero point zero zero zero zero five 5,000 satoshi" in visible(page.send({}).answer)
+    page.store()
+    fees = {"chain": "solana", "max_amount": "0", "max_fee": "3000000", "max_per_day": "50000000"}
+    assert stored() == validated_parameters(
+        "transfers",
+        {
+            "assets": [BTC | {"max_amount": "50000000", "max_fee": "5000"}, SPL | {"max_amount": "12500000000"}, fees],
+            "recipients": [bitcoin.BOB, BOB],
+            "calls": [{"chain": "solana", "contract": PROGRAM, "selector": "0x01"}],
+            "durable_nonces": True,
+        },
+    )
+
+
+def test_mistake_is_refused_beside_its_field(page: Page) -> None:
+    fresh = page.values
+    for changed, field, text in MISTAKES:
+        page.values = fresh
+        page.send(TYPED | changed)
+        assert (list(page.errors), text in page.errors.get(field, "")) == ([field], True), (changed, page.errors)
+
+
+@pytest.mark.parametrize(
+    ("chain", "fee", "warning"),
+    [
+        ("bitcoin", 20, "not its rate"),
+        ("bitcoin", 5000, ""),
+        ("bitcoin", 5000 * 10**8, "If you mean satoshi"),
+        ("solana", 4999, "only if another account pays"),
+        ("solana", 5000, ""),
+    ],
+)
+def test_fee_in_another_unit_gets_a_warning(chain: str, fee: int, warning: str) -> None:
+    found = fee_warning(Asset.coin(chain), fee)
+    assert warning in found if warning else not found
+
+
+@pytest.mark.usefixtures("names")
+def test_sentences_state_only_what_concerns_the_rules_chains() -> None:
+    for name, (parameters, parts, absent) in STATED.items():
+        text = " ".join(rule_sentences("transfers", parameters))
+        assert ([each for each in parts if each not in text], [each for each in absent if each in text]) == ([], []), (
+            name
+        )
+
+
+def test_keys_page_has_the_limits_of_the_assets_that_it_can_hold(alice: Api) -> None:
+    key = stored_key(alice, "bip340")
+    bind(key, rule("transfers", assets=[COIN, SOL, BTC | {"max_per_day": "50000000"}]))
+    heading, limit = map(str, daily_limits(key))
+    assert ("on Bitcoin" in heading, "0.5 BTC" in limit) == (True, True)
+
+
+def test_form_of_the_rule_ethereum_offers_only_its_chains() -> None:
+    assert {type(chain) for chain, _ in EthereumForm.base_fields["chains"].choices} == {int}  # type: ignore[attr-defined]

@@ -1,0 +1,66 @@
+"""The table of stages. A stage is one process of pytest, and every test belongs to exactly one."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+CHECKOUT = Path(__file__).resolve().parents[2]
+TARGETS = ("test", "check", "long")  # `make test`, `make check` and `make check-long`
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """The tests in `paths` (below tests/), except those for which another stage has a longer path.
+
+    * `target` runs them. The marks `check` and `long` move single tests or files to a later target.
+    * `concerns` has the beginnings of the paths outside tests/ whose changes this stage tests.
+    * `real` says that most of them use other processes. They get more time, and their logs stay on the disk.
+    """
+
+    name: str
+    target: str
+    paths: str
+    concerns: str
+    real: bool = False
+
+
+# The apps' tests run in one process and go through all layers.
+APPS = "audit/ console/ keys/ keystore/ mpc/ node/ peers/ relay/ reshare/ transactions/ vertex/ wallets/ client/src/"
+SESSIONS = "keys/calls/ keys/receipts/ keys/services/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
+PAYMENTS = "wallets/ transactions/ keys/policies/ keys/reading keys/effects peers/signing/"
+STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
+PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
+
+# Stages start in this order, so the slowest come first.
+STAGES = (
+    Stage("image", "check", "image", f"{PACKAGING} docs/production", real=True),
+    Stage("drill", "long", "drill", "deploy/ vertex/postgres/ vertex/redis vertex/back_ends docs/backup", real=True),
+    Stage("vertices", "check", "vertices", f"{APPS} server/ client/ docs/api docs/audit docs/policies", real=True),
+    Stage("upgrade", "check", "upgrade", STORED, real=True),
+    Stage("peers", "check", "vertices/peers", f"peers/ keys/policies/ {SESSIONS} docs/tutorial", real=True),
+    Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
+    Stage("ethereum", "check", "ethereum", f"{PAYMENTS} README docs/ethereum", real=True),
+    Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ docs/bitcoin docs/solana", real=True),
+    Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware", real=True),
+    Stage("monitoring", "check", "monitoring", "*metrics *gauges *alarms *monitoring server/counts", real=True),
+    Stage("keys", "test", "keys wallets", f"{APPS} docs/policies"),
+    Stage("reshare", "test", "reshare peers", APPS),
+    Stage("console", "test", "console audit node vertex keystore", f"{APPS} server/ docs/op docs/keystore"),
+    Stage("rest", "test", "", "*"),
+    Stage("cluster", "test", "cluster", "cluster/demo/ cluster/example peers/ reshare/ console/", real=True),
+    Stage("mpc", "test", "mpc", "mpc/ docs/cryptography"),
+    Stage("model", "check", "reshare/model", "reshare/rule/ docs/lifecycle"),
+    Stage("package", "check", "package deploy/charts", f"{PACKAGING} vertex/variables client/ docs/kubernetes"),
+    Stage("bench", "long", "bench", "cluster/bench/ relay/bench", real=True),
+    Stage("fuzz", "long", "fuzz", "*views *serializers docs/openapi", real=True),
+)
+_OWNERS = {CHECKOUT / "tests" / path: stage for stage in STAGES for path in stage.paths.split(" ")}
+
+
+def stage_of(path: Path) -> Stage:
+    """Return the stage of a file or folder in tests/."""
+    return next(_OWNERS[each] for each in (path, *path.parents) if each in _OWNERS)
+
+
+def files_of(stage: Stage) -> list[Path]:
+    """Return the test files of a stage."""
+    return [file for file in sorted(CHECKOUT.glob("tests/**/test_*.py")) if stage_of(file) is stage]

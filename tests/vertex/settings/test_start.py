@@ -1,0 +1,225 @@
+"""Tests of the start of a vertex and a relay with settings as people write them."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+from django.http import HttpResponse
+
+from deploy.credentials import self_signed
+from tests.vertex.settings.loading import CHECKOUT, REQUIRED, load, refusal
+from vertex import outbound
+from vertex.command import main
+
+SECRET, KEY = "s3cr3t-" * 5, "0a" * 32
+
+
+def test_quoted_switch_and_times_with_units_keep_their_meaning():
+    loaded = load(
+        VERTEX_TWO_PERSON="'1'", VERTEX_SYNC_TIMEOUT="2min", VERTEX_ASYNC_TIMEOUT="24h", VERTEX_RULE_TIMEOUT="500ms"
+    )
+    assert loaded["VERTEX_TWO_PERSON"] is True
+    assert [loaded[f"VERTEX_{name}_TIMEOUT"] for name in ("SYNC", "ASYNC", "RULE")] == [120, 86_400, 0.5]
+
+
+def test_secret_that_begins_with_a_dollar_is_taken_literally():
+    loaded = load(VERTEX_PKCS11_PIN="$ecret", VERTEX_SECRET_KEY=f"${SECRET}")
+    assert (loaded["VERTEX_PKCS11_PIN"], loaded["SECRET_KEY"]) == ("$ecret", f"${SECRET}")
+
+
+def test_files_from_windows_give_the_same_settings(tmp_path):
+    saved = {"VERTEX_TWO_PERSON": "1", "VERTEX_ADMIN_TOKEN": f'"{SECRET}"', "DATABASE_URL": REQUIRED["DATABASE_URL"]}
+    for name, text in saved.items():
+        (tmp_path / name).write_text(f"{text}\r\n", "utf-8-sig")
+    loaded = load(**{f"{name}_FILE": str(tmp_path / name) for name in saved})
+    assert (loaded["VERTEX_TWO_PERSON"], loaded["VERTEX_ADMIN_TOKEN"]) == (True, SECRET)
+    assert loaded["DATABASES"]["default"]["HOST"] == "/nonexistent"
+
+
+def test_node_without_tls_is_accepted_only_on_this_machine_or_with_insecure_http():
+    local = {1: "http://127.0.0.1:8545", 2: "http://localhost", 3: "http://[::1]", 4: "https://a.example"}
+    loaded = load(VERTEX_ETHEREUM_NODES=",".join(f"{chain}={url}" for chain, url in local.items()))
+    assert (loaded["VERTEX_ETHEREUM_NODES"], loaded["VERTEX_ETHEREUM_MAX_FEE"]) == (local, 5 * 10**16)
+    remote = f"1=http://localhost.example/{SECRET}"
+    assert load(VERTEX_ETHEREUM_NODES=remote, VERTEX_INSECURE_HTTP="1")["VERTEX_ETHEREUM_NODES"] == {1: remote[2:]}
+    refused = refusal(VERTEX_ETHEREUM_NODES=remote)
+    assert "chain 1 on another host without TLS" in refused
+    assert SECRET not in refused
+
+
+def test_siem_without_tls_is_accepted_only_on_this_machine():
+    for url in ("http://127.0.0.1:8088/raw?channel=1", "https://a.example"):
+        assert load(VERTEX_SIEM_URL=url)["VERTEX_SIEM_URL"] == url
+    refused = refusal(VERTEX_SIEM_URL=f"http://a.example/{SECRET}")
+    assert "VERTEX_SIEM_URL would send events to another host without TLS" in refused
+    assert SECRET not in refused
+
+
+REFUSED = {
+    "a header without a SIEM": ({"VERTEX_SIEM_HEADER": f"X-Key: {SECRET}"}, "but VERTEX_SIEM_URL is not"),
+    "an unknown word": ({"VERTEX_PASSKEYS": "required"}, "VERTEX_PASSKEYS must be 1"),
+    "an empty guard": ({"VERTEX_TWO_PERSON": ""}, "VERTEX_TWO_PERSON is empty"),
+    "thousands": ({"VERTEX_ASYNC_TIMEOUT": "86,400"}, "VERTEX_ASYNC_TIMEOUT must be a number of seconds"),
+    "too few parties": ({"VERTEX_MAX_PARTIES": "1"}, "VERTEX_MAX_PARTIES must be from 2 to 10000"),
+    "a short token": ({"VERTEX_ADMIN_TOKEN": "x" * 31}, "VERTEX_ADMIN_TOKEN must have at least 32 characters"),
+    "a short metrics token": ({"VERTEX_METRICS_TOKEN": "a"}, "VERTEX_METRICS_TOKEN must have at least 32"),
+    "a short secret key": ({"VERTEX_SECRET_KEY": "a"}, "VERTEX_SECRET_KEY must have at least 32"),
+    "a missing file": ({"VERTEX_MASTER_KEY_FILE": "/nonexistent"}, "_KEY_FILE names a file that can't be read"),
+    "a singular": ({"VERTEX_PASSKEY": "1"}, "'VERTEX_PASSKEY' is no setting: write VERTEX_PASSKEYS"),
+    "a longer word": ({"VERTEX_APPROVAL_LIFETIME": "60"}, "is no setting: write VERTEX_APPROVAL_LIFE,"),
+    "a further word": ({"VERTEX_RATE_LIMIT": "10/min"}, "'VERTEX_RATE_LIMIT' is no setting: write VERTEX_RATE,"),
+    "a # beside an escape": ({"DATABASE_URL": "postgresql://u:a#b%40@h/x"}, "DATABASE_URL must have the form"),
+    "a # after the password": ({"DATABASE_URL": "postgresql://u:a@h/x#y"}, "DATABASE_URL must have the form"),
+    "a marked name": ({"\ufeffVERTEX_NAME": "a"}, "'\\ufeffVERTEX_NAME' is no setting: write VERTEX_NAME"),
+    "a mistyped file": ({"VERTEX_PASSKEYS_FLIE": "/a"}, "write VERTEX_PASSKEYS_FILE"),
+    "a name that was replaced by the default": ({"VERTEX_NAME": "$HOST"}, "looks like the name of another variable"),
+    "a key that was replaced": ({"VERTEX_SECRET_KEY": f"$A{KEY}", f"A{KEY}": KEY}, "looks like the name of another"),
+    "a sentinel": ({"REDIS_URL": "sentinel://a:26379"}, "REDIS_URL names a Sentinel, which is not supported"),
+    "backups without a key": ({"VERTEX_BACKUP": "encrypted", "VERTEX_MASTER_KEY": KEY}, "_PUBLIC_KEY is not set"),
+    "plain backups with a key": ({"VERTEX_BACKUP": "plaintext", "VERTEX_BACKUP_PUBLIC_KEY": KEY}, "nothing is encr"),
+    "one token for both": ({"VERTEX_ADMIN_TOKEN": SECRET, "VERTEX_METRICS_TOKEN": SECRET}, "is the same as"),
+    "an unused HSM": ({"VERTEX_PKCS11_MODULE": "/a.so", "VERTEX_MASTER_KEY": KEY}, "VERTEX_KEYSTORE_KIND is not"),
+    "no way to sign in": ({"VERTEX_PASSWORDS": "0"}, "operators could not sign in"),
+    "a provider without a client": ({"VERTEX_OIDC_URL": "https://a.example"}, "VERTEX_OIDC_CLIENT is not"),
+    "a literal switch": ({"VERTEX_LITERAL": "VERTEX_TWO_PERSON"}, "VERTEX_LITERAL must list"),
+}
+
+
+@pytest.mark.parametrize(("variables", "message"), REFUSED.values(), ids=REFUSED)
+def test_start_is_refused_with_the_cause(variables, message):
+    assert message in refusal(**variables)
+
+
+def test_file_past_the_limit_is_refused(tmp_path):
+    (tmp_path / "large").write_bytes(b"a" * ((4 << 20) + 1))
+    assert "larger than the limit of 4,194,304 bytes" in refusal(VERTEX_ADMIN_TOKEN_FILE=str(tmp_path / "large"))
+
+
+def test_variables_of_other_programs_are_ignored():
+    links = ("VERTEX_PORT", "VERTEX_RELAY_PORT", "VERTEX_PORT_8000_TCP", "VERTEX_SERVICE_HOST", "REDIS_PORT")
+    others = ("DATABASE_URI", "VERTEX_IMAGE", "VERTEX_CLIENT_CONFIG", "VERTEX_APP_PASSWORD", "VERTEX_A_ADMIN_TOKEN")
+    assert load(**dict.fromkeys((*links, *others), "tcp://192.0.2.1:8000"))["VERTEX_TWO_PERSON"] is True
+
+
+def test_longer_name_that_may_belong_to_a_script_causes_only_a_warning(caplog):
+    harmless = ("VERTEX_NAMESPACE", "VERTEX_NAME_SERVICE_HOST", "VERTEX_RATE_PORT_80_TCP", "VERTEX_BACKUP_PASSWORD")
+    load(**dict.fromkeys(harmless, "a"), VERTEX_RATE="10/min", VERTEX_RATE_LIMIT="a")
+    assert caplog.messages == []
+    load(VERTEX_BACKUP_DIR="a", VERTEX_ADMIN_TOKEN_ALPHA=SECRET)
+    assert caplog.messages == [
+        "'VERTEX_ADMIN_TOKEN_ALPHA' is no setting and is ignored: check whether you meant VERTEX_ADMIN_TOKEN",
+        "'VERTEX_BACKUP_DIR' is no setting and is ignored: check whether you meant VERTEX_BACKUP",
+    ]
+
+
+def test_line_of_an_env_file_is_no_value(tmp_path):
+    for start in ("VERTEX_ADMIN_TOKEN=", "export VERTEX_ADMIN_TOKEN=", "VERTEX_ADMIN_TOKEN = "):
+        (tmp_path / "token").write_text(f"{start}{SECRET}\n")
+        message = refusal(VERTEX_ADMIN_TOKEN_FILE=str(tmp_path / "token"))
+        assert ("begins with its own name" in message, SECRET in message) == (True, False)
+
+
+def test_ctrl_z_is_ignored_unless_stored_data_may_depend_on_it(tmp_path):
+    (tmp_path / "secret").write_text(f"{SECRET}\r\n\x1a")
+    assert load(VERTEX_ADMIN_TOKEN_FILE=str(tmp_path / "secret"))["VERTEX_ADMIN_TOKEN"] == SECRET
+    assert "VERTEX_LITERAL" in refusal(VERTEX_SECRET_KEY="", VERTEX_SECRET_KEY_FILE=str(tmp_path / "secret"))
+
+
+def test_database_password_may_contain_a_number_sign():
+    database = load(DATABASE_URL="postgresql://u:SEK#RET@127.0.0.1:1/x")["DATABASES"]["default"]
+    assert [database[part] for part in ("PASSWORD", "HOST", "PORT", "NAME")] == ["SEK#RET", "127.0.0.1", 1, "x"]
+
+
+def test_value_that_stored_data_depends_on_changes_only_by_the_operators_decision(tmp_path):
+    (tmp_path / "key").write_text(f"{SECRET}\r\n", "utf-8-sig")
+    odd = {"VERTEX_NAME": "'alpha'\r", "VERTEX_PKCS11_PIN": '"1234"', "VERTEX_KEYSTORE": "/keystore "}
+    given = odd | {"VERTEX_SECRET_KEY": "", "VERTEX_SECRET_KEY_FILE": str(tmp_path / "key")}
+    assert refusal(**given).count("name the setting in VERTEX_LITERAL") == 4
+    loaded = load(**given, VERTEX_LITERAL=",".join([*odd, "VERTEX_SECRET_KEY"]))
+    assert {name: loaded[name] for name in odd} == odd
+    assert loaded["SECRET_KEY"] == f"\ufeff{SECRET}"
+    assert load(VERTEX_NAME="", VERTEX_LITERAL="VERTEX_NAME")["VERTEX_NAME"] == ""
+
+
+def test_variable_and_its_file_must_agree_unless_the_file_has_a_secret(tmp_path, caplog):
+    for name, text in {"off": "0", "token": SECRET, "empty": ""}.items():
+        (tmp_path / name).write_text(text)
+    assert "have different values" in refusal(VERTEX_TWO_PERSON="1", VERTEX_TWO_PERSON_FILE=f"{tmp_path}/off")
+    assert "have different" in refusal(VERTEX_MASTER_KEY_OTHER=KEY, VERTEX_MASTER_KEY_OTHER_FILE=f"{tmp_path}/empty")
+    assert load(VERTEX_TWO_PERSON="0", VERTEX_TWO_PERSON_FILE=f"{tmp_path}/off")["VERTEX_TWO_PERSON"] is False
+    assert load(VERTEX_TWO_PERSON="0", VERTEX_TWO_PERSON_FILE="")["VERTEX_TWO_PERSON"] is False
+    assert load(VERTEX_ADMIN_TOKEN=KEY, VERTEX_ADMIN_TOKEN_FILE=f"{tmp_path}/token")["VERTEX_ADMIN_TOKEN"] == SECRET
+    assert "VERTEX_ADMIN_TOKEN is ignored, because VERTEX_ADMIN_TOKEN_FILE takes precedence" in caplog.text
+
+
+@pytest.mark.parametrize(("name", "suffix"), [("Acme Corp", "Acme%20Corp"), ("Zoë", "Zo%C3%AB"), ("a.b-1", "a.b-1")])
+def test_cookies_have_legal_names(name, suffix):
+    loaded, response = load(VERTEX_NAME=name), HttpResponse()
+    response.set_cookie(loaded["SESSION_COOKIE_NAME"])
+    response.set_cookie(loaded["CSRF_COOKIE_NAME"])
+    assert list(response.cookies) == [f"vertex_session_{suffix}", f"vertex_csrf_{suffix}"]
+    assert loaded["VERTEX_NAME"] == name
+
+
+def test_localhost_is_not_bound_to_https():
+    assert load(VERTEX_PUBLIC_URL="https://localhost:8441")["SECURE_HSTS_SECONDS"] == 0
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_relays_certificate_from_windows_is_trusted(tmp_path, settings, encoding):
+    certificate, _ = self_signed("relay.test", 1)
+    (tmp_path / "ca").write_text(certificate.replace("\n", "\r\n\r\n"), encoding)
+    settings.VERTEX_RELAY_CA = load(VERTEX_RELAY_CA=str(tmp_path / "ca"))["VERTEX_RELAY_CA"]
+    assert outbound.relay_authorities.__wrapped__().endswith(certificate)
+
+
+@pytest.mark.parametrize("content", [None, "", " \n", "no certificate"], ids=["missing", "empty", "blank", "text"])
+def test_private_authority_without_a_certificate_is_refused(tmp_path, content):
+    if content is not None:
+        (tmp_path / "ca").write_text(content)
+    assert "VERTEX_PRIVATE_CA names a file that" in refusal(VERTEX_PRIVATE_CA=str(tmp_path / "ca"))
+
+
+def test_private_authority_is_trusted_besides_the_usual_ones(tmp_path, settings):
+    usual = outbound.trust().cert_store_stats()["x509"]
+    (tmp_path / "ca").write_text(self_signed("company.test", 1)[0], "utf-16")
+    settings.VERTEX_PRIVATE_CA = load(VERTEX_PRIVATE_CA=str(tmp_path / "ca"))["VERTEX_PRIVATE_CA"]
+    assert outbound.trust().cert_store_stats()["x509"] == usual + 1 > 1
+
+
+def test_listed_host_is_allowed_in_any_spelling(settings):
+    settings.VERTEX_RULE_HOSTS = load(VERTEX_RULE_HOSTS="A.example, [::1]:8443")["VERTEX_RULE_HOSTS"]
+    urls = ("https://a.example/", "https://[::1]:8443/", "https://[::1]/", "https://a.example:8443/")
+    assert [outbound.url_problem(url, hosts="VERTEX_RULE_HOSTS") is None for url in urls] == [True, True, False, False]
+
+
+@pytest.mark.parametrize(
+    ("command", "code"),
+    [
+        ("manage.py doctor", 1),
+        ("-m vertex audit_verify", 2),
+        ("-m server web", 1),
+        ("-m celery -A vertex worker", 1),
+        ("-m server relay", 3),
+    ],
+)
+def test_process_ends_with_all_bad_variables_and_no_traceback(command, code):
+    of_relay = {"RELAY_API_KEYS": "s3cr3t", "RELAY_REDIS_URL": "redis://:s3cr3t/1@h", "RELAY_MAX_BODY": "2M"}
+    of_vertex = {"VERTEX_TWO_PERSON": "enabled", "DATABASE_URL": "postgresql://u:s3cr3t/1@h/v", "VERTEX_RATE": "1/M"}
+    env = of_relay | of_vertex | {name: value for name, value in os.environ.items() if name.startswith("PYTHON")}
+    ended = subprocess.run([sys.executable, *command.split()], cwd=CHECKOUT, env=env, capture_output=True, text=True)
+    assert ended.returncode == code
+    assert [name for name in (of_relay if "relay" in command else of_vertex) if name not in ended.stderr] == []
+    assert "Traceback" not in ended.stderr
+    assert "s3cr3t" not in ended.stderr + ended.stdout
+
+
+@pytest.mark.parametrize("command", ["verify_moves", "backup_open"])
+def test_offline_command_needs_no_settings(command, monkeypatch, capsys):
+    monkeypatch.setenv("VERTEX_TWO_PERSON", "enabled")
+    monkeypatch.setattr("vertex.command._load_settings", lambda *_: pytest.fail("the settings were loaded"))
+    monkeypatch.setattr(sys, "argv", ["vertex", command, "--unknown"])
+    with pytest.raises(SystemExit, match="2"):
+        main()
+    assert f"usage: vertex {command}" in capsys.readouterr().err
