@@ -32,17 +32,17 @@ $(INSTALLED): requirements/dev.lock
 demo: $(INSTALLED)
 	@exec $(PY) -m cluster.demo $(ARGS)
 
-# The tests for each commit. `python -m tests.stages unit cluster` runs single stages.
+# The tests for each commit. They need only Python's packages and the two servers.
 test: $(INSTALLED)
-	@$(PY) -m tests.stages test
+	@exec $(PY) -m tests.stages test
 
-# The slow tests that CI runs after `make test`.
+# The slower tests, and a real run of each part. CI runs them after `make test`.
 check: $(INSTALLED)
-	@$(PY) -m tests.stages check
+	@exec $(PY) -m tests.stages check
 
 # The tests that are too slow for CI. Run them before a release.
 check-long: $(INSTALLED)
-	@$(PY) -m tests.stages long
+	@exec $(PY) -m tests.stages long
 
 # Fills real vertices of a release, upgrades them and uses everything. Without FROM=<commit>, it tests all releases.
 # It needs the repository's history.
@@ -116,13 +116,13 @@ image:
 	$(ENGINE) build --network host --tag vertex:$(VERSION) --tag vertex --build-arg VERSION=$(VERSION) \
 		--build-arg REVISION="$$(git describe --always --dirty)" .
 
-# Four vertices and a relay from the image, behind TLS. `make check-long` includes this.
+# Four vertices and a relay from the image, behind TLS.
 image-test: $(INSTALLED)
-	@$(PY) -m tests.stages image
+	@exec $(PY) -m tests.stages image
 
 # Three of them with restarts, restored backups and rotated keys. Without containers: failovers and a silent Redis.
 drill: $(INSTALLED)
-	@$(PY) -m tests.stages drill
+	@exec $(PY) -m tests.stages drill
 
 lint: $(INSTALLED)
 	$(PY) -m ruff check .

@@ -37,7 +37,9 @@ def cluster(programs: Path, listener: Listener, tmp_path_factory: pytest.TempPat
     settings = SETTINGS | {"VERTEX_WEBHOOK_HOSTS": listener.host}
     with (
         closing(open_servers(without_embedded_servers(), tmpfs=True)) as servers,
-        Cluster(3, tmp_path_factory.mktemp("chains"), servers=servers, settings=settings, say=print) as started,
+        Cluster(
+            3, tmp_path_factory.mktemp("chains"), servers=servers, settings=settings, operators=False, say=print
+        ) as started,
     ):
         introduce(started)
         yield started

@@ -69,7 +69,7 @@ def cluster(node_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator
     settings = {"VERTEX_ETHEREUM_NODES": f"{CHAIN_ID}={node_url}"}
     with closing(open_servers(without_embedded_servers(), tmpfs=True)) as servers:
         run_dir = tmp_path_factory.mktemp("ethereum")
-        with ProxiedCluster(5, run_dir, servers=servers, settings=settings, say=print) as started:
+        with ProxiedCluster(5, run_dir, servers=servers, settings=settings, operators=False, say=print) as started:
             introduce(started)
             yield started
 

@@ -129,7 +129,7 @@ class FaultyCluster(Cluster):
         settings: Mapping[str, str] = SETTINGS,
         say: Callable[[str], None] = lambda _: None,
     ) -> None:
-        super().__init__(parties, run_dir, servers=servers, settings=settings, say=say)
+        super().__init__(parties, run_dir, servers=servers, settings=settings, operators=False, say=say)
         self._seed = seed
         self.proxies: dict[str, Proxy] = {}
 

@@ -1,4 +1,4 @@
-"""Fixtures with four companies and a relay that run from the image, each behind TLS. They are installed with the
+"""Fixtures with companies and a relay that run from the image, each behind TLS. They are installed with the
 commands of docs/production.md.
 """
 
@@ -12,6 +12,7 @@ import pytest
 from tests.browser.conftest import browser
 from tests.image.engine import CHECKOUT, as_docker, engine, ensure_proxy_image, free_ports, keep_bridges, run
 from tests.image.installation import Installation
+from tests.stages.targets import target_of
 
 __all__ = ["browser"]
 COMPANIES = ("alpha", "beta", "gamma")  # those of the guide
@@ -38,9 +39,9 @@ def image() -> None:
 
 
 @pytest.fixture(scope="session")
-def names() -> tuple[str, ...]:
-    """The names of all companies that are installed."""
-    return (*COMPANIES, JOINER)
+def names(request: pytest.FixtureRequest) -> tuple[str, ...]:
+    """The names of all companies that are installed. Only the long tests need more than two."""
+    return (*COMPANIES, JOINER) if any(target_of(item) == "long" for item in request.session.items) else COMPANIES[:2]
 
 
 @pytest.fixture(scope="session")
@@ -81,6 +82,6 @@ def relay(directory: Path) -> Installation:
 
 
 @pytest.fixture(scope="session")
-def companies(directory: Path) -> list[Installation]:
-    """The three companies of the guide."""
-    return [Installation(directory / name) for name in COMPANIES]
+def companies(directory: Path, names: tuple[str, ...]) -> list[Installation]:
+    """The installed companies of the guide."""
+    return [Installation(directory / name) for name in COMPANIES if name in names]

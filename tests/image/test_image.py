@@ -4,9 +4,11 @@ import json
 
 import httpx
 import pytest
+from coincurve import PublicKey
 
 from tests.image.engine import call, inspect
 from tests.image.installation import Installation, until_holds
+from tests.vertices.outside import keygen, new_party, sign
 from vertex.version import VERSION
 
 IMAGE = "vertex"
@@ -87,3 +89,9 @@ def test_too_long_request_is_refused_with_an_error_of_the_api(
 def test_doctor_finds_nothing_wrong(companies: list[Installation]) -> None:
     for process in ("web", "worker"):
         until_holds(lambda process=process: companies[0].is_well(process))  # `backup` may begin after the others
+
+
+def test_two_companies_generate_a_key_and_sign_behind_tls(companies: list[Installation]) -> None:
+    parties = [new_party(each.url, each.secret("admin_token")) for each in companies[:2]]
+    public_key = PublicKey(bytes.fromhex(keygen(parties, 2)))
+    assert public_key.verify(bytes.fromhex(sign(parties, msg=b"hello".hex())["der"]), b"hello")

@@ -18,6 +18,8 @@ from tests.browser.conftest import QUIET
 from tests.image.conftest import COMPANIES, JOINER
 from tests.image.installation import Installation, until_holds
 
+pytestmark = pytest.mark.long
+
 NAMES = (*COMPANIES, JOINER)
 
 

@@ -42,7 +42,7 @@ def cluster(listener: Listener, tmp_path_factory: pytest.TempPathFactory) -> Ite
     try:
         with redis.Redis.from_url(servers.redis_url(0)) as client:
             client.config_set("maxmemory", "1gb")  # the relay reports a limit only if there is one
-        with PatientCluster(3, run_dir, servers=servers, settings=settings) as started:
+        with PatientCluster(3, run_dir, servers=servers, settings=settings, operators=False) as started:
             peers.introduce(started)
             yield started
     finally:

@@ -63,6 +63,8 @@ def export(commit, source, unlocked=""):
     subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
     lock = source / "requirements.lock"
     lock.write_text(lock.read_text() + unlocked)
+    if lock.read_text() == (CHECKOUT / "requirements.lock").read_text():
+        return Checkout(source, Path(sys.executable))
     return Checkout(source, _environment(lock) / "bin" / "python")
 
 

@@ -1,14 +1,15 @@
-"""Upgraded vertices as peers: they exchange cards, and sign through one vertex with keys of the earlier release."""
+"""Vertices as peers: they exchange cards, and sign through one vertex with keys of the earlier release."""
 
 import json
 import secrets
 
 from coincurve import PublicKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from vertex_client import Vertex
 
 from cluster import peers
 from cluster.demo.console import Operator, _Page
-from tests.upgrade.checks import contains, same
+from tests.upgrade.checks import PATIENCE, contains, same, until
 from tests.vertices.outside import Caller
 
 PAIR, ALL = "ecdsa", "ed25519"  # the schemes of the 2-of-3 key and of the 3-of-3 key
@@ -28,7 +29,7 @@ class CardOperator(Operator):
 
 
 class Peers:
-    """The calls that only today's vertices have. `folder` has the keys that `program.shared` has handed over."""
+    """The calls through one vertex. `folder` has the keys that `program.shared` has handed over."""
 
     def __init__(self, installation, folder, check):
         self.installation, self.check = installation, check
@@ -37,17 +38,39 @@ class Peers:
 
     def without_c(self):
         """Make a and b peers, while c runs the earlier release."""
-        with self.check("the two new vertices exchange cards, and grant each other signatures"):
+        with self.check("a and b exchange cards, and grant each other signatures"):
             peers.introduce(self.installation, [self.installation.vertex(name) for name in "ab"])
             for name in "ab":
                 self._grant(name, ["a", "b"])
-        with self.check("an old 2-of-3 key signs through each of them"):
-            for name in "ab":
-                self._sign(name, PAIR)
+        self.sign_through_each()
         with self.check("an old 3-of-3 key can't, and the error names the party without a peer"):
             refused = self._call("a", ALL, b"refused").body
             same(refused["err_type"], "executor_result")
             contains(refused["err_msg"], "1 of the key's parties could not be matched with a peer")
+
+    def sign_through_each(self):
+        with self.check("an old 2-of-3 key signs through a and through b"):
+            for name in "ab":
+                self._sign(name, PAIR)
+
+    def begin_plan(self):
+        with self.check("a asks for a new key, and the plan waits for the operators of b"):
+            with self._client() as a:
+                self.plan = a.begin(Vertex.generate_key("ecdsa", ["a", "b"], 2, name="Planned"))
+            until(lambda: len(self._plans_at_b()), 1)
+
+    def finish_plan(self):
+        with self.check("b approves the stored plan, and a new and an old vertex make its key"), self._client() as a:
+            peers.call(self.installation.vertex("b"), f"POST /decisions/{self._plans_at_b()[0]}/approve", {})
+            made = a.wait_for_operation(self.plan.operation_id, timeout=PATIENCE).result
+            same(a.key(made["key_id"]).state, "active")
+
+    def _client(self):
+        return Vertex(self.installation.vertex("a").url, self.api_keys["a"])
+
+    def _plans_at_b(self):
+        decisions = peers.call(self.installation.vertex("b"), "GET /decisions")["results"]
+        return [each["decision_id"] for each in decisions if each["kind"] == "new_key"]
 
     def with_c(self):
         """Make c a peer of the others. It gets no grant from its own operators, so it can only be the initiator."""

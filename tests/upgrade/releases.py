@@ -16,6 +16,7 @@ class Release:
     * `protocol`: the version of the messages between its vertices.
     * `queues`: the `-Q` of its worker.
     * `seals`: whether it has the command `audit_seal`.
+    * `has_peers`: whether it has cards, and calls through one vertex.
     * `unlocked`: packages that it needs although its requirements.lock lacks them, as lines of that file.
     """
 
@@ -26,6 +27,7 @@ class Release:
     web: str = "-m server web --fd {fd} --patience 5"
     queues: str = "sign,protocol,life,webhooks"
     seals: bool = True
+    has_peers: bool = False
     unlocked: str = ""
 
 
@@ -45,6 +47,7 @@ RELEASES = (
         " --hash=sha256:d7193f7c8e4e93f444fde0262bf90af30e16fa0ad0ad44cb553c87339b23cd1c\n",
     ),
     Release("15820cbd", dialect="Decisions", protocol=2),
+    Release("c41db5d5", dialect="Decisions", protocol=2, has_peers=True),
 )
 
 

@@ -34,7 +34,7 @@ class Program:
         subprocess.run(command, env=self.env, cwd=self.folder, timeout=STAGE_TIMEOUT, check=True)
 
 
-def upgrade_from(release, old, folder, check):
+def upgrade_from(release, old, folder, check, way_back=True):
     """Fill vertices of a release, upgrade them, and use them. Raise an exception if the run can't continue."""
     with Listener() as listener, Installation(release, old, folder, listener.host) as installation:
         program = Program(installation, release, old.source, folder / "old-client")
@@ -46,6 +46,9 @@ def upgrade_from(release, old, folder, check):
         operators.fill()
 
         peers = Peers(installation, program.folder, check)
+        if release.has_peers:
+            peers.without_c()
+            peers.begin_plan()
         _upgrade(installation, release, program, peers)
 
         _heading(f"everything is used with the client of {release.commit}")
@@ -53,6 +56,8 @@ def upgrade_from(release, old, folder, check):
         program.run("users.use", "keys.use", "policies.use", "approvals.use", "reshares.use", "records.use")
         operators.receive_webhook(listener)
         operators.use_files()
+        if not way_back:
+            return
 
         # This comes before any new reshare, because a release can't start with reshares of a later protocol.
         _heading(f"vertex a goes back to {release.commit}")
@@ -63,7 +68,10 @@ def upgrade_from(release, old, folder, check):
 
         _heading(f"vertex a is upgraded again, and the program for {release.commit} runs with today's client")
         installation.upgrade("a")
-        peers.after_way_back()
+        if release.has_peers:
+            peers.sign_through_each()
+        else:
+            peers.after_way_back()
         topics = ("keys", "policies", "approvals", "reshares")
         steps = [f"{topic}.{step}" for topic in topics for step in ("fill", "use")]
         Program(installation, release, CHECKOUT, folder / "new-client").run("users.fill", *steps)
@@ -81,10 +89,14 @@ def _upgrade(installation, release, program, peers):
     if release in RELEASES:  # a later commit can have today's version
         program.run("mixed.versions")
     program.run("mixed.same_protocol" if release.protocol == PROTOCOL else "mixed.other_protocol")
+    if release.has_peers:
+        peers.sign_through_each()
+        peers.finish_plan()
     _heading("vertex b is upgraded")
     installation.upgrade("b")
     program.run("mixed.new_vertices")
-    peers.without_c()
+    if not release.has_peers:
+        peers.without_c()
     if release.protocol == PROTOCOL:
         program.run("mixed.peers_and_old_vertex")
     _heading("vertex c is upgraded")

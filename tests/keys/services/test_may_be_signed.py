@@ -39,15 +39,16 @@ def withholding(vertex: Vertex, thief: Party, number: int) -> Iterator[None]:
         posted = [each for each in messages if party != thief.identity.hex() or each.round != number]
         return exchange(room, party=party, messages=posted, **more)
 
-    with patch.object(vertex.relay, "exchange", reading):
+    def patience(self: driver.Driver, round: int) -> float:
+        """Shorten only the wait for the message that never comes."""
+        return 0.05 if round == number and self._party != thief.identity else 60.0
+
+    with patch.object(vertex.relay, "exchange", reading), patch.object(driver.Driver, "_patience", patience):
         yield
 
 
 @pytest.mark.parametrize("scheme", LAST_ROUND)
-def test_call_whose_peer_withholds_the_last_message_may_be_signed(
-    vertex: Vertex, monkeypatch: pytest.MonkeyPatch, scheme: str
-) -> None:
-    monkeypatch.setattr(driver, "ROUND_WAIT", 3.0)
+def test_call_whose_peer_withholds_the_last_message_may_be_signed(vertex: Vertex, scheme: str) -> None:
     [thief, _] = parties = vertex.keygen("ab", 2, scheme)
     with withholding(vertex, thief, LAST_ROUND[scheme]):
         theirs, mine = vertex.sign(parties, MESSAGE)
@@ -57,17 +58,13 @@ def test_call_whose_peer_withholds_the_last_message_may_be_signed(
     assert (mine.result["err_type"], mine.result.get("digests")) == ("may_be_signed", [digest.hex()])
 
 
-def test_call_that_fails_before_the_release_cannot_be_signed(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(driver, "ROUND_WAIT", 1.0)
+def test_call_that_fails_before_the_release_cannot_be_signed(vertex: Vertex) -> None:
     [thief, _] = parties = vertex.keygen("ab", 2, "ed25519")
     with withholding(vertex, thief, 1):
         assert vertex.sign(parties, MESSAGE)[1].result["err_type"] == "executor_result"
 
 
-def test_batch_whose_last_message_is_withheld_names_all_its_digests(
-    vertex: Vertex, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(driver, "ROUND_WAIT", 3.0)
+def test_batch_whose_last_message_is_withheld_names_all_its_digests(vertex: Vertex) -> None:
     [thief, _] = parties = vertex.keygen("ab", 2)
     calls, digests = batch(vertex, parties)
     with withholding(vertex, thief, 3):

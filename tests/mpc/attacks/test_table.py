@@ -82,11 +82,21 @@ def joiner_sends(spot: Spot) -> bool:
 
 def cases() -> list[Any]:
     """Return (field, manipulation, attacker) for all tests. The attacker is the party `CULPRIT`. In some reshare tests
-    it is `JOINER`, which is new in the quorum."""
+    it is `JOINER`, which is new in the quorum.
+
+    CI attacks each field with one manipulation, and takes the next one for the next field.
+    """
+    in_ci = {spot: changes_of(spot)[number % len(changes_of(spot))].name for number, spot in enumerate(all_spots())}
     found = [(spot, CULPRIT, one) for spot in all_spots() for one in changes_of(spot)]
     found += [(spot, JOINER, one) for spot, _, one in found if joiner_sends(spot)]
     return [
-        pytest.param(spot, one, liar, id=f"{spot}: {one.name}{' by a joiner' * (liar == JOINER)}")
+        pytest.param(
+            spot,
+            one,
+            liar,
+            id=f"{spot}: {one.name}{' by a joiner' * (liar == JOINER)}",
+            marks=() if one.name == in_ci[spot] else pytest.mark.long,
+        )
         for spot, liar, one in found
     ]
 
@@ -120,11 +130,12 @@ def test_honest_session_sends_exactly_the_listed_messages(session_type: str) -> 
 
 
 def test_every_row_with_a_lie_that_has_no_consequence_gives_the_reason() -> None:
+    known = {one.name for spot in all_spots() for one in changes_of(spot)}
     for table in (*TABLES.values(), table_reshare.JOINERS):
         for name, row in table.items():
             mild = {row.lie, *row.but.values()} & {Verdict.DONE, Verdict.STALLED}
             assert row.why or not mild, name
-            assert set(row.but) <= {one.name for spot in all_spots() for one in changes_of(spot)}, name
+            assert set(row.but) <= known, name
 
 
 @pytest.mark.parametrize(("spot", "manipulation", "liar"), cases())

@@ -21,7 +21,7 @@ def strangers(listener: Listener, tmp_path_factory: pytest.TempPathFactory) -> I
     settings = {"VERTEX_WEBHOOK_HOSTS": listener.host, "VERTEX_RULE_HOSTS": listener.host}
     with closing(open_servers(without_embedded_servers(), tmpfs=True)) as servers:
         run_dir = tmp_path_factory.mktemp("peers")
-        with Companies(len(NAMES), run_dir, servers=servers, settings=settings, say=print) as started:
+        with Companies(len(NAMES), run_dir, servers=servers, settings=settings, operators=False, say=print) as started:
             yield started
 
 
