@@ -149,10 +149,11 @@ lock:
 			--generate-hashes --no-header --no-annotate || exit 1; \
 	done
 
-# Updates the lock of PostgreSQL and Valkey for this platform.
+# Updates the locks of PostgreSQL, Valkey, Vault and Helm for this platform.
 lock-servers: $(INSTALLED)
 	$(PY) -m cluster.conda lock servers
 	$(PY) -m cluster.conda lock vault
+	$(PY) -m tests.deploy.charts.programs
 
 # Updates the locks of the programs that tests/ethereum/ runs. It needs uv.
 lock-ethereum: $(INSTALLED)

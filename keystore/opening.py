@@ -53,16 +53,19 @@ def keystore() -> Keystore:
     return _open(_read_settings(), os.getpid())
 
 
-def retry_login(*, final_try: bool, retry: int = 1) -> None:
-    """Forget that the configured PIN or secret id was refused, and log in once. Raises the errors of `keystore`.
+def retry_login(*, final_try: bool, retry: int = 1, discard_record: bool = False) -> None:
+    """Log in once, although the configured PIN or secret id was refused. Raises the errors of `keystore`.
 
     `final_try` allows the last attempt before a PKCS#11 token locks. `retry` numbers the retries of a PIN.
+    `discard_record` deletes a record of refused PINs that can't be opened.
     """
     config = _read_settings()
     masters = _masters(config)
     if config.kind == "pkcs11":
         guard = _pin_guard(config, masters)
-        guard.forget(config.pkcs11.label, config.pkcs11.current_pin(), retry)
+        if discard_record:
+            guard.discard_unreadable()
+        guard.allow_retry(retry)
         Token(config.pkcs11, guard, final_try=final_try)
     elif config.kind == "vault":
         _vault_client(config).retry_login()

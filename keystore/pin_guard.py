@@ -18,6 +18,7 @@ from keystore.directory import Directory
 from keystore.journal import FileJournal
 from keystore.sealing import MasterKeys, Sealer
 
+_COMMAND = "`vertex keystore_retry{}` in a worker's environment"
 _RECORD = "refused"
 _RETRIES = " retries"  # with this suffix, a fingerprint names the number of retries since the last successful login
 _NO_ID = "00" * 16  # the first login comes before the keystore has an id
@@ -32,6 +33,7 @@ class PinGuard:
         Directory(root)  # creates it with the right mode
         self._directory = Directory(root / "logins")
         self.records = FileJournal(self._directory, Sealer(masters, _NO_ID, "refused PINs"))
+        self._retry = 0
 
     @contextmanager
     def attempt(self, label: str, pin: str) -> Iterator[None]:
@@ -43,38 +45,38 @@ class PinGuard:
         name = _fingerprint(label, pin)
         with self._directory.locked("login", _WAIT_SECONDS):
             refused = self._read()
-            if name in refused:
-                raise _refusal(refused[name], _next_retry(refused, name))
-            self._write(refused | {name: _UNANSWERED})
+            retry, self._retry = self._retry, 0
+            expected = _next_retry(refused, name)
+            if name in refused and not retry:
+                raise _refusal(refused[name], expected)
+            if name in refused and retry != expected:
+                raise LoginRefused(
+                    f"no login was made, because an earlier one has failed ({refused[name]}), and the token could "
+                    f"lock. If this PIN is right, repeat this command with --retry {expected}"
+                )
+            counted = refused | ({name + _RETRIES: str(retry)} if retry else {})
+            self._write(counted | {name: _UNANSWERED})
             try:
                 yield
             except LoginRefused as error:
-                self._write(refused | {name: str(error)})
-                raise _refusal(str(error), _next_retry(refused, name)) from error
+                self._write(counted | {name: str(error)})
+                raise _refusal(str(error), _next_retry(counted, name)) from error
             except KeystoreUnavailable:
                 self._write(refused)
                 raise
-            refused.pop(name + _RETRIES, None)
-            self._write(refused)
+            self._write({key: value for key, value in refused.items() if not key.startswith(name)})
 
-    def forget(self, label: str, pin: str, retry: int = 1) -> None:
-        """Allow one more attempt with this PIN.
+    def allow_retry(self, number: int) -> None:
+        """Let this object's next attempt use a refused PIN, if `number` is that of the PIN's next retry, from 1."""
+        self._retry = number
 
-        Raises LoginRefused if the PIN was refused and `retry` is not the number of its next retry.
-        A record that can't be opened is deleted.
-        """
-        name = _fingerprint(label, pin)
+    def discard_unreadable(self) -> None:
+        """Delete the record if it can't be opened. All refused PINs can then be tried again."""
         with self._directory.locked("login", _WAIT_SECONDS):
             try:
-                refused = self._read()
+                self._read()
             except LoginRefused:
-                refused = {}
-            expected = _next_retry(refused, name)
-            if name in refused and retry != expected:
-                raise _refusal(f"no login was made. Earlier, {refused[name]}", expected)
-            refused.pop(name, None)
-            refused[name + _RETRIES] = str(max(retry, expected - 1))
-            self._write(refused)
+                self._write({})
 
     def _read(self) -> dict[str, str]:
         """Return the reason of each refusal, by the PIN's fingerprint."""
@@ -85,7 +87,7 @@ class PinGuard:
         except (Tampered, KeystoreUnavailable) as error:
             raise LoginRefused(
                 "the record of refused PINs can't be opened, so no PIN is tried: check VERTEX_MASTER_KEY. "
-                f"If that key and the PIN are right, run {_command()}"
+                f"If that key and the PIN are right, run {_COMMAND.format(' --discard-record')}"
             ) from error
 
     def _write(self, refused: dict[str, str]) -> None:
@@ -103,13 +105,9 @@ def _next_retry(refused: dict[str, str], name: str) -> int:
     return int(refused.get(name + _RETRIES, 0)) + 1
 
 
-def _command(retry: int = 1) -> str:
-    option = f" --retry {retry}" if retry > 1 else ""
-    return f"`vertex keystore_retry{option}` in a worker's environment"
-
-
 def _refusal(reason: str, retry: int) -> LoginRefused:
+    option = f" --retry {retry}" if retry > 1 else ""
     return LoginRefused(
         f"{reason}. This PIN is not tried again, because the token could lock. Configure the right PIN. "
-        f"If this one is right, run {_command(retry)}"
+        f"If this one is right, run {_COMMAND.format(option)}"
     )

@@ -22,7 +22,7 @@ def pytest_collectreport(report: pytest.CollectReport) -> None:
 
 def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
     """Make a run in CI fail if a test was skipped, because everything else that tests need can be installed there."""
-    if SKIPPED and exitstatus == pytest.ExitCode.OK and os.environ.get("VERTEX_CI") == "1":
+    if SKIPPED and exitstatus != pytest.ExitCode.INTERRUPTED and os.environ.get("VERTEX_CI") == "1":
         print("\nskipped in CI:", *SKIPPED, sep="\n  ")
         session.exitstatus = pytest.ExitCode.TESTS_FAILED
 

@@ -5,9 +5,11 @@ from argparse import SUPPRESS, ArgumentParser
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from vertex.version import VERSION
+
 # Django gives these options to every management command, so scripts may pass them. They have no effect here.
 _FLAGS = ("--traceback", "--no-color", "--force-color", "--skip-checks")
-_OPTIONS = (("-v", "--verbosity"), ("--settings",), ("--pythonpath",))
+_OPTIONS = ("--settings", "--pythonpath")
 
 
 class Failed(Exception):
@@ -22,8 +24,10 @@ def run(command: Callable[..., Iterable[str]], parser: ArgumentParser, arguments
     """Call a command with the parsed arguments, and print the lines that it yields. Return the exit code."""
     for flag in _FLAGS:
         parser.add_argument(flag, action="store_true", help=SUPPRESS)
-    for names in _OPTIONS:
-        parser.add_argument(*names, help=SUPPRESS)
+    for option in _OPTIONS:
+        parser.add_argument(option, help=SUPPRESS)
+    parser.add_argument("-v", "--verbosity", type=int, choices=range(4), help=SUPPRESS)
+    parser.add_argument("--version", action="version", version=VERSION, help=SUPPRESS)
     options: dict[str, Any] = vars(parser.parse_args(arguments))
     encoding = sys.stdout.encoding or "utf-8"
     try:

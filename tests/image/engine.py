@@ -119,10 +119,17 @@ def host_address() -> str:
 
 
 def free_ports(count: int) -> int:
-    """Find `count` consecutive ports that are free at the moment, and return the first one."""
-    for first in range(18_440, 60_000, count):
+    """Return the first of `count` consecutive free ports, which no other process of the tests gets while this one runs.
+
+    They are below the range that Linux assigns. Engines bind ports exclusively, so a named socket stands for each.
+    """
+    for first in range(18_440, 32_000, count):
         with ExitStack() as stack, suppress(OSError):
-            for port in range(first, first + count):
+            claims = [stack.enter_context(socket.socket(socket.AF_UNIX)) for _ in range(count)]
+            for port, claim in enumerate(claims, first):
+                claim.bind(f"\0vertex-tests-port-{port}")
                 stack.enter_context(socket.socket()).bind(("", port))
+            for claim in claims:
+                claim.detach()
             return first
     raise EngineError("no free ports")

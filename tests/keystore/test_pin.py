@@ -219,3 +219,24 @@ def test_refusal_is_sealed_and_survives_a_new_master_key(token, settings, tmp_pa
     settings.VERTEX_PKCS11_PIN = WRONG
     assert "PinIncorrect" in worker()
     assert token.logins == [WRONG, PIN, PIN]
+
+
+def test_unreadable_record_is_discarded_only_on_request(token, settings):
+    settings.VERTEX_PKCS11_PIN = WRONG
+    worker()
+    settings.VERTEX_MASTER_KEY = NEW_MASTER.hex()
+    assert "--discard-record" in retry()
+    assert token.logins == [WRONG]
+    for _ in range(3):
+        retry("--discard-record")
+    assert token.logins == [WRONG, WRONG]
+
+
+def test_retry_that_makes_no_login_keeps_the_refusal(token, settings):
+    settings.VERTEX_PKCS11_PIN = WRONG
+    worker()
+    token.added_flags = TokenFlag.USER_PIN_FINAL_TRY
+    assert "--final-try" in retry()
+    token.added_flags = TokenFlag(0)
+    worker()
+    assert token.logins == [WRONG]

@@ -11,7 +11,7 @@ from collections.abc import Collection
 
 from cluster.process import StartError
 from cluster.server_programs import server_programs
-from tests import packages
+from tests import packages, vectors
 from tests.stages import changes, running
 from tests.stages.table import STAGES, TARGETS, Stage
 from tests.upgrade.checkout import Unavailable
@@ -59,7 +59,7 @@ def main(arguments: list[str]) -> int:
     beyond_make_test = {stage.name for stage, targets in chosen.items() if set(targets) != {"test"}}
     packages.install(beyond_make_test)
     failed = running.run_all(chosen, given.jobs, arguments[split + 1 :])
-    if left_out := packages.left_out(beyond_make_test):
+    for left_out in filter(None, (packages.left_out(beyond_make_test), beyond_make_test and vectors.left_out())):
         print(left_out)
     print(f"FAILED: {', '.join(failed)}" if failed else f"all stages passed in {time.monotonic() - begun:.0f} s")
     return int(bool(failed))

@@ -14,6 +14,8 @@ import pytest
 from cluster.rundir import RunDir
 from tests.stages.table import CHECKOUT, Stage, files_of
 
+OK, EMPTY = pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED
+
 
 def usual_jobs() -> int:
     """Return how many stages run at a time. Servers that the user has named serve only one."""
@@ -22,16 +24,23 @@ def usual_jobs() -> int:
 
 def run_all(chosen: dict[Stage, Collection[str]], jobs: int, options: Sequence[str]) -> list[str]:
     """Run the tests of each stage's targets. Return the names of the stages that failed. `options` are pytest's."""
-    threads = ThreadPoolExecutor(jobs)
-    try:
-        passed = {stage.name: threads.submit(_run, stage, targets, options) for stage, targets in chosen.items()}
-        return [name for name, future in passed.items() if not future.result()]
-    finally:
-        threads.shutdown(cancel_futures=True)
+
+    def run(stage: Stage) -> int:
+        return _run(stage, chosen[stage], options)
+
+    alone = [stage for stage in chosen if stage.heavy and "long" in chosen[stage]]
+    together = [stage for stage in chosen if stage not in alone]
+    with ThreadPoolExecutor(jobs) as threads:
+        codes = dict(zip(together + alone, [*threads.map(run, together), *map(run, alone)], strict=True))
+    if OK not in codes.values():
+        return [stage.name for stage in chosen]
+    # A stage may lack tests only for a later target than its own, or because options have selected none.
+    optional = {stage for stage in chosen if options or stage.target not in chosen[stage]}
+    return [stage.name for stage, code in codes.items() if code != OK and not (code == EMPTY and stage in optional)]
 
 
-def _run(stage: Stage, targets: Collection[str], options: Sequence[str]) -> bool:
-    """Run a stage, and print its result. Print pytest's whole output if that has more than a list of passed tests."""
+def _run(stage: Stage, targets: Collection[str], options: Sequence[str]) -> int:
+    """Run a stage, and return pytest's exit code. Print its whole output if that has failures, skips or warnings."""
     command = [sys.executable, "-m", "pytest", "-q", *(f"--target={target}" for target in targets)]
     # Without cached bytecode, each stage would compile the tests and pytest's plugins again.
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
@@ -44,14 +53,14 @@ def _run(stage: Stage, targets: Collection[str], options: Sequence[str]) -> bool
                 command.append(f"--basetemp={run_dir.path / 'tests'}")
         command += [f"--timeout={1800 if stage.real else 600}", *options, *map(str, files_of(stage))]
         log = stack.enter_context(tempfile.NamedTemporaryFile("a+", prefix=f"vertex-{stage.name}-", errors="replace"))
+        sys.stdout.write(f"  {stage.name} begins; its output is in {log.name}\n")
+        sys.stdout.flush()
         code = subprocess.call(command, cwd=CHECKOUT, env=environment, stdout=log, stderr=subprocess.STDOUT)
         log.seek(0)
         output = log.read().strip()
-    passed = code in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED)
-    verdict = f"stage {stage.name}: {'ok' if passed else 'FAILED'} in {time.monotonic() - begun:.0f} s"
-    if passed and "\n===" not in output:
-        sys.stdout.write(f"{verdict}, {output.splitlines()[-1].partition(' in ')[0]}\n")
-    else:
-        sys.stdout.write(f"{output}\n{verdict}\n")
+    result = {OK: "ok", EMPTY: "empty"}.get(code, "FAILED")
+    summary = output.rpartition("\n")[2].partition(" in ")[0]
+    details = f"{output}\n" if result == "FAILED" or "\n===" in output else ""
+    sys.stdout.write(f"{details}stage {stage.name}: {result} in {time.monotonic() - begun:.0f} s, {summary}\n")
     sys.stdout.flush()
-    return passed
+    return code

@@ -14,6 +14,7 @@ class Stage:
     * `target` runs them. The marks `check` and `long` move single tests or files to a later target.
     * `concerns` has the beginnings of the paths outside tests/ whose changes this stage tests.
     * `real` says that most of them use other processes. They get more time, and their logs stay on the disk.
+    * `heavy` says that its long tests need all cores, so that no other stage runs beside them.
     """
 
     name: str
@@ -21,6 +22,7 @@ class Stage:
     paths: str
     concerns: str
     real: bool = False
+    heavy: bool = False
 
 
 # The apps' tests run in one process and go through all layers.
@@ -28,14 +30,15 @@ APPS = "audit/ console/ keys/ keystore/ mpc/ node/ peers/ relay/ reshare/ transa
 SESSIONS = "keys/calls/ keys/receipts/ keys/services/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
 PAYMENTS = "wallets/ transactions/ keys/policies/ keys/reading keys/effects peers/signing/"
 STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
+BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"
 PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
 
 # Stages start in this order, so the slowest come first.
 STAGES = (
-    Stage("image", "check", "image", f"{PACKAGING} docs/production", real=True),
-    Stage("drill", "long", "drill", "deploy/ vertex/postgres/ vertex/redis vertex/back_ends docs/backup", real=True),
+    Stage("image", "check", "image", f"{PACKAGING} server/ vertex/settings docs/production", real=True, heavy=True),
+    Stage("drill", "long", "drill", f"deploy/ keystore/ wallets/ {BACK_ENDS} docs/backup", real=True, heavy=True),
     Stage("vertices", "check", "vertices", f"{APPS} server/ client/ docs/api docs/audit docs/policies", real=True),
-    Stage("upgrade", "check", "upgrade", STORED, real=True),
+    Stage("upgrade", "check", "upgrade", f"{STORED} {SESSIONS} cluster/demo/console", real=True),
     Stage("peers", "check", "vertices/peers", f"peers/ keys/policies/ {SESSIONS} docs/tutorial", real=True),
     Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
     Stage("ethereum", "check", "ethereum", f"{PAYMENTS} README docs/ethereum", real=True),

@@ -18,7 +18,7 @@ def target_of(item: pytest.Function) -> str:
     """Return the target that runs a test. A test's own mark counts before that of its file."""
     for node in reversed(item.listchain()):
         if marked := {mark.name for mark in node.own_markers} & set(TARGETS):
-            return max(marked, key=TARGETS.index)
+            return max(*marked, stage_of(item.path).target, key=TARGETS.index)
     needed = "check" if NEED_PROGRAMS & set(item.fixturenames) else "test"
     return max(stage_of(item.path).target, needed, key=TARGETS.index)
 

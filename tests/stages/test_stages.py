@@ -1,5 +1,6 @@
 """Tests of the table of stages, of the choice among them, and of their exit codes."""
 
+import re
 from fnmatch import fnmatch
 from unittest.mock import Mock
 
@@ -27,7 +28,10 @@ def test_table_names_only_what_exists():
 @pytest.mark.parametrize("package", sorted({"client", *(each.name for each in PACKAGES)} - {"tests"}))
 def test_each_package_has_a_folder_in_make_test(package):
     files = (CHECKOUT / "tests" / package).glob("test_*.py")
-    assert any(stage_of(file).target == "test" and "mark.check" not in file.read_text() for file in files)
+    assert any(
+        stage_of(file).target == "test" and not re.search("pytestmark = .*(check|long)", file.read_text())
+        for file in files
+    )
 
 
 @pytest.mark.parametrize(
@@ -69,7 +73,7 @@ def test_wrong_command_line_is_refused(line):
         command.main([*line.split(), "--list"])
 
 
-@pytest.mark.parametrize(("of_pytest", "code"), [(0, 0), (1, 1), (2, 1), (-9, 1)])
+@pytest.mark.parametrize(("of_pytest", "code"), [(0, 0), (1, 1), (2, 1), (5, 1), (-9, 1)])
 def test_make_test_installs_no_package_and_fails_with_a_stage(monkeypatch, of_pytest, code):
     def call(words, stdout, **_):
         stdout.write("1 passed in 1s")

@@ -24,12 +24,13 @@ class Command(BaseCommand):
             metavar="N",
             help="try a PIN again whose retry has failed; the error names N",
         )
+        parser.add_argument("--discard-record", action="store_true", help="delete an unreadable record of refused PINs")
 
-    def handle(self, *args: Any, final_try: bool, retry: int, **options: Any) -> None:
+    def handle(self, *args: Any, final_try: bool, retry: int, discard_record: bool, **options: Any) -> None:
         if retry < 1:
             raise CommandError("--retry must be 1 or more")
         try:
-            retry_login(final_try=final_try, retry=retry)
+            retry_login(final_try=final_try, retry=retry, discard_record=discard_record)
         except KeystoreError as error:
             raise CommandError(str(error)) from error
         self.stdout.write("the login has succeeded")

@@ -26,7 +26,12 @@ from tests.reshare.model.world import Local, Size, State, World
 CHECKOUT = Path(__file__).resolve().parents[3]
 
 
-@pytest.mark.parametrize("name", SMALL)
+SLOWEST = ("3-of-3, three ballots over two attempts", "2-of-4, two attempts that do not know of each other")
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.long) if name in SLOWEST else name for name in SMALL]
+)
 def test_invariants_hold_in_every_state(name: str) -> None:
     run = SMALL[name]
     found = search(run.size, check_i4=run.check_i4)
