@@ -153,7 +153,7 @@ lock:
 lock-servers: $(INSTALLED)
 	$(PY) -m cluster.conda lock servers
 	$(PY) -m cluster.conda lock vault
-	$(PY) -m tests.deploy.charts.programs
+	$(PY) -m tests.deploy.charts.programs lock
 
 # Updates the locks of the programs that tests/ethereum/ runs. It needs uv.
 lock-ethereum: $(INSTALLED)

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 from django.apps import apps
+from django.conf import settings
 from django.db import connection, transaction
 from django.test import TransactionTestCase
 
@@ -59,6 +60,10 @@ def django_db_setup(django_db_setup: None, django_db_blocker) -> Iterator[None]:
 def no_repeats_to_the_relay(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let calls to the default relay, which doesn't run, fail without waiting for its restart."""
     monkeypatch.setattr("relay.client.REPEAT_FOR", 0.0)
+
+
+def pytest_configure() -> None:
+    settings.WHITENOISE_AUTOREFRESH = True  # otherwise each test client would first list all static files
 
 
 def pytest_collection_finish() -> None:

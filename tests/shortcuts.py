@@ -6,7 +6,6 @@ from hashlib import shake_128
 from types import SimpleNamespace
 
 import pytest
-from django.conf import settings
 from httpx._transports import default as httpx_transports
 
 from mpc.ot import base
@@ -30,7 +29,7 @@ SHARED_TRANSFERS = SimpleNamespace(
 
 @pytest.fixture(scope="session", autouse=True)
 def shortcuts():
-    """Hash passwords with one round, find static files on demand, and load certificate authorities once."""
+    """Hash passwords with one round, and load certificate authorities once."""
     create = httpx_transports.create_ssl_context
     usual = cache(lambda trust_env, *_: create(trust_env=trust_env))
 
@@ -41,6 +40,5 @@ def shortcuts():
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("django.contrib.auth.hashers.PBKDF2PasswordHasher.iterations", 1)
-        patch.setattr(settings, "WHITENOISE_AUTOREFRESH", True)
         patch.setattr(httpx_transports, "create_ssl_context", create_once)
         yield

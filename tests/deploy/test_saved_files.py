@@ -7,9 +7,9 @@ import pytest
 from deploy.compose_files import read_yaml
 from deploy.init import main
 from tests.deploy import first_release
-from tests.deploy.test_init import access, fast_hashes, here, make_vertex
+from tests.deploy.test_init import access, here, make_vertex
 
-__all__ = ["access", "fast_hashes", "here"]
+__all__ = ["access", "here"]
 
 
 @pytest.fixture

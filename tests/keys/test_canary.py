@@ -22,6 +22,7 @@ from keys.services.backup import Container
 from keys.sessions import worker
 from keys.shares.identities import identity_open
 from keys.shares.storage import pairs_open, share_open
+from mpc.ot import base
 from mpc.sign import _Signer
 from reshare.services.restore_backup import agreed_task, restore_request, restore_task
 from tests.api import Api
@@ -175,6 +176,13 @@ def back_up_and_restore(
     return [waiting, *answers]
 
 
+@pytest.fixture
+def own_transfers(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let each pair draw the secrets of its base transfers, as in production."""
+    monkeypatch.setattr("mpc.setup.base", base)
+
+
+@pytest.mark.usefixtures("own_transfers")
 def test_no_secret_appears_unencrypted(
     vertex: Vertex,
     written: AllLogRecords,

@@ -31,7 +31,7 @@ from tests.keys.webhooks.test_sending import announce_event, new_endpoint
 from vertex import liveness, redis_commands
 
 __all__ = ["call", "server"]
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
 
 
 @dataclass

@@ -71,6 +71,7 @@ PROPOSING = {
 CHECKED_IN = Path(__file__).resolve().parent.parent.parent / "docs" / "openapi.json"
 
 
+@pytest.mark.check
 def test_document_is_generated_without_warnings() -> None:
     call_command("spectacular", "--format=openapi-json", "--validate", "--fail-on-warn", stdout=StringIO())
 

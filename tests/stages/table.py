@@ -30,6 +30,7 @@ APPS = "audit/ console/ keys/ keystore/ mpc/ node/ peers/ relay/ reshare/ transa
 SESSIONS = "keys/calls/ keys/receipts/ keys/services/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
 PAYMENTS = "wallets/ transactions/ keys/policies/ keys/reading keys/effects peers/signing/"
 STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
+GUIDES = "docs/api docs/openapi docs/audit docs/policies docs/tutorial"
 BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"
 PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
 
@@ -37,9 +38,8 @@ PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compos
 STAGES = (
     Stage("image", "check", "image", f"{PACKAGING} server/ vertex/settings docs/production", real=True, heavy=True),
     Stage("drill", "long", "drill", f"deploy/ keystore/ wallets/ {BACK_ENDS} docs/backup", real=True, heavy=True),
-    Stage("vertices", "check", "vertices", f"{APPS} server/ client/ docs/api docs/audit docs/policies", real=True),
+    Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),
     Stage("upgrade", "check", "upgrade", f"{STORED} {SESSIONS} cluster/demo/console", real=True),
-    Stage("peers", "check", "vertices/peers", f"peers/ keys/policies/ {SESSIONS} docs/tutorial", real=True),
     Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
     Stage("ethereum", "check", "ethereum", f"{PAYMENTS} README docs/ethereum", real=True),
     Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ docs/bitcoin docs/solana", real=True),

@@ -44,7 +44,7 @@ def test_each_package_has_a_folder_in_make_test(package):
         ("deploy/backup.sh", {"image", "drill"}, {"mpc"}),
         ("tests/mpc/test_bits.py", {"mpc"}, ALL - {"mpc"}),
         ("tests/image/engine.py", {"image", "drill"}, {"keys"}),
-        ("tests/vertices/conftest.py", {"vertices", "peers", "bench"}, {"mpc"}),
+        ("tests/vertices/conftest.py", {"vertices", "bench"}, {"mpc"}),
         ("requirements/dev.lock", ALL, set()),
     ],
 )

@@ -35,6 +35,8 @@ from tests.vertex.nasty import BODIES, HEADERS, TEXTS, VALUES, example, with_fie
 from transactions.bitcoin import Wallet
 from vertex.celery import app
 
+pytestmark = pytest.mark.check
+
 ONE = bytes([1, *bytes(31)])
 PEM = (
     ec.derive_private_key(1, ec.SECP256R1())

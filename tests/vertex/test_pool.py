@@ -13,6 +13,8 @@ import pytest
 
 from vertex.postgres.pool import Connection, Pool
 
+pytestmark = pytest.mark.check
+
 SIZE = 4
 
 

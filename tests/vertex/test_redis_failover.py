@@ -23,6 +23,8 @@ from vertex import back_ends, liveness, redis_commands
 from vertex.celery import Broker
 from vertex.errors import is_backend_down
 
+pytestmark = pytest.mark.check
+
 __all__ = ["own_redis"]
 
 

@@ -14,6 +14,8 @@ import pytest
 
 from cluster.process import Child, base_env, python, spawn
 
+pytestmark = pytest.mark.check
+
 CHECKOUT = Path(__file__).resolve().parent.parent.parent
 LIMIT = 100_000  # largest body in bytes
 PROBE = b"GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n"

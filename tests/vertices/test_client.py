@@ -102,6 +102,7 @@ def test_refresh_completes_without_operators_and_keeps_derived_keys(folder: Path
         assert caught.value.err_types == {"a": "share_erased", "b": "share_erased"}
 
 
+@pytest.mark.long
 def test_watch_ends_when_the_reshare_is_aborted(folder: Path) -> None:
     vertices = load(cluster=folder / ".cluster")
     with Quorum({name: vertices[name] for name in "abcd"}) as quorum:

@@ -18,6 +18,8 @@ from cluster import peers
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.embedded import EmbeddedServers
 
+pytestmark = pytest.mark.long
+
 README = (CHECKOUT / "client" / "README.md").read_text()
 Keys = dict[str, list[peers.Share]]
 

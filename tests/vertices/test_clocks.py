@@ -4,9 +4,12 @@ import subprocess
 import sys
 
 import psycopg
+import pytest
 
 from cluster.cluster import CHECKOUT, Cluster
 from tests.vertices.outside import keygen, new_party, parallel_map, renewed, room, sign, until
+
+pytestmark = pytest.mark.long
 
 AHEAD = {"a": -300, "b": 300}
 

@@ -15,6 +15,8 @@ from tests.vertices.malice import false_receipts
 from tests.vertices.outside import Party, keygen, reshare_body, reshared, room, sign, until
 from tests.vertices.test_outcomes import key_state, refused, vote
 
+pytestmark = pytest.mark.long
+
 ERASED = ["share_erased"] * 2
 
 
@@ -42,6 +44,7 @@ def kinds_about_other_attempts(party: Party, rid: str) -> set[str]:
     return {kind for _, kind, subject, *_ in payloads if subject.hex() != rid}
 
 
+@pytest.mark.check
 def test_incomplete_attempt_is_superseded(parties: list[Party]) -> None:
     old = parties[:3]
     public = keygen(old, 2)

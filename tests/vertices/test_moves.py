@@ -17,6 +17,8 @@ from cluster.cluster import CHECKOUT, Cluster
 from reshare.services.verify_moves import BadProof, verify
 from tests.vertices.outside import until
 
+pytestmark = pytest.mark.long
+
 NAMES = "abcd"
 
 
@@ -44,6 +46,7 @@ def move(quorum: Quorum, keys: list[Key], leaving: str, joining: str, **how: boo
     return last
 
 
+@pytest.mark.check
 def test_keys_move_with_one_decision_at_each_vertex(cluster: Cluster, quorum: Quorum, tmp_path: Path) -> None:
     keys = [quorum.keygen("ecdsa" if number else "ed25519", 2, ["a", "b", "c"]) for number in range(3)]
     assert move(quorum, keys, "c", "d") == MoveProgress([], {"moved": 3}, {}, {})

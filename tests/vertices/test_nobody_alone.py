@@ -32,6 +32,8 @@ from tests.vertices.outside import (
     until,
 )
 
+pytestmark = pytest.mark.long
+
 ETHER = 10**18
 POLICIES = "POST /admin/policies"
 WAITS = (400, "policy_validation_failed")

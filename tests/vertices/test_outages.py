@@ -20,6 +20,8 @@ from cluster.relay import Relay
 from tests.faults.proxy import Proxy
 from tests.vertices.outside import Answer, Party, in_parallel, keygen, new_party, sign, until
 
+pytestmark = pytest.mark.long
+
 CALLS = 60
 
 

@@ -21,6 +21,8 @@ from tests.vertices.outside import (
     until,
 )
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def parties(new_parties: Callable[..., list[Party]]) -> list[Party]:

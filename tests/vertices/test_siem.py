@@ -19,6 +19,8 @@ from cluster.vertex import Vertex
 from tests.keys.webhooks.receiver import Receiver
 from tests.vertices.outside import keygen, new_party, sign, until
 
+pytestmark = pytest.mark.long
+
 SECRET = "the-token-of-the-siem"
 
 

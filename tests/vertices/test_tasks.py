@@ -2,10 +2,13 @@
 
 from contextlib import contextmanager, suppress
 
+import pytest
 from celery import Celery
 
 from cluster.vertex import Vertex
 from tests.vertices.outside import keygen, reshared, sign, until
+
+pytestmark = pytest.mark.long
 
 
 @contextmanager

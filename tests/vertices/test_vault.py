@@ -14,6 +14,8 @@ from tests.vaults import need_vault
 from tests.vertices.outside import keygen, new_party, reshared, sign, until
 from tests.vertices.test_outcomes import key_state, states, vote
 
+pytestmark = pytest.mark.long
+
 SECOND = "second worker"
 
 

@@ -1,14 +1,11 @@
 """Tests of all answers that clients received while the tests of this folder ran. Every route and every error type must
 have occurred, and only as documented.
 
-These tests need all files of the folder, except those with a stage of their own. The file's name makes them run last.
+The first two need the answers of all tests that `make check` runs in this folder.
 """
-
-from pathlib import Path
 
 import pytest
 
-from tests.stages import STAGES
 from tests.vertices.contract import (
     ERROR_TYPES,
     INTERNAL,
@@ -23,36 +20,30 @@ from tests.vertices.contract import (
 )
 
 BAD_REQUEST = 400
-FOLDER = Path(__file__).parent
-
-
-@pytest.fixture(autouse=True)
-def require_the_whole_folder(request: pytest.FixtureRequest) -> None:
-    ran = {item.path for item in request.session.items}
-    clients = {path for path in FOLDER.glob("test_*.py") if "tests.vertices.outside" in path.read_text()}
-    apart = {FOLDER.parent / stage.path for stage in STAGES}
-    missing = sorted(path.name for path in clients - ran - apart)
-    assert not missing, f"run the whole folder: this check needs the answers of {', '.join(missing)}"
+pytestmark = pytest.mark.last
+WHOLE = "did all tests run? Use `python -m pytest --target check tests/vertices`"
+after_each_target = pytest.mark.parametrize("target", ["check", pytest.param("long", marks=pytest.mark.long)])
 
 
 def test_every_route_has_succeeded_once() -> None:
     answered = [seen for seen in SEEN if seen.status in SUCCESSES]
     expected = [*routes(), Route("GET", "/docs")]
     assert len(expected) > 60
-    assert [" ".join(route) for route in expected if not any(map(route.matches, answered))] == []
+    assert [" ".join(route) for route in expected if not any(map(route.matches, answered))] == [], WHOLE
 
 
 def test_every_error_type_occurred() -> None:
     promised = {answer for route in routes() for answer in documented(route)}
     types = {err_type for status, err_type in promised if status == BAD_REQUEST}
     assert len(types) > 20
-    assert sorted(types - {seen.err_type for seen in SEEN if seen.status == BAD_REQUEST}) == []
+    assert sorted(types - {seen.err_type for seen in SEEN if seen.status == BAD_REQUEST}) == [], WHOLE
     # The OpenAPI document describes only known routes and methods. Unknown ones get the answers 404 and 405.
     statuses = {status for status, _ in promised} - {INTERNAL} | {404, 405}
     assert sorted(statuses - {seen.status for seen in SEEN}) == []
 
 
-def test_no_undocumented_error_occurred() -> None:
+@after_each_target
+def test_no_undocumented_error_occurred(target: str) -> None:
     """Check the answers of all tests: the only 5xx error is `not_ready`, and each error type occurs only with its own
     status.
     """
@@ -60,7 +51,8 @@ def test_no_undocumented_error_occurred() -> None:
     assert [seen for seen in sorted(SEEN) if (seen.status, seen.err_type) not in known] == []
 
 
-def test_every_answer_is_documented_for_its_route() -> None:
+@after_each_target
+def test_every_answer_is_documented_for_its_route(target: str) -> None:
     expected = {route: documented(route) for route in routes()}
 
     def described(seen: Seen) -> bool:

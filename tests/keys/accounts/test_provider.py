@@ -18,6 +18,8 @@ from keys.accounts.operators import groups_ensure
 from keys.models import Operator
 from tests.api import PASSWORD
 
+pytestmark = pytest.mark.check
+
 PEOPLE = {"1001": ("rita", ["viewer", "crypto"]), "1002": ("", ["viewer"]), "1003": ("olga", ["approver"])}
 
 

@@ -30,6 +30,8 @@ from tests.keys.policed import passes
 from tests.peers.made import new_peer
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 # These spellings of a call gave way to another approval of the same call.
 REPLACED = ("pending in another spelling", "denied, but approved in another spelling")
 

@@ -28,6 +28,7 @@ def count_parts(items: list[int]) -> list[tuple[int, int]]:
 
 
 def test_each_session_gets_its_own_result_and_a_step_has_a_limit() -> None:
+    crews._crews.clear()  # the errors of earlier tests may still refer to their crews
     results = in_crew(*(partial(together, count_parts, number) for number in range(MAX_ROOMS + 2)))
     assert results == list(enumerate([MAX_ROOMS] * MAX_ROOMS + [2, 2]))
     assert not crews._crews

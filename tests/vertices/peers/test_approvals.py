@@ -55,6 +55,7 @@ def test_call_is_signed_after_an_approval_two_hours_later(
     cluster.until_decision_is("b", body, "void")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("order", ["ab", "ba", "bc"])
 def test_early_approval_holds_until_the_second_vertex_approves(
     cluster: Companies, wallets: Wallets, set_clocks: SetClocks, order: str
@@ -165,6 +166,7 @@ def test_revoked_api_key_ends_its_call(cluster: Companies, wallet: Wallet) -> No
     cluster.until_decision_is("b", body, "void")
 
 
+@pytest.mark.long
 def test_each_caller_has_at_most_100_open_decisions(cluster: Companies, wallet: Wallet) -> None:
     wallet.set_rule("b", "operator_approval")
     # Small batches, because b counts as silent if a loaded machine needs too long for one letter's decisions.

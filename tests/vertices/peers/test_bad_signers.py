@@ -10,6 +10,8 @@ from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.conftest import Wallets
 from tests.vertices.peers.wallets import Wallet, digest_of, outcomes
 
+pytestmark = pytest.mark.long
+
 
 @contextmanager
 def misbehaving(cluster: Companies, wallet: Wallet, name: str, fault: str) -> Iterator[None]:

@@ -17,6 +17,8 @@ from tests.vertices.outside import until
 from tests.vertices.peers.companies import NAMES, Companies
 from tests.vertices.test_client_peers import README, admin, command, verify
 
+pytestmark = pytest.mark.long
+
 PATIENCE = ("--timeout", "90")
 
 

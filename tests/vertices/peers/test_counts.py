@@ -6,6 +6,7 @@ from collections import Counter
 from typing import Any
 
 import httpx
+import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from vertex_client import Quorum, Vertex
 
@@ -13,6 +14,8 @@ from tests.vertices.outside import until
 from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.conftest import Wallets
 from tests.vertices.peers.wallets import Wallet
+
+pytestmark = pytest.mark.long
 
 
 def logged(cluster: Companies, name: str, event: str, request_id: str) -> list[dict[str, Any]]:

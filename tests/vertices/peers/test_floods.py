@@ -7,6 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from threading import Event
 
+import pytest
+
 from keys.policies.approvals import MAX_OPEN
 from keys.services.batch_signing import MAX_SHARED
 from peers.letters.arrivals import THREADS_EACH
@@ -17,6 +19,8 @@ from relay.settings import LETTERBOX_LETTERS
 from tests.vertices.outside import until
 from tests.vertices.peers.taken_over import HONEST, VICTIM, TakenOver, asked, liar
 from tests.vertices.peers.wallets import Wallet
+
+pytestmark = pytest.mark.long
 
 __all__ = ["liar"]
 SIGNATURES = 5  # of an honest peer during a flood

@@ -7,12 +7,15 @@ from contextlib import contextmanager
 from functools import partial
 
 import httpx
+import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.vertices.outside import room, until
 from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.conftest import Wallets
 from tests.vertices.peers.wallets import OpenCall, Wallet
+
+pytestmark = pytest.mark.long
 
 
 def count(cluster: Companies, metric: str, **labels: str) -> float:

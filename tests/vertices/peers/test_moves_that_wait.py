@@ -9,6 +9,8 @@ from tests.vertices.peers.test_new_quorums import C_TO_D, JOINS, STAYS
 from tests.vertices.peers.test_standing import suspended
 from tests.vertices.peers.wallets import Wallet, outcomes
 
+pytestmark = pytest.mark.long
+
 __all__ = ["users"]
 UNMOVED = {name: ["active"] for name in "abc"}
 
@@ -46,6 +48,7 @@ def test_key_moves_without_a_leaver_that_has_rejected(users: Users, key: Wallet)
     assert_moved_without_c(users, key)
 
 
+@pytest.mark.check
 def test_move_continues_without_a_leaver_that_never_answers(cluster: Companies, users: Users, key: Wallet) -> None:
     with cluster.frozen("c", "listen"):
         call = users.reshare(key, "abd")

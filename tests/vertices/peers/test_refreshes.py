@@ -10,6 +10,8 @@ from tests.vertices.peers.test_new_quorums import STAYS
 from tests.vertices.peers.wallets import Wallet, outcomes
 from tests.vertices.test_contract_policies import add_built_in_rule, create_policy, route
 
+pytestmark = pytest.mark.long
+
 __all__ = ["users"]
 REFRESH = "POST /ed25519/refresh"
 
@@ -28,6 +30,7 @@ def confirm_deletions(key: Wallet, names: str) -> None:
         party.admin.ok(route("attach-policy-to-key"), {"key_id": party.key_id, "policy_id": policy})
 
 
+@pytest.mark.check
 def test_refresh_needs_no_people_and_is_made_once(cluster: Companies, users: Users, key: Wallet) -> None:
     confirm_deletions(key, "ab")
     body = {"key_id": key.public_key}

@@ -6,6 +6,8 @@ from tests.vertices.outside import parallel_map
 from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.wallets import Body, OpenCall, Wallet, outcomes
 
+pytestmark = pytest.mark.long
+
 CALLS = 16  # twice the number of rooms in which a key signs at a time
 FIVE = {"calls": 5, "seconds": 31_622_400}
 
@@ -16,6 +18,7 @@ def begin_together(cluster: Companies, wallet: Wallet, bodies: list[Body]) -> li
         return parallel_map(bodies, wallet.begin)
 
 
+@pytest.mark.check
 def test_concurrent_calls_share_rooms_and_get_their_own_answers(cluster: Companies, wallet: Wallet) -> None:
     wallet.set_rule("b", "message_prefix", prefixes=["aa"])
     bodies = [wallet.body(msg=f"{'aa' if index % 4 else 'bb'}77{index:02x}", signers=["b"]) for index in range(CALLS)]

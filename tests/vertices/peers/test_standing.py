@@ -15,6 +15,8 @@ from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.conftest import Wallets
 from tests.vertices.peers.wallets import Wallet, outcomes
 
+pytestmark = pytest.mark.long
+
 Barred = Callable[[Companies, str, str], AbstractContextManager[None]]
 SetClocks = Callable[[str, float], None]
 
