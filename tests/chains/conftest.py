@@ -21,6 +21,7 @@ from tests.vertices.listener import Listener
 
 # A slow machine must not make the initiator ask another peer, because tests count rooms.
 SETTINGS = {"VERTEX_BITCOIN_NETWORK": "regtest", "VERTEX_PEER_TIMEOUT": "10"}
+SETTINGS["VERTEX_SWEEP"] = "1"  # each new key waits for a sweep, at which its parties get their names
 
 
 @pytest.fixture(scope="package")

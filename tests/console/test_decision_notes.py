@@ -23,6 +23,8 @@ from tests.console.at_a import confirm, decision_page, filled, operator
 from tests.console.pages import buttons, visible
 from tests.peers.plans.scene import Scene, scene
 
+pytestmark = pytest.mark.check
+
 __all__ = ["operator", "scene"]
 OVER, OLD_SHARES, LEFT_OUT = "Nothing is left to decide", "old shares are deleted", "is left out of"
 

@@ -38,7 +38,7 @@ from transactions.ethereum import keccak256, text_message
 from vertex.errors import ApiError
 from wallets.models import Account, Payment
 
-pytestmark = pytest.mark.usefixtures("operators")
+pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
 SHOWN = "0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045"
 TO = bytes.fromhex(SHOWN[2:])
 TOKEN = "0x" + "35" * 20

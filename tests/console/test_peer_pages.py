@@ -22,6 +22,8 @@ from tests.keys.policed import rule
 from tests.peers.made import new_keys, new_own_card, new_peer
 from tests.reshare.attempts import new_share
 
+pytestmark = pytest.mark.check
+
 LIST = "/console/peers/peer/"
 
 

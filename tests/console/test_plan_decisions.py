@@ -17,6 +17,8 @@ from tests.console.cases import policy
 from tests.console.pages import buttons, visible
 from tests.peers.plans.scene import JUDGING, UNUSABLE, Scene, scene
 
+pytestmark = pytest.mark.check
+
 __all__ = ["operator", "scene"]
 RULE, NO_RULES = "Rule ask", "No rule limits what is signed"
 CLOSED, UNLIMITED = "With these terms this vertex signs for no peer", "No rule limits what the owner can have signed"

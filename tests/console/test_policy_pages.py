@@ -21,7 +21,7 @@ from tests.keys.policed import UUID, policy_of, rule
 from tests.keys.policies.called import attach, policy_for
 from tests.node.test_growth import MOST, Rows
 
-pytestmark = pytest.mark.usefixtures("operators")
+pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
 LIMIT = {"chain_ids": [1], "max_value_per_day": str(66 * 10**16)}
 SENTENCE = "Each key may send at most 0.66 ETH a day"
 
@@ -106,6 +106,8 @@ def test_page_of_a_policy_reads_few_of_its_keys(key: KeyShare, policy: Policy) -
     fields = {"user": key.user, "identity": key.identity, "scheme": "ecdsa", "state": "erased", "policy": policy}
     KeyShare.objects.bulk_create(KeyShare(**fields) for _ in range(MOST + 1))
     with transaction.atomic():
+        # Otherwise the plans would depend on the rows that earlier tests had when PostgreSQL last counted.
+        connection.cursor().execute("ANALYZE keys_keyshare; SET LOCAL enable_seqscan = off")
         rows = Rows()
         with CaptureQueriesContext(connection) as many:
             text = visible(client.get(page))

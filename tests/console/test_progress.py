@@ -22,6 +22,8 @@ from tests.console.at_a import decision_page, operator, progress_text
 from tests.console.pages import visible
 from tests.peers.plans.scene import Scene, scene
 
+pytestmark = pytest.mark.check
+
 __all__ = ["operator", "scene"]
 TAKE_OVER, CANCEL, PAUSE = "Continue from this vertex", "Cancel this request", "Pause the move"
 

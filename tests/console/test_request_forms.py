@@ -21,6 +21,8 @@ from tests.console.cases import policy
 from tests.console.pages import visible
 from tests.peers.plans.scene import Scene, scene
 
+pytestmark = pytest.mark.check
+
 __all__ = ["operator", "scene"]
 NEW_KEY = "/console/keys/keyshare/add/"
 GOOD_KEY = {"name": ["Hot <b>wallet"], "scheme": ["ed25519"], "parties": ["b", "c"], "threshold": ["2"]}

@@ -25,6 +25,8 @@ from tests.console import cases
 from tests.console.cases import IDS, MAKERS, PARTIES
 from tests.console.pages import visible
 
+pytestmark = pytest.mark.check
+
 ELSEWHERE = {"new_key"}  # the kinds whose sentences other files test
 USER, OPERATOR, KEY = "The API user treasury asks to", "The operator operator asks to", "the key “Hot wallet”"
 CHANGE, NO_PEER = "gamma leaves and delta joins", "a vertex that is no peer"

@@ -18,6 +18,8 @@ from tests.keys.policies.messages import COIN
 from tests.transactions.bitcoin import samples as bitcoin
 from tests.transactions.solana.samples import BOB, MINT, PROGRAM
 
+pytestmark = pytest.mark.check
+
 __all__ = ["book"]
 KEY = f"solana_{MINT}_6"
 TYPED: Fields = {

@@ -103,6 +103,7 @@ def test_payment_that_peers_refuse_holds_up_no_later_one(payer: Payer) -> None:
     assert (payer.verdict(), later.verdict()) == ((0, nonce + 1), (1, nonce + 1))
 
 
+@pytest.mark.long
 def test_stopped_vertex_sends_nothing_until_it_is_started(payer: Payer) -> None:
     def wait_for_checks(number: int) -> None:
         before = len(payer.node.calls("eth_getTransactionCount", payer.sender))

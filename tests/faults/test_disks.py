@@ -104,6 +104,7 @@ def test_mounts_of_a_killed_run_are_removed(tmp_path: Path) -> None:
     assert (os.getpid(), tmp_path / "left") not in mounted()
 
 
+@pytest.mark.long
 def test_cluster_that_fails_to_start_leaves_no_mount(
     fault_servers: Servers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,9 +1,8 @@
-"""The fault scenarios of `make check`: twenty kill points and five other faults.
-
-They run on one cluster with several keys.
-"""
+"""The fixed fault scenarios, which run on one cluster with several keys."""
 
 from pathlib import Path
+
+import pytest
 
 from cluster.embedded import Servers
 from tests.faults import plan
@@ -11,10 +10,22 @@ from tests.faults.harness import Harness
 from tests.faults.table import summary, table
 
 SEED = 20251125
+# CI kills a worker at each step of a quorum change that can't be undone, and lets the relay and the database fail.
+IN_CI = {
+    "kill before receipt: STORED",
+    "kill after journal: confirm",
+    "kill after erased: erase",
+    "kill before database: activate",
+    "kill after released: initiator",
+    "relay loses",
+    "postgres crashed",
+}
 
 
-def test_no_invariant_is_violated_under_the_fixed_faults(fault_servers: Servers, tmp_path: Path) -> None:
-    scenarios = plan.fixed()
+@pytest.mark.parametrize("in_ci", [True, pytest.param(False, marks=pytest.mark.long)], ids=["CI", "the others"])
+def test_no_invariant_is_violated_under_the_fixed_faults(fault_servers: Servers, tmp_path: Path, in_ci: bool) -> None:
+    assert {scenario.name for scenario in plan.fixed()} >= IN_CI
+    scenarios = [scenario for scenario in plan.fixed() if (scenario.name in IN_CI) == in_ci]
     with Harness(tmp_path, seed=SEED, say=print, servers=fault_servers) as harness:
         harness.play([scenario for scenario in scenarios if not scenario.alone], lanes=3)
         harness.play([scenario for scenario in scenarios if scenario.alone], lanes=1)

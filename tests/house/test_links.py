@@ -60,7 +60,9 @@ def test_code_cites_only_existing_pages_and_headings():
     cited = {
         (file, page, anchor)
         for file, text in [*code().items(), ("openapi", (CHECKOUT / "docs/openapi.json").read_text())]
-        for page, anchor in re.findall(r"([\w-]+\.md)\b(?:#([\w-]+))?", text)
+        for line in text.splitlines()
+        if ".md" in line
+        for page, anchor in re.findall(r"([\w-]+\.md)\b(?:#([\w-]+))?", line)
     }
     assert len(cited) > 80
     gone = [each for each in cited if not any(exists(path, each[2]) for path in DOCUMENTS if path.name == each[1])]
@@ -69,7 +71,7 @@ def test_code_cites_only_existing_pages_and_headings():
 
 def test_nothing_cites_a_numbered_decision_record():
     texts = code() | {name_of(path): path.read_text() for path in DOCUMENTS}
-    assert [name for name, text in texts.items() if re.search(r"\badrs?\b", text, re.IGNORECASE)] == []
+    assert [name for name, text in texts.items() if re.search(r"adr(?<!\wadr)s?\b", text.lower())] == []
 
 
 def test_readme_lists_every_page():

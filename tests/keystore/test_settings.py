@@ -69,6 +69,7 @@ def test_worker_does_not_start_if_its_keystore_is_unusable(
 ) -> None:
     from node.worker import _worker_init
 
+    monkeypatch.setattr("vertex.postgres.pool.Pool.patience", 0.0)  # so that later tests don't get the worker's
     use(provider)
     vertex_identity.ensure_node()
     with monkeypatch.context() as patch:

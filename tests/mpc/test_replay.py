@@ -21,6 +21,8 @@ from tests.mpc.simulator import (
     wrong_field,
 )
 
+pytestmark = pytest.mark.check
+
 PARTIES = identities("ABC")
 ME, PEER, OTHER = PARTIES
 

@@ -26,6 +26,8 @@ from tests.scraped import Scraped
 from vertex import liveness
 from vertex.celery import app
 
+pytestmark = pytest.mark.check
+
 HOUR, DAY = 3_600, 86_400
 
 

@@ -16,6 +16,8 @@ from tests.mpc.simulator import Lie, change, edit
 from tests.reshare.requests import reshare
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 def lie_in_set_up(liar: Party, victim: Party) -> Lie:
     return Lie(liar.identity, 4, edit(Puncturing, change("message")), receiver=victim.identity)

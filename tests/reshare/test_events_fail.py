@@ -72,6 +72,8 @@ from tests.reshare.acts_of_policies import POLICY_CALLS
 from tests.reshare.attempts import OLD, Attempt, new_share, old_quorum, old_share, public
 from tests.reshare.full_disk import PASSWORD, WORKER_EVENTS, Act, FullDisk, new_operator, new_user
 
+pytestmark = pytest.mark.check
+
 CHECKOUT = Path(__file__).resolve().parents[2]
 
 

@@ -20,6 +20,8 @@ from tests.reshare.moves import approve, ask, stages, wanted
 from tests.reshare.requests import reshare
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 TOO_LARGE = "too large to travel"
 
 

@@ -21,6 +21,8 @@ from tests.mpc.simulator import Lie, change, edit, key
 from tests.reshare.attempts import OLD, Attempt, check_invariants, old_quorum, old_states, public, signed_receipt
 from tests.reshare.requests import reshare
 
+pytestmark = pytest.mark.check
+
 LIAR = "c"
 CARRYING: dict[str, Any] = {"digest": b"", "body": {"mode": "carrying", "accepted": None}}
 

@@ -21,6 +21,8 @@ from tests.reshare.requests import new_parties, new_quorum, request_fields, resh
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 def test_approved_key_moves_without_further_decisions(vertex: Vertex) -> None:
     old = vertex.keygen("abc", 2)

@@ -26,6 +26,8 @@ from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 from vertex.postgres.rows import execute
 
+pytestmark = pytest.mark.check
+
 
 def test_key_that_has_changed_before_the_approval_is_left_out(vertex: Vertex) -> None:
     first, second = vertex.keygen("ab", 2), vertex.keygen("ab", 2)

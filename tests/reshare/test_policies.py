@@ -26,6 +26,8 @@ from tests.life import Party, Vertex, start_blocked
 from tests.reshare.requests import new_quorum, refresh, request_fields, reshare
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 def bind(party: Party, kind: str, **parameters: Any) -> None:
     rule = editing.built_in_rule_add(name=kind, kind=kind, parameters=parameters, actor="admin")

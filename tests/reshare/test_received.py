@@ -17,6 +17,8 @@ from tests.reshare.requests import new_parties, reshare
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 def move_key(vertex: Vertex, *, rules: bool, prepared: list[str] | None = None) -> list[Party]:
     """Reshare a key from A, B and C to A, B and D. Return A, B and D with their new shares.

@@ -14,6 +14,8 @@ from tests.reshare.moves import approve, ask, reject, wanted
 from tests.reshare.requests import new_parties, new_quorum, refresh, request_fields, run_all
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 SCHEME = "ed25519"
 
 

@@ -12,6 +12,8 @@ from tests.decided import abort, confirm
 from tests.life import Party, Vertex
 from tests.reshare.requests import new_quorum, request_fields, reshare
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture(autouse=True)
 def endpoints(settings: Any) -> None:

@@ -19,6 +19,8 @@ from tests.life import Party, Vertex, in_parallel
 from tests.reshare.requests import new_parties, refresh, reshare
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 MESSAGE = b"not a digest"
 
 

@@ -1,6 +1,7 @@
 """Stages as processes, several at a time, because most tests also wait for servers."""
 
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -59,7 +60,7 @@ def _run(stage: Stage, targets: Collection[str], options: Sequence[str]) -> int:
         log.seek(0)
         output = log.read().strip()
     result = {OK: "ok", EMPTY: "empty"}.get(code, "FAILED")
-    summary = output.rpartition("\n")[2].partition(" in ")[0]
+    summary = "".join(re.findall(r"^(.*) in \d+\.\d+s", output, re.MULTILINE)[-1:])
     details = f"{output}\n" if result == "FAILED" or "\n===" in output else ""
     sys.stdout.write(f"{details}stage {stage.name}: {result} in {time.monotonic() - begun:.0f} s, {summary}\n")
     sys.stdout.flush()

@@ -31,6 +31,8 @@ from tests.wallets.scene import (
 from vertex.errors import ApiError
 from wallets.models import Payment
 
+pytestmark = pytest.mark.check
+
 __all__ = ["scene"]
 
 

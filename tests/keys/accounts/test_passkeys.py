@@ -19,6 +19,8 @@ from keys.models import Operator, Passkey, Stop
 from tests.api import PASSWORD
 from tests.keys.accounts.authenticator import Authenticator
 
+pytestmark = pytest.mark.check
+
 PAGE = f"/console/audit/decision/about/{stopping.Start.name}/{stopping.SUBJECT}/"
 
 

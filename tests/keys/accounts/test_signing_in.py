@@ -20,6 +20,8 @@ from tests.api import PASSWORD, Api, error_of
 from vertex import liveness
 from vertex.rates import Rate
 
+pytestmark = pytest.mark.check
+
 ACCOUNT, CONSOLE = "/console/account/", "/console/"
 NewOperator = Callable[..., tuple[Operator, Api]]
 

@@ -17,6 +17,8 @@ from tests.api import Api, error_of
 from tests.life import Party, Vertex
 from vertex.postgres import rows
 
+pytestmark = pytest.mark.check
+
 DIGEST = "11" * 32
 Call = Callable[..., Any]
 

@@ -27,6 +27,8 @@ from keys.policies.request import GuardedCall
 from tests.keys.conftest import NameServer
 from vertex.celery import app
 
+pytestmark = pytest.mark.check
+
 OURS, OTHER = ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP256R1())
 RSA = rsa.generate_private_key(public_exponent=65537, key_size=2048)
 Claims = dict[str, Any]

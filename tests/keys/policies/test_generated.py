@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
+import pytest
 from django.db import transaction
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -16,6 +17,8 @@ from keys.policies import editing, received_rules
 from keys.policies.content import decode_rules, encode_rules
 from tests.api import Api
 from tests.keys.policies.written import CHECKSUMMED, accepted, new_rule, post
+
+pytestmark = pytest.mark.check
 
 VALID: dict[str, dict[str, Any]] = {
     "allowed_actions": {"actions": ["sign", "refresh"]},

@@ -26,6 +26,8 @@ from tests.life import Party, Vertex, in_parallel
 from tests.mpc.simulator import Lie, edit
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 Fields = dict[str, Any]
 Answers = list[dict[str, Any]]
 

@@ -15,6 +15,8 @@ from keystore import keystore
 from tests.life import Party, Vertex
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 def permission_of(key: KeyShare, action: Any) -> str:
     try:

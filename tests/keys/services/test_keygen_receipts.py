@@ -27,6 +27,8 @@ from tests.life import Killed, Party, Vertex
 from tests.mpc.simulator import flipped
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture
 def parties(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> list[Party]:

@@ -24,6 +24,8 @@ from tests.api import Api, error_of, row_counts
 from tests.keys.views.test_keys import new_key
 from tests.life import MemoryRelay
 
+pytestmark = pytest.mark.check
+
 REFUSED = (400, "bad_request_params")
 UUID = "3b7c2a52-0d5c-4b5e-9a3c-6c8f5d1c2e11"
 IDS = [encode_keygen_id(bytes([n] * 32)) for n in (1, 2, 3)]

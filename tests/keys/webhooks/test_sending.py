@@ -32,7 +32,7 @@ from vertex import liveness
 from vertex.celery import app
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
 State = WebhookDelivery.State
 
 

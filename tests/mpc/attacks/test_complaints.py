@@ -42,6 +42,8 @@ from tests.mpc.simulator import (
     wrong_field,
 )
 
+pytestmark = pytest.mark.check
+
 PARTIES = identities("ABC")
 CULPRIT, VICTIM, BYSTANDER = (one.public for one in PARTIES)
 NAMED = {one.public: one for one in PARTIES}

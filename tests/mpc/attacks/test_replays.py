@@ -14,6 +14,8 @@ from mpc.sign import Signature, SignRequest
 from tests.mpc.pairs import Draws, set_up
 from tests.mpc.simulator import Network, identities, key, reshare_parties, run_keygen, run_sign
 
+pytestmark = pytest.mark.check
+
 DIGEST = TH("test/message")
 PAIR = identities("AB")
 

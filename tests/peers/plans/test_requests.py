@@ -16,6 +16,8 @@ from reshare.models import Move
 from tests.api import Api, error_of
 from tests.peers.plans.scene import Scene
 
+pytestmark = pytest.mark.check
+
 BAD, QUORUM, CONFLICT = "bad_request_params", "bad_n_and_t_params", "reshare_conflict"
 KEYGEN, RESHARE, REFRESH, MOVES = "POST /ecdsa/keygen", "POST /ecdsa/reshare", "POST /ecdsa/refresh", "POST /moves"
 # For each route: the fields that differ from a good body, the error's type, and a part of its message. A key is named

@@ -20,6 +20,8 @@ from tests.peers.plans.others import Policies
 from tests.peers.plans.scene import JUDGING, UNUSABLE, Scene
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 NewOperator = Callable[..., tuple[Operator, Api]]
 LIMITING: Policies = [
     {"name": "few", "rules": [{"name": "only", "kind": "allowed_actions", "parameters": {"actions": ["sign"]}}]}

@@ -24,6 +24,8 @@ from tests.reshare.engine.test_executor import ALL_KINDS
 from vertex.postgres.rows import fetch
 from vertex.requests import bound_request_id
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture
 def attempt(vertex: Vertex) -> Attempt:

@@ -192,6 +192,7 @@ class _DiesOnce:
             raise Killed
 
 
+@pytest.mark.check
 @pytest.mark.parametrize("step", [step for step in STEPS if step != "_drop"])
 def test_crash_after_any_step_does_not_change_the_outcome(monkeypatch: pytest.MonkeyPatch, step: str) -> None:
     dies_once = _DiesOnce(step)
@@ -223,6 +224,7 @@ def test_crash_after_any_step_does_not_change_the_outcome(monkeypatch: pytest.Mo
     assert {str(row.state) for row in Reshare.objects.all()} == {"clean"}
 
 
+@pytest.mark.check
 @pytest.mark.parametrize("step", ["_journal", "_database", "_drop", "_send"])
 def test_crash_during_an_abort_does_not_change_the_outcome(monkeypatch: pytest.MonkeyPatch, step: str) -> None:
     attempt = Attempt("abd").run_until_stored()

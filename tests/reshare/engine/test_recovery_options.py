@@ -26,6 +26,8 @@ from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_st
 from tests.reshare.requests import new_quorum, old_party, request_fields
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture(autouse=True)
 def key(vertex: Vertex) -> None:

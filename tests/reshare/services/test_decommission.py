@@ -18,6 +18,8 @@ from reshare.services import reconcile
 from tests.life import Vertex
 from tests.reshare.attempts import Attempt, old_quorum, old_share, public
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture(autouse=True)
 def key(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:

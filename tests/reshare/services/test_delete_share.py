@@ -22,6 +22,8 @@ from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_sh
 from tests.reshare.requests import new_parties, reshare
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture
 def old(vertex: Vertex) -> None:

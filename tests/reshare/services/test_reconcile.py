@@ -27,6 +27,8 @@ from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_sh
 from tests.reshare.requests import reshare
 from vertex.liveness import set_reconciled
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture
 def marks(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> list[bool]:

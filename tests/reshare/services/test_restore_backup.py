@@ -36,6 +36,8 @@ from tests.life import Killed, Vertex
 from tests.reshare.requests import new_quorum, request_fields
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture
 def backups(settings: Any, tmp_path: Path) -> Path:
