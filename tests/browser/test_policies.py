@@ -3,6 +3,7 @@
 import os
 from pathlib import Path
 
+import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from cluster.cluster import Cluster
@@ -10,6 +11,8 @@ from tests.browser.pages import Walk, named_party
 from tests.console.test_rule_sentences import ADDRESS
 from tests.console.test_transfer_sentences import PAYROLL, USDC
 from tests.vertices.outside import Caller
+
+pytestmark = pytest.mark.long
 
 
 class PolicyWalk(Walk):

@@ -9,6 +9,8 @@ from playwright.sync_api import Browser, Page, expect
 from cluster.cluster import Cluster
 from cluster.vertex import Vertex
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def vertex(cluster: Cluster) -> Vertex:
@@ -36,6 +38,7 @@ def enter(page: Page, vertex: Vertex) -> None:
     page.click("#login-form button[type=submit]")
 
 
+@pytest.mark.check
 def test_passkey_signs_in_and_confirms_only_what_the_page_shows(page: Page, vertex: Vertex, shots: Path) -> None:
     enter(page, vertex)
     page.goto("/console/account/")

@@ -15,7 +15,7 @@ from node import doctor, queries
 from tests.deploy.copies import PASSWORD, Backup, ask
 from tests.vertices.outside import until
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture
@@ -42,6 +42,7 @@ def numbers(backup: Backup) -> list[int]:
     return ask(backup.postgres, "SELECT array_agg(number ORDER BY number) FROM numbers")
 
 
+@pytest.mark.check
 def test_copy_that_outlasts_checkpoints_restores_without_any_other_file(backup: Backup) -> None:
     backup.start_and_copy_across_checkpoints()
     backup.lose_database()

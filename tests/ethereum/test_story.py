@@ -65,7 +65,7 @@ class Scene:
         self.chain.receipt(self.chain.call("eth_sendRawTransaction", signed))
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="class")
 def deployed(cluster: Cluster, chain: Chain, programs: Installed, tmp_path_factory: pytest.TempPathFactory) -> Scene:
     """A 2-of-3 key that has deployed the token with forge, and whose rule now lists that token."""
     account, project = Account.generate(cluster), programs.project(tmp_path_factory.mktemp("story"))
@@ -84,11 +84,24 @@ def deployed(cluster: Cluster, chain: Chain, programs: Installed, tmp_path_facto
     return Scene(account, chain, project, token, account.address, new_address())
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="class")
 def reshared(deployed: Scene) -> Scene:
-    """The same key, after one call to a has made it 3 of 5. The new vertices take over the rule."""
+    """Such a key, after one call to a has made it 3 of 5. The new vertices take over the rule."""
     deployed.account.reshare("abcde", 3)
     return deployed
+
+
+@pytest.fixture(scope="class")
+def safe(reshared: Scene, programs: Installed) -> str:
+    """A Safe that needs both of its owners, the key and the bank. The key has paid dollars into it."""
+    chain, run = reshared.chain, reshared.project.run
+    singleton, factory = (chain.deploy(programs.safe(name)) for name in ("Safe", "SafeProxyFactory"))
+    signature = "setup(address[],uint256,address,bytes,address,address,uint256,address)"
+    setup = run("cast", "calldata", signature, f"[{reshared.sender},{chain.bank}]", 2, ZERO, "0x", ZERO, ZERO, 0, ZERO)
+    creation = run("cast", "calldata", "createProxyWithNonce(address,bytes,uint256)", singleton, setup, 0)
+    safe = chain.send(to=factory, data=creation)["logs"][0]["address"]
+    replace(reshared, recipient=safe).cast("send", "--unlocked")
+    return str(safe)
 
 
 class TestTwoOfThree:
@@ -115,25 +128,12 @@ class TestTwoOfThree:
         assert scene.chain.read(scene.token, "allowance(address,address)", scene.sender, scene.recipient) == AMOUNT
 
 
+@pytest.mark.long
 class TestThreeOfFive:
     @pytest.fixture
     def scene(self, reshared: Scene) -> Scene:
         assert reshared.quorum == (3, 5)
         return replace(reshared, recipient=new_address())
-
-    @pytest.fixture(scope="class")
-    def safe(self, reshared: Scene, programs: Installed) -> str:
-        """A Safe that needs both of its owners, the key and the bank. The key has paid dollars into it."""
-        chain, run = reshared.chain, reshared.project.run
-        singleton, factory = (chain.deploy(programs.safe(name)) for name in ("Safe", "SafeProxyFactory"))
-        signature = "setup(address[],uint256,address,bytes,address,address,uint256,address)"
-        setup = run(
-            "cast", "calldata", signature, f"[{reshared.sender},{chain.bank}]", 2, ZERO, "0x", ZERO, ZERO, 0, ZERO
-        )
-        creation = run("cast", "calldata", "createProxyWithNonce(address,bytes,uint256)", singleton, setup, 0)
-        safe = chain.send(to=factory, data=creation)["logs"][0]["address"]
-        replace(reshared, recipient=safe).cast("send", "--unlocked")
-        return str(safe)
 
     def test_viem_pays_from_the_same_address(self, scene: Scene) -> None:
         before = scene.chain.balance(scene.sender, scene.token)

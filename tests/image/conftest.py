@@ -40,8 +40,8 @@ def image() -> None:
 
 @pytest.fixture(scope="session")
 def names(request: pytest.FixtureRequest) -> tuple[str, ...]:
-    """The names of all companies that are installed. Only the long tests need more than two."""
-    return (*COMPANIES, JOINER) if any(target_of(item) == "long" for item in request.session.items) else COMPANIES[:2]
+    """The names of all companies that are installed. Only the long tests need more than one."""
+    return (*COMPANIES, JOINER) if any(target_of(item) == "long" for item in request.session.items) else COMPANIES[:1]
 
 
 @pytest.fixture(scope="session")

@@ -91,7 +91,7 @@ def test_doctor_finds_nothing_wrong(companies: list[Installation]) -> None:
         until_holds(lambda process=process: companies[0].is_well(process))  # `backup` may begin after the others
 
 
-def test_two_companies_generate_a_key_and_sign_behind_tls(companies: list[Installation]) -> None:
-    parties = [new_party(each.url, each.secret("admin_token")) for each in companies[:2]]
+def test_two_parties_generate_a_key_and_sign_behind_tls(companies: list[Installation]) -> None:
+    parties = [new_party(each.url, each.secret("admin_token")) for each in (companies[0], companies[-1])]
     public_key = PublicKey(bytes.fromhex(keygen(parties, 2)))
     assert public_key.verify(bytes.fromhex(sign(parties, msg=b"hello".hex())["der"]), b"hello")

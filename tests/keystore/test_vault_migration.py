@@ -76,6 +76,7 @@ def test_first_start_moves_all_records(old):
     assert (old.reads(ACCEPTOR), old.reads("vote/01")) == ("error", "error")
 
 
+@pytest.mark.long
 def test_move_that_loses_any_request_or_answer_is_completed_by_the_next_start(old):
     seen = set()
     for _ in interrupted_runs(old.place, lambda place: place.open()):

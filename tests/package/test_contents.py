@@ -21,7 +21,7 @@ from vertex.version import VERSION
 METADATA = f"vertex_mpc-{VERSION}.dist-info"
 NOT_PRODUCT = ("tests/", "docs/", "client/", ".ci/", "requirements/", "cluster/bench/", "relay/bench.py")
 # Packages that the code needs, but only names in a string, or that another package imports for it.
-NOT_IMPORTED = {"whitenoise", "httptools"}
+NOT_IMPORTED = {"whitenoise", "httptools", "uvloop"}
 
 
 def contents(wheel: ZipFile) -> dict[str, bytes]:

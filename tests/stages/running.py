@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -9,6 +10,7 @@ import time
 from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
@@ -47,13 +49,15 @@ def _run(stage: Stage, targets: Collection[str], options: Sequence[str]) -> int:
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     begun = time.monotonic()
     with ExitStack() as stack:
+        on_disk = folder = Path(tempfile.mkdtemp(prefix=f"vertex-{stage.name}-"))
         if not stage.real:  # keystores flush each file, which is faster in memory
             run_dir = RunDir(tmpfs=True)
             stack.callback(run_dir.remove)
             if not os.statvfs(run_dir.path).f_flag & os.ST_NOEXEC:  # some tests write programs
-                command.append(f"--basetemp={run_dir.path / 'tests'}")
+                folder = run_dir.path
+        command.append(f"--basetemp={folder / 'tests'}")
         command += [f"--timeout={1800 if stage.real else 600}", *options, *map(str, files_of(stage))]
-        log = stack.enter_context(tempfile.NamedTemporaryFile("a+", prefix=f"vertex-{stage.name}-", errors="replace"))
+        log = stack.enter_context((on_disk / "output").open("a+", errors="replace"))
         sys.stdout.write(f"  {stage.name} begins; its output is in {log.name}\n")
         sys.stdout.flush()
         code = subprocess.call(command, cwd=CHECKOUT, env=environment, stdout=log, stderr=subprocess.STDOUT)
@@ -61,6 +65,10 @@ def _run(stage: Stage, targets: Collection[str], options: Sequence[str]) -> int:
         output = log.read().strip()
     result = {OK: "ok", EMPTY: "empty"}.get(code, "FAILED")
     summary = "".join(re.findall(r"^(.*) in \d+\.\d+s", output, re.MULTILINE)[-1:])
+    if result == "FAILED":
+        summary += f"; its files stay in {on_disk}"
+    else:
+        shutil.rmtree(on_disk, ignore_errors=True)
     details = f"{output}\n" if result == "FAILED" or "\n===" in output else ""
     sys.stdout.write(f"{details}stage {stage.name}: {result} in {time.monotonic() - begun:.0f} s, {summary}\n")
     sys.stdout.flush()

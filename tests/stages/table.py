@@ -34,25 +34,25 @@ GUIDES = "docs/api docs/openapi docs/audit docs/policies docs/tutorial"
 BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"
 PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
 
-# Stages start in this order, so the slowest come first.
+# Stages start in this order, so the slowest come first. Those that mostly wait alternate with those that compute.
 STAGES = (
     Stage("image", "check", "image", f"{PACKAGING} server/ vertex/settings docs/production", real=True, heavy=True),
     Stage("drill", "long", "drill", f"deploy/ keystore/ wallets/ {BACK_ENDS} docs/backup", real=True, heavy=True),
-    Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),
     Stage("upgrade", "check", "upgrade", f"{STORED} {SESSIONS} cluster/demo/console", real=True),
-    Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
-    Stage("ethereum", "check", "ethereum", f"{PAYMENTS} README docs/ethereum", real=True),
-    Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ docs/bitcoin docs/solana", real=True),
-    Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware", real=True),
-    Stage("monitoring", "check", "monitoring", "*metrics *gauges *alarms *monitoring server/counts", real=True),
-    Stage("keys", "test", "keys wallets", f"{APPS} docs/policies"),
-    Stage("reshare", "test", "reshare peers", APPS),
-    Stage("cluster", "test", "cluster", "cluster/demo/ cluster/example peers/ reshare/ console/", real=True),
     Stage("console", "test", "console audit node vertex keystore", f"{APPS} server/ docs/op docs/keystore"),
-    Stage("rest", "test", "", "*"),
-    Stage("mpc", "test", "mpc", "mpc/ docs/cryptography"),
+    Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),
+    Stage("keys", "test", "keys wallets", f"{APPS} docs/policies"),
+    Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
+    Stage("reshare", "test", "reshare peers", APPS),
+    Stage("ethereum", "check", "ethereum", f"{PAYMENTS} README docs/ethereum", real=True),
+    Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware", real=True),
+    Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ docs/bitcoin docs/solana", real=True),
+    Stage("monitoring", "check", "monitoring", "*metrics *gauges *alarms *monitoring server/counts", real=True),
     Stage("model", "check", "reshare/model", "reshare/rule/ docs/lifecycle"),
+    Stage("cluster", "test", "cluster", "cluster/demo/ cluster/example peers/ reshare/ console/", real=True),
+    Stage("rest", "test", "", "*"),
     Stage("package", "check", "package deploy/charts", f"{PACKAGING} vertex/variables client/ docs/kubernetes"),
+    Stage("mpc", "test", "mpc", "mpc/ docs/cryptography"),
     Stage("bench", "long", "bench", "cluster/bench/ relay/bench", real=True),
     Stage("fuzz", "long", "fuzz", "*views *serializers docs/openapi", real=True),
 )

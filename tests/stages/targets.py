@@ -26,7 +26,9 @@ def target_of(item: pytest.Function) -> str:
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Function]) -> Generator[None, None, None]:
     if targets := config.getoption("target"):
-        items[:] = [item for item in items if target_of(item) in targets]
+        chosen = [item for item in items if target_of(item) in targets]
+        if not any("whole_stage" in item.fixturenames for item in chosen):  # such a test needs all others before it
+            items[:] = chosen
     yield
     items.sort(key=lambda item: item.get_closest_marker("last") is not None)
 

@@ -74,12 +74,13 @@ def test_wrong_command_line_is_refused(line):
 
 
 @pytest.mark.parametrize(("of_pytest", "code"), [(0, 0), (1, 1), (2, 1), (5, 1), (-9, 1)])
-def test_make_test_installs_no_package_and_fails_with_a_stage(monkeypatch, of_pytest, code):
+def test_make_test_installs_no_package_and_fails_with_a_stage(monkeypatch, tmp_path, of_pytest, code):
     def call(words, stdout, **_):
         stdout.write("1 passed in 1s")
         return of_pytest if "/tests/mpc/" in words[-1] else 0
 
     monkeypatch.setattr(running.subprocess, "call", call)
+    monkeypatch.setattr(running.tempfile, "tempdir", str(tmp_path))
     monkeypatch.setattr(packages, "install", Mock())
     assert command.main(["test"]) == code
     packages.install.assert_called_once_with(set())

@@ -185,7 +185,14 @@ def allowed(validator: Any, raw: bytes) -> bool:
         return False
 
 
-@pytest.mark.parametrize(("name", "way"), WAYS)
+# CI takes the routes that change a quorum.
+@pytest.mark.parametrize(
+    ("name", "way"),
+    [
+        pytest.param(name, way, marks=() if "/reshare/" in WITH_BODY[name][1] else pytest.mark.long)
+        for name, way in WAYS
+    ],
+)
 def test_body_with_invalid_values_is_refused(world: World, alice: Api, admin: Api, name: str, way: int) -> None:
     method, path = WITH_BODY[name]
     caller = caller_of(alice, admin, method, path)

@@ -15,6 +15,8 @@ from vertex_client.config import load
 from cluster.cluster import CHECKOUT, Cluster
 from tests.client import wallet_keys as known
 
+pytestmark = pytest.mark.long
+
 README = CHECKOUT / "client" / "README.md"
 CLIENT = CHECKOUT / "client" / "src"
 
@@ -62,6 +64,7 @@ def test_commands_of_the_readme_work(folder: Path) -> None:
     assert {token.stat().st_mode & 0o777 for token in tokens} == {0o600}
 
 
+@pytest.mark.check
 def test_programs_of_the_readme_work(folder: Path) -> None:
     one, several, _ = blocks("python")  # the third example needs the package eth-account
     *_, states, refused = run(folder, sys.executable, "-", stdin=one).splitlines()
@@ -102,7 +105,6 @@ def test_refresh_completes_without_operators_and_keeps_derived_keys(folder: Path
         assert caught.value.err_types == {"a": "share_erased", "b": "share_erased"}
 
 
-@pytest.mark.long
 def test_watch_ends_when_the_reshare_is_aborted(folder: Path) -> None:
     vertices = load(cluster=folder / ".cluster")
     with Quorum({name: vertices[name] for name in "abcd"}) as quorum:

@@ -11,6 +11,8 @@ from cluster.cluster import Cluster
 from cluster.vertex import Vertex
 from tests.vertices.outside import Caller, new_user
 
+pytestmark = pytest.mark.long
+
 
 @contextmanager
 def with_settings(vertex: Vertex, **settings: str) -> Iterator[None]:

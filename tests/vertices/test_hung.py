@@ -44,7 +44,6 @@ def kinds_about_other_attempts(party: Party, rid: str) -> set[str]:
     return {kind for _, kind, subject, *_ in payloads if subject.hex() != rid}
 
 
-@pytest.mark.check
 def test_incomplete_attempt_is_superseded(parties: list[Party]) -> None:
     old = parties[:3]
     public = keygen(old, 2)

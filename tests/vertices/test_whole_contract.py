@@ -1,11 +1,12 @@
 """Tests of all answers that clients received while the tests of this folder ran. Every route and every error type must
 have occurred, and only as documented.
-
-The first two need the answers of all tests that `make check` runs in this folder.
 """
+
+from pathlib import Path
 
 import pytest
 
+from tests.stages.table import files_of, stage_of
 from tests.vertices.contract import (
     ERROR_TYPES,
     INTERNAL,
@@ -21,29 +22,35 @@ from tests.vertices.contract import (
 
 BAD_REQUEST = 400
 pytestmark = pytest.mark.last
-WHOLE = "did all tests run? Use `python -m pytest --target check tests/vertices`"
-after_each_target = pytest.mark.parametrize("target", ["check", pytest.param("long", marks=pytest.mark.long)])
+FOLDER = Path(__file__).parent
 
 
-def test_every_route_has_succeeded_once() -> None:
+@pytest.fixture
+def whole_stage(request: pytest.FixtureRequest) -> None:
+    missing = set(files_of(stage_of(FOLDER))) - {item.path for item in request.session.items}
+    assert not missing, "run the whole folder, because this test needs the answers of all its files"
+
+
+@pytest.mark.long
+def test_every_route_has_succeeded_once(whole_stage: None) -> None:
     answered = [seen for seen in SEEN if seen.status in SUCCESSES]
     expected = [*routes(), Route("GET", "/docs")]
     assert len(expected) > 60
-    assert [" ".join(route) for route in expected if not any(map(route.matches, answered))] == [], WHOLE
+    assert [" ".join(route) for route in expected if not any(map(route.matches, answered))] == []
 
 
-def test_every_error_type_occurred() -> None:
+@pytest.mark.long
+def test_every_error_type_occurred(whole_stage: None) -> None:
     promised = {answer for route in routes() for answer in documented(route)}
     types = {err_type for status, err_type in promised if status == BAD_REQUEST}
     assert len(types) > 20
-    assert sorted(types - {seen.err_type for seen in SEEN if seen.status == BAD_REQUEST}) == [], WHOLE
+    assert sorted(types - {seen.err_type for seen in SEEN if seen.status == BAD_REQUEST}) == []
     # The OpenAPI document describes only known routes and methods. Unknown ones get the answers 404 and 405.
     statuses = {status for status, _ in promised} - {INTERNAL} | {404, 405}
     assert sorted(statuses - {seen.status for seen in SEEN}) == []
 
 
-@after_each_target
-def test_no_undocumented_error_occurred(target: str) -> None:
+def test_no_undocumented_error_occurred() -> None:
     """Check the answers of all tests: the only 5xx error is `not_ready`, and each error type occurs only with its own
     status.
     """
@@ -51,8 +58,7 @@ def test_no_undocumented_error_occurred(target: str) -> None:
     assert [seen for seen in sorted(SEEN) if (seen.status, seen.err_type) not in known] == []
 
 
-@after_each_target
-def test_every_answer_is_documented_for_its_route(target: str) -> None:
+def test_every_answer_is_documented_for_its_route() -> None:
     expected = {route: documented(route) for route in routes()}
 
     def described(seen: Seen) -> bool:

@@ -158,5 +158,5 @@ def test_documented_copy_of_a_worker_only_sleeps_has_its_network_policy_and_is_d
     commands = {words[1]: words[2:] for words in map(shlex.split, recipe.splitlines())}
     assert list(commands) == ["debug", "label", "wait", "exec", "delete"]
     assert commands["debug"][-3:] == ["--", "sleep", "infinity"]
-    policy = render("pkcs11").by_process("NetworkPolicy")["worker"]
+    policy = render("least").by_process("NetworkPolicy")["worker"]
     assert dict(label.split("=") for label in commands["label"][2:]) == policy["spec"]["podSelector"]["matchLabels"]

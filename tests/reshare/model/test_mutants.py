@@ -9,6 +9,8 @@ from tests.reshare.model import mutants
 from tests.reshare.model.mutants import MUTANTS, Mutant, mutated
 from tests.reshare.model.search import search
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=[mutant.name for mutant in MUTANTS])
 def test_search_finds_the_mistake(mutant: Mutant) -> None:

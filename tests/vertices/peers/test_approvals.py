@@ -10,6 +10,8 @@ from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.conftest import Wallets
 from tests.vertices.peers.wallets import OpenCall, Wallet, outcomes
 
+pytestmark = pytest.mark.long
+
 SetClocks = Callable[[str, float], None]
 TWO_HOURS = 7_200  # longer than VERTEX_APPROVAL_LIFE
 INITIATOR_LAST = "dcba"  # so no letter is written while the clocks differ
@@ -55,7 +57,6 @@ def test_call_is_signed_after_an_approval_two_hours_later(
     cluster.until_decision_is("b", body, "void")
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("order", ["ab", "ba", "bc"])
 def test_early_approval_holds_until_the_second_vertex_approves(
     cluster: Companies, wallets: Wallets, set_clocks: SetClocks, order: str
@@ -166,7 +167,6 @@ def test_revoked_api_key_ends_its_call(cluster: Companies, wallet: Wallet) -> No
     cluster.until_decision_is("b", body, "void")
 
 
-@pytest.mark.long
 def test_each_caller_has_at_most_100_open_decisions(cluster: Companies, wallet: Wallet) -> None:
     wallet.set_rule("b", "operator_approval")
     # Small batches, because b counts as silent if a loaded machine needs too long for one letter's decisions.

@@ -14,6 +14,8 @@ from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.conftest import Wallets
 from tests.vertices.peers.wallets import Wallet, outcomes
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("scheme", SCHEMES)
 def test_each_holder_signs_by_public_key_and_by_uuid(wallets: Wallets, scheme: str) -> None:

@@ -1,8 +1,12 @@
 """Test of the routes for Ethereum programs, at vertices that have no Ethereum node."""
 
+import pytest
+
 from cluster.transfers import ETHER, RECIPIENT, transfer
 from tests.vertices.peers.conftest import Wallets
 from transactions.ethereum import address_of, keccak256, recover_address, rlp
+
+pytestmark = pytest.mark.long
 
 
 def test_both_routes_sign_a_complete_transaction_without_a_node(wallets: Wallets) -> None:

@@ -13,6 +13,8 @@ from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.wallets import Wallet, outcomes
 from tests.vertices.test_contract_policies import RuleServer, add_external_rule, route
 
+pytestmark = pytest.mark.long
+
 REFUSED = {"name": "b", "outcome": "refused", "err_type": "policy_validation_failed"}
 NOT_ASKED = {"name": "c", "outcome": "not_asked"}
 

@@ -20,6 +20,8 @@ from tests.vertices.peers.conftest import Wallets
 from tests.vertices.peers.taken_over import ACTOR, HONEST, LIAR, VICTIM, TakenOver, asked, liar, party_of
 from tests.vertices.peers.wallets import Wallet
 
+pytestmark = pytest.mark.long
+
 __all__ = ["liar"]
 DAY = 86_400
 READY, BY_POLICY = Reply("ready"), Reply("refused", "policy_validation_failed")

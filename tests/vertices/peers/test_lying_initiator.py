@@ -15,6 +15,8 @@ from tests.vertices.peers.taken_over import LIAR, VICTIM, taken_over
 from tests.vertices.peers.wallets import Wallet
 from tests.vertices.test_contract_policies import create_policy, route
 
+pytestmark = pytest.mark.long
+
 BOTH = JOINER + VICTIM
 STRANGER = "x"
 KINDS = ("key", "move")

@@ -48,7 +48,6 @@ def test_key_moves_without_a_leaver_that_has_rejected(users: Users, key: Wallet)
     assert_moved_without_c(users, key)
 
 
-@pytest.mark.check
 def test_move_continues_without_a_leaver_that_never_answers(cluster: Companies, users: Users, key: Wallet) -> None:
     with cluster.frozen("c", "listen"):
         call = users.reshare(key, "abd")

@@ -12,6 +12,8 @@ from tests.vertices.peers.test_standing import suspended
 from tests.vertices.peers.wallets import Body, outcomes
 from tests.vertices.test_contract_policies import add_built_in_rule, create_policy, route
 
+pytestmark = pytest.mark.long
+
 __all__ = ["users"]
 PAIR = {"parties": ["a", "b"], "threshold": 2}
 

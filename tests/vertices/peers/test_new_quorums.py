@@ -77,7 +77,6 @@ def own_deletion(call: Call, name: str, rid: str) -> list[tuple[object, ...]]:
     return call.cluster.sql(name, query, rid)
 
 
-@pytest.mark.check
 def test_nothing_is_dealt_before_the_last_approval_which_also_confirms_the_deletions(users: Users) -> None:
     key = users.make_key()
     call = users.reshare(key, "abd")
@@ -187,7 +186,6 @@ def test_keys_of_two_quorums_move_under_one_call(cluster: Companies, users: User
         users.wallet(key.public_key, names).sign(key.body(signers=["d"]))
 
 
-@pytest.mark.check
 def test_each_vertex_proves_the_move(users: Users, tmp_path: Path) -> None:
     key = users.make_key()
     replace_c(users, key, callers_sign_anything=True)

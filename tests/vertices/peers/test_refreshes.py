@@ -30,7 +30,6 @@ def confirm_deletions(key: Wallet, names: str) -> None:
         party.admin.ok(route("attach-policy-to-key"), {"key_id": party.key_id, "policy_id": policy})
 
 
-@pytest.mark.check
 def test_refresh_needs_no_people_and_is_made_once(cluster: Companies, users: Users, key: Wallet) -> None:
     confirm_deletions(key, "ab")
     body = {"key_id": key.public_key}

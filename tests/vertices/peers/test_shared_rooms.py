@@ -18,7 +18,6 @@ def begin_together(cluster: Companies, wallet: Wallet, bodies: list[Body]) -> li
         return parallel_map(bodies, wallet.begin)
 
 
-@pytest.mark.check
 def test_concurrent_calls_share_rooms_and_get_their_own_answers(cluster: Companies, wallet: Wallet) -> None:
     wallet.set_rule("b", "message_prefix", prefixes=["aa"])
     bodies = [wallet.body(msg=f"{'aa' if index % 4 else 'bb'}77{index:02x}", signers=["b"]) for index in range(CALLS)]

@@ -6,6 +6,7 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
 from coincurve import PublicKey
 
 from cluster.cluster import CHECKOUT
@@ -15,6 +16,8 @@ from tests import packages
 from tests.vertices.outside import until
 from tests.vertices.peers.companies import Companies
 from transactions.ethereum import keccak256
+
+pytestmark = pytest.mark.long
 
 BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 BETWEEN = "--- next block ---"

@@ -2,6 +2,7 @@
 
 from base64 import b64decode, b64encode
 
+import pytest
 import wallycore as wally
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
@@ -9,6 +10,8 @@ from tests.transactions.bitcoin import samples
 from tests.vertices.outside import Caller
 from tests.vertices.peers.conftest import Wallets
 from transactions.bitcoin import Wallet
+
+pytestmark = pytest.mark.long
 
 
 def test_psbt_from_the_keys_xpub_is_signed_by_peers(wallets: Wallets) -> None:
