@@ -24,7 +24,8 @@ install: $(INSTALLED)
 $(INSTALLED): requirements/dev.lock
 	@command -v $(PYTHON) >/dev/null || { echo "$(PYTHON) is not installed. Debian: apt-get install python3-venv" >&2; exit 1; }
 	@$(PYTHON) -I vertex/supported.py
-	$(PYTHON) -m venv --clear $(VENV)
+	@test ! -e $(PY) || $(PY) -I vertex/supported.py 2>/dev/null || rm $(VENV)/bin/python* # venv would keep these links
+	$(PYTHON) -m venv $(VENV)
 	$(PY) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/dev.lock
 	@touch $@
 

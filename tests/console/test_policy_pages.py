@@ -106,9 +106,7 @@ def test_page_of_a_policy_reads_few_of_its_keys(key: KeyShare, policy: Policy) -
     fields = {"user": key.user, "identity": key.identity, "scheme": "ecdsa", "state": "erased", "policy": policy}
     KeyShare.objects.bulk_create(KeyShare(**fields) for _ in range(MOST + 1))
     with transaction.atomic():
-        # Otherwise the plans would depend on the rows that earlier tests had when PostgreSQL last counted.
-        connection.cursor().execute("ANALYZE keys_keyshare; SET LOCAL enable_seqscan = off")
-        rows = Rows()
+        rows = Rows("keys_keyshare")  # the plans for other tables depend on the statistics of earlier tests
         with CaptureQueriesContext(connection) as many:
             text = visible(client.get(page))
         assert (rows.read < MOST, len(many)) == (True, queries)

@@ -28,15 +28,16 @@ MOST = 2_500  # more than a page of 100 rows, the 1,000 rows that a list counts,
 
 
 class Rows:
-    """The number of rows that the current transaction has read from all tables."""
+    """The number of rows that the current transaction has read from one table, by default from all."""
 
-    def __init__(self) -> None:
+    def __init__(self, table: str = "%") -> None:
+        self._table = table
         self._before = self._count()
 
-    @staticmethod
-    def _count() -> int:
+    def _count(self) -> int:
         with connection.cursor() as cursor:
-            cursor.execute("SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables")
+            query = "SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables WHERE relname LIKE %s"
+            cursor.execute(query, [self._table])
             return int(cursor.fetchone()[0])
 
     @property
