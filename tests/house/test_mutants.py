@@ -13,6 +13,8 @@ from tests.mutants.modules import MODULES
 from tests.mutants.operators import Mutant, mutants
 from tests.mutants.runner import apply, code_of
 
+pytestmark = pytest.mark.check
+
 SOURCE = dedent(
     """
     import hmac

@@ -14,6 +14,8 @@ from mpc.wire import Description, Hello, ReshareExtra, ReshareFields, encode
 from tests.mpc.reshares import OLD, PUBLIC_KEY, SORTED, A, B, C, run
 from tests.mpc.simulator import Network, identity, key, reshare_parties
 
+pytestmark = pytest.mark.check
+
 KNOWN = OLD[A].share.description()
 
 

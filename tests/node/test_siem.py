@@ -27,7 +27,7 @@ from tests.keys.webhooks.receiver import Receiver
 from tests.vertices.outside import until
 from vertex.postgres.rows import fetch
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("events")]
+pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("events")]
 SECRET = "s3cr3t"
 ALL = [1, 2, 3, 4, 5]
 

@@ -79,6 +79,11 @@ def fake_relay() -> Iterator[FakeRelay]:
         thread.join()
 
 
+@pytest.fixture
+def few_repeats(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(client, "REPEAT_FOR", 2 * client.REPEAT_EVERY)
+
+
 def exchange(relay: Relay) -> object:
     return relay.exchange(ROOM, party=ME)
 
@@ -161,6 +166,7 @@ def test_valid_answer_is_parsed(fake_relay: FakeRelay) -> None:
         (302, b"", None),
     ],
 )
+@pytest.mark.usefixtures("few_repeats")
 def test_only_valid_relay_errors_are_refusals(
     fake_relay: FakeRelay, status: int, body: bytes, expected: tuple[str, str] | None
 ) -> None:
@@ -261,6 +267,7 @@ def test_request_is_repeated_while_a_relay_behind_a_proxy_restarts(
     assert fake_relay.requests == 3
 
 
+@pytest.mark.usefixtures("few_repeats")
 def test_client_gives_up_if_the_connection_breaks_again_and_again(fake_relay: FakeRelay) -> None:
     relay = fake_relay.answers_with(200, exchanged(GOOD))
     fake_relay.hang_ups = 1000

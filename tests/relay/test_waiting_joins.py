@@ -20,6 +20,8 @@ from relay.wire import MAX_WAIT, ExchangeQuery, RoomExchange
 from tests.relay.conftest import LimitedServer, Party, room_of
 from tests.relay.test_exchange import LONG, SOON
 
+pytestmark = pytest.mark.check
+
 
 def events(party: Party) -> list[str]:
     return [news.event for news in party.relay.inbox(party.inbox).news]

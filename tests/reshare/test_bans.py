@@ -27,6 +27,8 @@ from tests.reshare.console import propose_on_page, submit_decision, text_of
 from tests.reshare.requests import old_party, request_fields
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture(autouse=True)
 def key(vertex: Vertex, operators: None, settings: Settings) -> None:

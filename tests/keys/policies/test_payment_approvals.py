@@ -21,6 +21,8 @@ from tests.keys.policies.test_transfers_counts import in_one_batch, use
 from tests.peers.made import new_peer
 from transactions.ethereum.unsigned import MAX_SIZE
 
+pytestmark = pytest.mark.check
+
 TERMS: Fields = {"id": UUID(int=1), "max_fee": str(FEE)}
 ASSETS = [COIN | {"approve_above": "0"}, COIN | {"chain": 10, "approve_above": "0"}]
 RULES: dict[str, Fields] = {

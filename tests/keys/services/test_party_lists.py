@@ -15,6 +15,8 @@ from mpc.identity import encode_keygen_id
 from tests.life import Vertex
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 def claims_of(signed: str) -> dict[str, Any]:
     return jwt.decode(signed, options={"verify_signature": False})

@@ -27,6 +27,8 @@ from tests.life import Party, Vertex
 from tests.mpc.simulator import Lie, Network, active_lies, change, edit, flipped, identities, identity, run_keygen
 from tests.reshare.test_whole_life import reshare
 
+pytestmark = pytest.mark.check
+
 PARTIES = identities("ABC")
 CULPRIT, VICTIM, BYSTANDER = (one.public for one in PARTIES)
 XS = ranks(one.public for one in PARTIES)
