@@ -22,7 +22,7 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 install: $(INSTALLED)
 
 $(INSTALLED): requirements/dev.lock
-	@command -v $(PYTHON) >/dev/null || { echo "$(PYTHON) is not installed. Debian: apt-get install python3-venv" >&2; exit 1; }
+	@"$(PYTHON)" -I -c "" 2>/dev/null || { echo "'$(PYTHON)' is not an installed Python 3. Debian: apt-get install python3-venv" >&2; exit 1; }
 	@$(PYTHON) -I vertex/supported.py
 	@test ! -e $(PY) || $(PY) -I vertex/supported.py 2>/dev/null || rm $(VENV)/bin/python* # venv would keep these links
 	$(PYTHON) -m venv $(VENV)

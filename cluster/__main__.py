@@ -1,7 +1,6 @@
 """Vertices and a relay on this machine, which run until they are interrupted. Their files are in ./.cluster."""
 
 import argparse
-import fcntl
 import os
 import signal
 import sys
@@ -10,7 +9,7 @@ from pathlib import Path
 from types import FrameType
 
 from cluster.caller import Refused
-from cluster.cluster import MAX_PARTIES, Cluster, check_settings
+from cluster.cluster import MAX_PARTIES, Cluster, check_settings, lock_run_dir
 from cluster.example import ETHEREUM_NODES, HOLDERS, make_example, signing_command, wallet_variables
 from cluster.peers import introduce
 from cluster.process import StartError
@@ -96,17 +95,11 @@ def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, p
     )
     options = parser.parse_args(arguments)
     try:
-        run_dir.mkdir(mode=0o700, exist_ok=True)
-        lock = (run_dir / "lock").open("w")
-    except OSError as error:
-        _say(f"{run_dir.resolve()} can't be written ({error.strerror}): run this command in another folder")
+        lock = lock_run_dir(run_dir)
+    except StartError as error:
+        _say(str(error))
         return 1
     with lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
-            _say(f"another cluster is running in {run_dir}: stop it first")
-            return 1
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, _interrupt)
         try:

@@ -1,5 +1,6 @@
 """The cluster: servers, a relay and n vertices that start and stop together."""
 
+import fcntl
 import json
 import os
 import shutil
@@ -8,7 +9,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Self
+from typing import Self, TextIO
 
 import redis
 
@@ -39,6 +40,21 @@ def check_settings(settings: Mapping[str, str], run_dir: Path) -> None:
     log.unlink(missing_ok=True)
     env = base_env() | placeholders | dict(settings)
     run("the check of the settings", python("-c", "import vertex.settings"), timeout=60, log=log, env=env, cwd=CHECKOUT)
+
+
+def lock_run_dir(run_dir: Path) -> TextIO:
+    """Create a cluster's folder, and lock it until the returned file is closed. Raise StartError if that fails."""
+    try:
+        run_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        lock = (run_dir / "lock").open("a")
+    except OSError as error:
+        raise StartError(f"{run_dir.resolve()} can't be written ({error.strerror}): use another folder") from error
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError:
+        lock.close()
+        raise StartError(f"another cluster is running in {run_dir}: stop it first") from None
+    return lock
 
 
 class Cluster:
@@ -87,7 +103,8 @@ class Cluster:
 
     def _start(self) -> None:
         begun = time.monotonic()
-        shutil.rmtree(self.run_dir / "vertices", ignore_errors=True)
+        for log in list(self.run_dir.glob("vertices/*/logs/web.log")):  # other folders there are the user's
+            shutil.rmtree(log.parents[1], ignore_errors=True)
         self.run_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.servers = self._existing_servers or open_servers(os.environ, embedded=self.servers_type)
         if isinstance(self.servers, ExistingServers):

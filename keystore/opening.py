@@ -62,6 +62,10 @@ def retry_login(*, final_try: bool, retry: int = 1, discard_record: bool = False
     config = _read_settings()
     masters = _masters(config)
     if config.kind == "pkcs11":
+        if not any(_directory(config).glob("*")):  # each new container without the volume would try the PIN again
+            raise KeystoreClosed(
+                f"no login was made, because no worker has used {config.path}: check VERTEX_KEYSTORE and its volume"
+            )
         guard = _pin_guard(config, masters)
         if discard_record:
             guard.discard_unreadable()

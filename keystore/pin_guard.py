@@ -52,7 +52,7 @@ class PinGuard:
             if name in refused and retry != expected:
                 raise LoginRefused(
                     f"no login was made, because an earlier one has failed ({refused[name]}), and the token could "
-                    f"lock. If this PIN is right, repeat this command with --retry {expected}"
+                    f"lock. Configure the right PIN. If this one is right, repeat this command with --retry {expected}"
                 )
             counted = refused | ({name + _RETRIES: str(retry)} if retry else {})
             self._write(counted | {name: _UNANSWERED})

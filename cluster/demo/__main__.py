@@ -11,7 +11,7 @@ from pathlib import Path
 
 from rich.console import Console
 
-from cluster.cluster import Cluster
+from cluster.cluster import Cluster, lock_run_dir
 from cluster.demo.peers import through_one_vertex
 from cluster.demo.rooms import with_rooms
 from cluster.demo.story import StepFailed, Story
@@ -47,6 +47,7 @@ def _show(story: Story, run_dir: Path, *, everything: bool, keep: bool) -> None:
     parties, in_words = (6, "Six") if everything else (4, "Four")
     with ExitStack() as stack:
         with story.step(f"{in_words} vertices and a relay start") as show:
+            stack.enter_context(lock_run_dir(run_dir))
             cluster = stack.enter_context(Cluster(parties, run_dir, say=lambda line: show(line.strip())))
         through_one_vertex(story, cluster)
         if everything:
@@ -63,10 +64,12 @@ def _keep_open(console: Console, cluster: Cluster) -> None:
         console.out(f"\nSign in as {cluster.vertices[0].admin_user}, with each console's own password:")
         for vertex in cluster.vertices:
             console.out(f"  {vertex.name.upper()}  {vertex.url}/console/  {vertex.admin_password}")
+        console.out("The ledger is the page Old shares.")
         console.out(f"The tokens are in {cluster.write_description()}")
         console.out("Ctrl-C stops the vertices, and deletes their keys.")
         while True:
             signal.pause()
+    console.out("Stopping the vertices.")
 
 
 if __name__ == "__main__":

@@ -91,7 +91,7 @@ def _refusal(sign: Callable[[], str]) -> str:
         signed = sign()
     except VertexError as error:
         check(error.err_type == "bad_request_params", f"another error was expected than {error}")
-        return str(error)
+        return f"refused, as it must be: {error}"
     raise RuntimeError(f"the vertex must refuse, but {signed}")
 
 

@@ -17,7 +17,7 @@ from coincurve import PrivateKey
 from rich.console import Console
 from vertex_client.quorum.moving import MoveProgress
 
-from cluster.cluster import CHECKOUT
+from cluster.cluster import CHECKOUT, lock_run_dir
 from cluster.demo import __main__ as demo
 from cluster.demo import copies
 from cluster.demo.account import Account
@@ -75,6 +75,21 @@ def test_failed_demo_names_the_step_and_its_log_without_a_traceback(monkeypatch,
         f"The logs are in {tmp_path}",
     ]
     assert "Traceback" in (tmp_path / "demo.log").read_text()
+
+
+def test_demo_deletes_only_the_folders_of_a_cluster_that_has_ended(monkeypatch, capsys, tmp_path) -> None:
+    monkeypatch.setattr("cluster.cluster.open_servers", Mock(side_effect=StartError("no servers")))
+    monkeypatch.setattr(signal, "signal", Mock())
+    files = [tmp_path / "vertices/a/logs/web.log", tmp_path / "vertices/mine/notes.txt"]
+    for file in files:
+        file.parent.mkdir(parents=True)
+        file.touch()
+    with lock_run_dir(tmp_path):
+        demo.main(["--run-dir", str(tmp_path)])
+    assert "another cluster is running" in capsys.readouterr().out
+    assert [file.exists() for file in files] == [True, True]
+    demo.main(["--run-dir", str(tmp_path)])
+    assert [file.exists() for file in files] == [False, True]
 
 
 def slow_quorum(*stages: str) -> Mock:

@@ -153,13 +153,14 @@ def retry(*options):
 @pytest.mark.parametrize("options", [(), ("--final-try",), ("--retry", "2"), ("--retry", "7")], ids=" ".join)
 @pytest.mark.parametrize("killed", [False, True], ids=["refused", "killed"])
 def test_command_that_an_orchestrator_restarts_logs_in_once(token, settings, options, killed):
+    assert worker() == "ok"
     settings.VERTEX_PKCS11_PIN = WRONG
     if killed:
         token.after_login = lambda: os.kill(os.getpid(), signal.SIGKILL)
     for _ in range(4):
         retry(*options)
         worker()
-    assert token.logins == [WRONG]
+    assert token.logins == [PIN, WRONG]
 
 
 def test_failed_retry_names_the_only_number_that_allows_the_next(token, settings):
@@ -240,3 +241,8 @@ def test_retry_that_makes_no_login_keeps_the_refusal(token, settings):
     token.added_flags = TokenFlag(0)
     worker()
     assert token.logins == [WRONG]
+
+
+def test_retry_without_the_workers_directory_makes_no_login(token):
+    assert all("check VERTEX_KEYSTORE" in retry() for _ in range(2))
+    assert token.logins == []

@@ -28,7 +28,9 @@ def choose(names: list[str]) -> dict[Stage, Collection[str]]:
         return dict.fromkeys(reasons, TARGETS)
     known = [*TARGETS, *sorted(stage.name for stage in STAGES)]
     if unknown := [name for name in names if name not in known]:
-        raise ValueError(f"no such target or stage: {', '.join(unknown)}. Choose from {', '.join(known)}")
+        raise ValueError(
+            f"no such target or stage: {', '.join(unknown)}. Choose `changed BASE`, or from {', '.join(known)}"
+        )
     chosen = {}
     for stage in STAGES:
         own = TARGETS[TARGETS.index(stage.target) :]

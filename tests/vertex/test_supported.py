@@ -14,6 +14,7 @@ from vertex import command, supported
 # A Python that claims another version. It only prints the command that would make the virtual environment.
 PYTHON = """#!/bin/sh
 if [ "$1" != -I ]; then echo "venv of 3.{minor}"; exit 1; fi
+if [ "$2" = -c ]; then exit 0; fi
 exec {real} -S -c "import sys; sys.version_info = (3, {minor}); exec(open('$2').read())"
 """
 
@@ -38,7 +39,7 @@ def test_command_names_another_system(monkeypatch, name):
         ({"python3": 11, "python3.13": 13}, "venv of 3.11"),
         ({"python3": 14, "python3.12": 12}, "venv of 3.12"),
         ({"python3": 14}, "needs Python 3.11 to 3.13, and this is 3.14"),
-        ({}, "python3 is not installed"),
+        ({}, "'python3' is not an installed Python 3"),
     ],
 )
 def test_make_picks_a_supported_python_or_names_the_problem(tmp_path, pythons, printed):
