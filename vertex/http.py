@@ -59,7 +59,8 @@ def parse_strictly(raw: bytes) -> Any:
     if b"\\u0000" in raw and _NUL.search(raw):
         raise ParseError("the body must not contain NUL characters")
     if isinstance(data, dict | list):
-        _check_depth(data, MAX_DEPTH)
+        if is_too_deep(data):
+            raise ParseError(_TOO_DEEP)
         json.loads(raw, object_pairs_hook=_refuse_duplicate_names)
     return data
 
@@ -97,12 +98,10 @@ def _cause(error: json.JSONDecodeError) -> str:
     return next((cause for pattern, cause in _CAUSES.items() if re.match(pattern, rest)), said)
 
 
-def _check_depth(value: Any, levels: int) -> None:
-    if not levels:
-        raise ParseError(_TOO_DEEP)
-    for inner in value.values() if isinstance(value, dict) else value:
-        if isinstance(inner, dict | list):
-            _check_depth(inner, levels - 1)
+def is_too_deep(value: Any, levels: int = MAX_DEPTH) -> bool:
+    """Return whether an object or a list has more nested levels. The parsers' own limits differ between Pythons."""
+    items = value.values() if isinstance(value, dict) else value
+    return not levels or any(is_too_deep(inner, levels - 1) for inner in items if isinstance(inner, dict | list))
 
 
 def _refuse_duplicate_names(pairs: list[tuple[str, Any]]) -> None:

@@ -21,6 +21,7 @@ from peers.plans.state import PlanState
 from peers.plans.steps import step
 from peers.plans.storing import plan_store
 from reshare.models import Move
+from vertex.http import is_too_deep
 from vertex.liveness import reconciled
 from vertex.requests import bound_request_id, valid_request_id
 
@@ -124,6 +125,8 @@ def _verified(received: Received, sender: str, letter: Ask, members: Members) ->
         raise Refused("invalid")
     try:
         content = parse(letter.text)
+        if is_too_deep(msgspec.json.decode(letter.text)):  # an older Python could not read the stored plan
+            raise Refused("invalid")
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
         raise Refused("invalid") from error
     present = [each for each in content.members if each not in letter.absent]

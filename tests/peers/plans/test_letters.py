@@ -47,6 +47,7 @@ def test_plan_that_cannot_be_verified_is_refused_and_not_stored(scene: Scene, su
     cases = {
         "no JSON": (with_text(scene, key, "{", "<"), "invalid"),
         "deep nesting": (with_text(scene, key, '"kind"', f'"x":{"[" * 5_000}{"]" * 5_000},"kind"'), "invalid"),
+        "33 levels": (with_text(scene, key, '"kind"', f'"x":{"[" * 32}{"]" * 32},"kind"'), "invalid"),
         "unknown kind": (with_text(scene, key, '"key"', '"export"'), "invalid"),
         "unknown scheme": (with_text(scene, key, "ecdsa", "rsa"), "invalid"),
         "threshold as text": (with_text(scene, key, '"new_threshold":2', '"new_threshold":"2"'), "invalid"),
