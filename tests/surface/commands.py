@@ -45,7 +45,8 @@ def _management(program: str, main: Callable[[], Any]) -> Iterator[Line]:
     for name in {*_printed_names(main), "init"}:  # one release's help lacks `init`
         if parser := _parser_of(main, name):
             yield program, [name]
-            yield from _argparse(f"{program} {name}", parser)
+            if name != "test":  # its flags differ between Pythons, and it finds no tests of Vertex
+                yield from _argparse(f"{program} {name}", parser)
 
 
 def _printed_names(main: Callable[[], Any]) -> list[str]:
