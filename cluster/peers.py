@@ -4,7 +4,7 @@ The vertices must run with `VERTEX_TWO_PERSON=0`, as they do by default, because
 """
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -40,6 +40,15 @@ def call(vertex: Vertex, route: str, body: Any = None, *, token: str | None = No
     method, _, path = route.partition(" ")
     with closing(Caller(vertex.url, token or vertex.admin_token)) as caller:
         return caller.call(method, path, body)
+
+
+def listed(vertex: Vertex, path: str) -> Iterator[dict[str, Any]]:
+    """Yield the rows of all pages of a list, as the admin token sees them."""
+    page = call(vertex, f"GET {path}")
+    yield from page["results"]
+    while page["next"] is not None:
+        page = call(vertex, f"GET {path}?after={page['next']}")
+        yield from page["results"]
 
 
 def introduce(cluster: Cluster, vertices: Sequence[Vertex] | None = None) -> None:
@@ -122,10 +131,33 @@ def allow(share: Share, callers: Sequence[str], rules: Mapping[str, Any], *, sig
     return str(policy["policy_id"])
 
 
-def wait_until(holds: Callable[[], bool], what: str) -> None:
+def move_key(share: Share, scheme: str, deciding: Sequence[Vertex], **quorum: Any) -> None:
+    """Ask a share's vertex for a quorum, approve it with default terms at these vertices, and wait for its end.
+
+    `quorum` has the fields of `POST /{scheme}/reshare`. Raise RuntimeError if the move fails.
+    """
+    with closing(Caller(share.vertex.url, share.api_key)) as user:
+        operation = user.start(f"/{scheme}/reshare", {"key_id": share.public_key, **quorum})
+        for move_id in user.get(operation).get("move_ids", ()):
+            for vertex in deciding:
+                wait_until(partial(approve_plan, vertex, move_id), f"the decision at {vertex.name}")
+        wait_until(lambda: user.get(operation)["state"] != "pending", "the end of a move", every=0.5)
+        if error := user.get(operation).get("error"):
+            raise RuntimeError(f"the move has failed: {error}")
+
+
+def approve_plan(vertex: Vertex, plan_id: str, **terms: Any) -> bool:
+    """Approve a vertex's open decision about a plan. Return False if it has none."""
+    for decision in listed(vertex, "/decisions"):
+        if (decision["subject"], decision["state"]) == (plan_id, "proposed"):
+            return bool(call(vertex, f"POST /decisions/{decision['decision_id']}/approve", terms))
+    return False
+
+
+def wait_until(holds: Callable[[], bool], what: str, *, every: float = 0.05) -> None:
     """Wait until a condition holds. After `PATIENCE` seconds, raise a StartError that names `what` was waited for."""
     deadline = time.monotonic() + PATIENCE
     while not holds():
         if time.monotonic() > deadline:
             raise StartError(f"waited {PATIENCE:.0f} s in vain for {what}")
-        time.sleep(0.05)
+        time.sleep(every)

@@ -15,8 +15,8 @@ class KeysConfig(AppConfig):
         from keys.accounts.logins import login_failure_record, login_record, logout_record
         from keys.accounts.operators import OperatorGroups, RemovePasskeys
         from keys.migrating import check_way_back, update_groups
-        from keys.policies.approvals import CALLS
         from keys.policies.attaching import PolicyOfKey, PolicyOfUser
+        from keys.policies.call_decisions import CALLS
         from keys.policies.editing import RemoveRule
         from keys.services.key_export import ExportHandler
         from keys.services.key_import import ImportHandler

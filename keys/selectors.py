@@ -13,6 +13,7 @@ from keys import queries
 from keys.accounts.tokens import TokenPrincipal
 from keys.key_ids import KeyId, PublicKey
 from keys.models import ApiKey, ApiUser, KeyShare, key_title
+from keys.shares.generations import precedence
 from mpc.identity import encode_keygen_id
 from mpc.schemes import scheme_of
 from vertex.errors import ApiError, get_or_refuse
@@ -80,13 +81,13 @@ def with_share_ids(principal: TokenPrincipal, fields: T, *, scheme: str | None =
 
 
 def _share_meant(shares: Sequence[KeyShare], *, sole: bool = False) -> KeyShare:
-    """Return the share that a public key means: the one that can sign now, or else the newest.
+    """Return the share that a public key means: the one that stands for the key now.
 
     ``shares`` is a result of `queries.shares_with`. Shares with the same identity are generations of one key.
     """
     if not shares:
         raise ApiError("key_id_not_exists", UNKNOWN_KEY)
-    ranked = sorted(shares, key=lambda s: (s.state in (State.ACTIVE, State.RETIRING), s.generation, s.created_at))
+    ranked = sorted(shares, key=precedence)
     if ranked[-1].state not in (State.ERASED, State.DISCARDED):
         keys = list({(share.user_id, share.identity_id): share for share in ranked}.values())
         if len(keys) > 1:

@@ -16,7 +16,8 @@ from audit.models import Decision
 from audit.services import DecisionKind, Question
 from audit.services.people import PROPOSE, check_permission
 from keys import queries
-from keys.models import Stop
+from keys.models import KeyShare, Stop
+from keys.signals import callers_changed
 from vertex.errors import ApiError
 
 SUBJECT = "vertex"
@@ -64,5 +65,6 @@ class Start(DecisionKind):
 
     def carry_out(self, decision: Decision) -> None:
         Stop.objects.all().delete()
+        callers_changed.send(sender=Stop, shares=KeyShare.objects.all())  # a restored database may have older ones
         actor = decision.decided_by or ""
         audit.record(action="vertex.started", actor=actor, subject=settings.VERTEX_NAME, data={})

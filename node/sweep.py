@@ -9,6 +9,7 @@ from keys.receipts.audit_heads import compare_heads
 from keys.sessions.sweep import sweep as sweep_sessions
 from keys.webhooks import sending as webhooks
 from node import queries
+from peers.generations import withdraw_futile_decisions
 from peers.plans.orders import delete_old_plans
 from peers.sweep import sweep as sweep_peers
 from reshare.orders import wake
@@ -50,6 +51,7 @@ def clean_once() -> bool:
     sealed_secrets.request_renewal()
     delete_old_questions()
     decisions_expire()
+    withdraw_futile_decisions()
     delete_old_plans()
     audit.record_counted_refusals()
     has_more = delete_old_payments() | (max(retention.delete_expired().values()) >= retention.BATCH)

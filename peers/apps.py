@@ -10,11 +10,14 @@ class PeersConfig(AppConfig):
 
         from audit import names, peer_names, services
         from keys.policies import callers
+        from keys.services import users
         from keys.sessions import handler
-        from peers import as_callers, signals, sweep
+        from keys.signals import callers_changed, generation_changed
+        from peers import as_callers, generations, signals, sweep
         from peers.alarms import PeerAlarmCollector
         from peers.names import PeerDirectory
-        from peers.plans import progress
+        from peers.parties import statements
+        from peers.plans import progress, standing
         from peers.plans.decisions import NewKey, PlannedMove
         from peers.selectors import subject_names
         from peers.services.accepting import AcceptPeer
@@ -27,6 +30,9 @@ class PeersConfig(AppConfig):
         handler.register(InvitedHandler())
         signals.peer_admitted.connect(sweep.peer_admitted)
         signals.peer_barred.connect(sweep.peer_barred)
+        generation_changed.connect(generations.on_generation_changed)
+        callers_changed.connect(statements.on_callers_changed)
+        users.register_promise(standing.gets_keys)
         callers.register(as_callers.lock_named)
         names.register(subject_names)
         peer_names.register(PeerDirectory())

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from django.db.models.functions import Lower
+from django.db.models.functions import Collate, Lower
 
 from peers.models import Peer
 
@@ -10,5 +10,6 @@ from peers.models import Peer
 def lock_named(names: Collection[str]) -> dict[str, str]:
     """Map those names that peers have, in upper or lower case, to the peers' own spelling. Lock these peers."""
     peers = Peer.objects.alias(lower=Lower("name")).filter(lower__in=[name.lower() for name in names])
-    found = {peer.name.lower(): peer.name for peer in peers.select_for_update(no_key=True).order_by("id")}
+    in_order = peers.order_by(Collate("name", "C"))  # as a release locks its signers
+    found = {peer.name.lower(): peer.name for peer in in_order.select_for_update(no_key=True)}
     return {name: found[name.lower()] for name in names if name.lower() in found}

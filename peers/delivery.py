@@ -40,7 +40,7 @@ def _handle(received: Received) -> None:
         case WhichParties():
             parties.answer_question(received, content)
         case Parties():
-            holds = parties.learn_answer(peer, content)
+            holds = parties.learn_answer(received, content)
             replies.record_parties(content.topic, peer.name, holds=bool(holds))
 
 

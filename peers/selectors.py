@@ -12,7 +12,6 @@ from vertex.errors import ApiError
 
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 SUBJECT = "peer:"  # with the peer's name, this is the subject of events and decisions about a peer
-_IN_USE = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
 
 
 def all_peers() -> QuerySet[Peer]:
@@ -40,7 +39,7 @@ def policies_naming(name: str) -> QuerySet[Policy]:
 
 def policies_by_use(name: str, *, limit: int) -> list[tuple[Policy, bool]]:
     """Return the policies that name a peer, and whether a key in use or a user has each. Such policies come first."""
-    keys = KeyShare.objects.filter(policy=OuterRef("pk"), state__in=_IN_USE)
+    keys = KeyShare.objects.filter(policy=OuterRef("pk"), state__in=KeyShare.SIGNING)
     users = ApiUser.objects.filter(default_policy=OuterRef("pk"))
     policies = policies_naming(name).annotate(is_used=Exists(keys) | Exists(users)).prefetch_related("rules")
     return [(policy, policy.is_used) for policy in policies.order_by("-is_used", "name")[:limit]]
@@ -51,7 +50,7 @@ def keys_shared_with(peer: Peer, *, among: int) -> list[KeyShare]:
 
     Search only the newest `among` keys, because no index finds keys by their parties.
     """
-    in_use = KeyShare.objects.filter(state__in=_IN_USE)
+    in_use = KeyShare.objects.filter(state__in=KeyShare.SIGNING)
     keys = list(in_use.only("name", "scheme", "created_at", "threshold", "parties").order_by("-created_at")[:among])
     listed = {bytes.fromhex(party) for key in keys for party in key.parties}
     held = {bytes(party).hex() for party in peer.parties.filter(party__in=listed).values_list("party", flat=True)}

@@ -2,11 +2,14 @@
 
 from typing import Any
 
+from keys.policies.changes import keys_under
 from peers.letters.letterboxes import request_letterboxes
 from peers.letters.refusals import store_refusals
 from peers.models import Peer
 from peers.parties import exchange as parties
+from peers.parties.statements import on_callers_changed
 from peers.plans import waking
+from peers.selectors import policies_naming
 from peers.signing import awaited, replies, unfinished
 from peers.signing.barring import end_requests_of
 from peers.signing.requests import after_commit
@@ -26,8 +29,10 @@ def sweep() -> None:
         store_refusals()
 
 
-def peer_admitted(**_: Any) -> None:
-    """Open the letterbox of a new or resumed peer, after the commit."""
+def peer_admitted(*, peer: Peer, **_: Any) -> None:
+    """Open the letterbox of a new or resumed peer, after the commit. Statements must name its present card."""
+    for policy in policies_naming(peer.name):
+        on_callers_changed(shares=keys_under(policy))
     after_commit(request_letterboxes)
 
 

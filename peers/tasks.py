@@ -1,10 +1,20 @@
 """Tasks of the workers. Every task may run twice, or be lost."""
 
 from peers.delivery import deliver
+from peers.generations import generation_changed_task
 from peers.letters.letterboxes import letterboxes_task
 from peers.parties.exchange import which_parties_task
 from peers.plans.steps import step_task
 from peers.signing.awaited import decided_task
 from peers.signing.inviting import ask_task, settle_task
 
-__all__ = ["ask_task", "decided_task", "deliver", "letterboxes_task", "settle_task", "step_task", "which_parties_task"]
+__all__ = [
+    "ask_task",
+    "decided_task",
+    "deliver",
+    "generation_changed_task",
+    "letterboxes_task",
+    "settle_task",
+    "step_task",
+    "which_parties_task",
+]

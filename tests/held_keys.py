@@ -1,13 +1,13 @@
 """Keys that real vertices hold, with the calls of their user and of the vertices' operators."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Self
 
-from vertex_client import Vertex
-
+from cluster.caller import Refused
 from cluster.cluster import Cluster
-from cluster.peers import Share, allow, call, make_key, wait_for_names
+from cluster.peers import Share, allow, call, listed, make_key, move_key, wait_for_names
 from tests.vertices.outside import until
 
 
@@ -45,19 +45,23 @@ class HeldKey:
 
         Joining vertices take over the rules. `shares` still has the old shares afterwards.
         """
-        share = self.shares["a"]
-        with Vertex(share.vertex.url, share.api_key) as a:
-            move_id = a.change_quorum(self.scheme, share.public_key, list(names), threshold).move_id
+        vertices = list(map(self.cluster.vertex, names))
+        move_key(self.shares["a"], self.scheme, vertices, parties=list(names), new_threshold=threshold)
 
-        def asked(name: str) -> list[str]:
-            decisions = call(self.cluster.vertex(name), "GET /decisions")["results"]
-            return [each["decision_id"] for each in decisions if each["subject"] == move_id]
+    def refresh(self, names: str) -> None:
+        """Ask a for new shares, confirm the deletions at these holders, and wait until all have an active one."""
+        old = self.ask(f"GET /keys/{self.shares['a'].public_key}")["key_id"]
+        self.ask(f"POST /{self.scheme}/refresh", {"key_id": old})
+        [rid] = [each["rid"] for each in listed(self.shares["a"].vertex, "/reshares") if each["old_key_id"] == old]
 
-        for name in names:
-            until(lambda name=name: len(asked(name)), 1)
-            call(self.cluster.vertex(name), f"POST /decisions/{asked(name)[0]}/approve", {})
-        for vertex in map(self.cluster.vertex, names):
-            until(lambda vertex=vertex: call(vertex, f"GET /moves/{move_id}")["stages"], {"moved": 1})
+        def is_complete(name: str) -> bool:
+            vertex = self.cluster.vertex(name)
+            [line] = [each for each in listed(vertex, "/reshares") if each["rid"] == rid]
+            with suppress(Refused):  # too early, or decided already
+                call(vertex, f"POST /reshares/{line['reshare_id']}/confirm-deletion", {})
+            return line["state"] in ("complete", "clean")
+
+        until(lambda: list(map(is_complete, names)), [True] * len(names))
 
     def decide(self, refusal: Mapping[str, Any], verb: str = "approve") -> str:
         """Let operators `approve` or `reject` each decision that a refusal's `data` names. Return their vertices."""

@@ -71,7 +71,8 @@ class PeerOutcomeSerializer(serializers.Serializer[Any]):
 
     name = serializers.CharField()
     outcome = serializers.CharField(
-        help_text="ready, approval, refused, silent, failed, unreachable, clock, suspended, not_asked or unknown. For a"
+        help_text="ready, approval, refused, silent, failed, unreachable, clock, changing, suspended, not_asked or"
+        " unknown. For a"
         " new key, a move or a refresh also checked, paused, rejected, absent, cancelled or withdrawn."
     )
     err_type = serializers.CharField(required=False, help_text="The peer's error type, or the cause of the failure.")

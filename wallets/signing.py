@@ -70,7 +70,7 @@ class Asker:
     def call(self, key: KeyShare, body: dict[str, Any], *, only_asks: bool = False) -> SigningCall:
         """Return the call for a body of the route `sign`. Raise ApiError if the body is invalid."""
         fields = fields_of(key, body)
-        return SigningCall(self.user, key.scheme, [fields], False, False, self.time, only_asks)
+        return SigningCall(self.user, key.scheme, [fields], False, False, self.time, only_asks, means_keys=True)
 
     def wait_for(self, operation: Operation) -> None:
         """Read a call's state into its row once it has ended, or the time is over, even if Redis is silent."""

@@ -172,10 +172,11 @@ def request_decision(*, kind: str, subject: str, arguments: Mapping[str, Any], a
     return decision
 
 
-def last_decision(*, kind: str, subject: str) -> Decision | None:
-    """Return the newest decision about this subject that is proposed, taken or rejected, or None."""
+def last_decision(*, kind: str, subject: str, aliases: Collection[str] = ()) -> Decision | None:
+    """Return the newest decision about this subject or its aliases that is proposed, taken or rejected, or None."""
     ended = (State.USED, State.VOID, State.EXPIRED)
-    return Decision.objects.filter(kind=kind, subject=subject).exclude(state__in=ended).order_by("-created_at").first()
+    about = Decision.objects.filter(kind=kind, subject__in=[subject, *aliases])
+    return about.exclude(state__in=ended).order_by("-created_at").first()
 
 
 def use_decision(decision: Decision, *, actor: str) -> bool:

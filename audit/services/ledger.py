@@ -110,6 +110,9 @@ class DeleteShare(DecisionKind):
     def may_reject(self, subject: str) -> bool:
         return Deletion.objects.filter(pk=UUID(subject), own=True, state=_STATE.PENDING).exists()
 
+    def lock(self, subject: str) -> None:
+        Deletion.objects.select_for_update().filter(id=UUID(subject)).first()
+
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
         deletion_reject(deletion_id=UUID(subject), actor=answer.actor, reason=answer.reason)
 

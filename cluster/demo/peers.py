@@ -3,21 +3,25 @@
 A's program has only an API key at A. Each company's operator uses only the console and the log of its own vertex.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import asdict
 from functools import partial
+from itertools import count
 
 from vertex_client import ToSign, Vertex, VertexError
 
 from cluster import vertex as processes
+from cluster.caller import Caller
 from cluster.cluster import Cluster
 from cluster.demo.account import CHAIN_ID, Account
 from cluster.demo.client import PATIENCE, names_text, until
 from cluster.demo.console import Operator
 from cluster.demo.story import Story, check
 from cluster.peers import introduce
-from cluster.transfers import ETHER
+from cluster.steady import steadily
+from cluster.transfers import ETHER, transfer
 
 OLD, NEW = ["a", "b", "c"], ["a", "b", "d"]
 CONFIRMATIONS = 2  # n − t + 1
@@ -27,15 +31,15 @@ LEDGER = {"pending": "reshare.began", "confirmed": "deletion.confirmed", "erased
 
 
 def through_one_vertex(story: Story, cluster: Cluster) -> None:
-    """Generate a 2-of-3 key, replace C by D, and sign before and after."""
+    """Generate a 2-of-3 key, replace C by D, and sign before, meanwhile and afterwards."""
     companies = {name: cluster.vertex(name) for name in sorted({*OLD, *NEW})}
     with story.step("The companies A, B, C and D accept each other's cards") as show:
         introduce(cluster, list(companies.values()))
         with ThreadPoolExecutor() as threads:
             operators = dict(zip(companies, threads.map(Operator, companies.values()), strict=True))
-        a = _user_with_rule(companies["a"])
+        url, api_key = companies["a"].url, _user_with_rule(companies["a"])
         show("four peers; no token leaves its company")
-    with a:
+    with Vertex(url, api_key) as a, closing(Caller(url, api_key)) as program:
         with story.step("One call to A makes a key, 2 of 3; B and C approve in their own consoles") as show:
             begun = a.begin(Vertex.generate_key("ecdsa", OLD, 2, name="Treasury"))
             for name in ("b", "c"):
@@ -44,37 +48,62 @@ def through_one_vertex(story: Story, cluster: Cluster) -> None:
             show(f"public key {account.public_key}")
         with story.step("One call to A signs an Ethereum transaction; C checks it by its own rules") as show:
             show(_pay(a, account, "c"))
-        with story.step("One call to A replaces C by D; each company approves in its own console") as show:
-            asked = a.change_quorum("ecdsa", account.public_key, NEW, 2)
-            for name, operator in operators.items():
-                check(a.move(asked.move_id).stages == {"waiting": 1}, f"the reshare has begun before {name} approved")
-                show(f"{name.upper()}: {operator.approve_next(reason='C leaves')}")
-            show("no share was dealt before the last approval")
-        with story.step("The ledger goes from pending to confirmed to erased") as show:
-            rid = _result(a, asked.operation_id)["rid"]
-            confirmed = 0
-            for name in OLD:
-                until(partial(_all_erased, operators[name], rid), f"the ledger of {name} shows three erased shares")
-                history = _history(companies[name], rid)
-                # Two confirmations decide, so the slowest vertex may erase its share without its own.
-                check(list(history) in (list(LEDGER), ["pending", "erased"]), f"{name} went through {list(history)}")
-                confirmed += "confirmed" in history
-                show(f"{name.upper()}: {' → '.join(f'{state} {time}' for state, time in history.items())}")
-            check(confirmed >= CONFIRMATIONS, "shares were erased on too few confirmations")
+        with steadily(partial(_sign_small, program, account.public_key, count()), pause=0.05) as calls:
+            move_id = _replace_c(story, a, account, companies, operators)
+            calls.wait_for_next()
+
+        with story.step("A's program has asked for signatures throughout the change") as show:
+            show(f"{len(calls.ends) + len(calls.errors)} calls, {len(calls.errors)} failed")
+            check(not calls.errors, f"a call has failed: {calls.errors[:1]}")
+
         with story.step("A and D sign under the same key; C has no share") as show:
-            until(partial(_has_moved, companies["d"], asked.move_id), "D's share is active")
+            until(partial(_has_moved, companies["d"], move_id), "D's share is active")
             show(_refusal(lambda: _pay(a, account, "c")))
             show(_pay(a, account, "d"))
             show(f"the public key is still {account.public_key}")
 
 
-def _user_with_rule(vertex: processes.Vertex) -> Vertex:
-    """Return a client for a new user, whose keys pay one ether a day at most. The other vertices take over the rule."""
+def _replace_c(
+    story: Story,
+    a: Vertex,
+    account: Account,
+    companies: Mapping[str, processes.Vertex],
+    operators: Mapping[str, Operator],
+) -> str:
+    """Move the key from C to D, and return the move's id."""
+    with story.step("One call to A replaces C by D; each company approves in its own console") as show:
+        asked = a.change_quorum("ecdsa", account.public_key, NEW, 2)
+        for name, operator in operators.items():
+            check(a.move(asked.move_id).stages == {"waiting": 1}, f"the reshare has begun before {name} approved")
+            show(f"{name.upper()}: {operator.approve_next(reason='C leaves')}")
+        show("no share was dealt before the last approval")
+    with story.step("The ledger goes from pending to confirmed to erased") as show:
+        rid = _result(a, asked.operation_id)["rid"]
+        confirmed = 0
+        for name in OLD:
+            until(partial(_all_erased, operators[name], rid), f"the ledger of {name} shows three erased shares")
+            history = _history(companies[name], rid)
+            # Two confirmations decide, so the slowest vertex may erase its share without its own.
+            check(list(history) in (list(LEDGER), ["pending", "erased"]), f"{name} went through {list(history)}")
+            confirmed += "confirmed" in history
+            show(f"{name.upper()}: {' → '.join(f'{state} {time}' for state, time in history.items())}")
+        check(confirmed >= CONFIRMATIONS, "shares were erased on too few confirmations")
+    return asked.move_id
+
+
+def _sign_small(user: Caller, public_key: str, nonces: Iterator[int]) -> None:
+    """Sign a transaction that uses up next to nothing of the limit. This caller repeats nothing, unlike the client."""
+    message = transfer(0, nonce=next(nonces), chain_id=CHAIN_ID, price=1, tip=1).encode()
+    user.post("/ecdsa/sign", {"key_id": public_key, "msg": message.hex(), "hash_algo": "keccak256"})
+
+
+def _user_with_rule(vertex: processes.Vertex) -> str:
+    """Return the API key of a new user, whose keys pay one ether a day at most. Other vertices take over the rule."""
     with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
         user = admin.create_user("treasury")
         rule = admin.add_built_in_rule(name="one ether a day", kind="ethereum", parameters=RULE)
         admin.set_default_user_policy(user.user_id, admin.create_policy("payments", [rule.rule_id]).policy_id)
-        return Vertex(vertex.url, user.api_key)
+        return str(user.api_key)
 
 
 def _result(vertex: Vertex, operation_id: str | None) -> dict[str, str]:
@@ -107,6 +136,7 @@ def _has_moved(vertex: processes.Vertex, move_id: str) -> bool:
 def _history(vertex: processes.Vertex, rid: str) -> dict[str, str]:
     """Return the states that a vertex's old share has had in the ledger, with their times, from its event log."""
     with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
-        events = [event for event in admin.events(limit=1000).results if rid in f"{event.subject} {event.data}"]
+        found = [event for action in LEDGER.values() for event in admin.events(action=action).results]
+    events = [event for event in sorted(found, key=lambda event: event.seq) if rid in f"{event.subject} {event.data}"]
     states = {action: state for state, action in LEDGER.items()}
     return {states[event.action]: f"{event.time:%H:%M:%S.%f}"[:-4] for event in events if event.action in states}

@@ -35,7 +35,6 @@ from peers.models import Plan
 from reshare.models import Reshare
 from reshare.selectors import progress
 
-_IN_USE = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
 _SHOWN = 20  # maximum number of entries in a list
 _HOURS = 24
 _COUNTED = 1_000  # maximum number of keys that the page counts
@@ -93,7 +92,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "outdated": skipped.warnings_of(),
         "health": [*trouble.health(stopped=stop is not None), *_own_health(), *siem_health()],
         "signed": _signed(),
-        "keys": KeyShare.objects.filter(state__in=_IN_USE)[: _COUNTED + 1].count(),
+        "keys": KeyShare.objects.filter(state__in=KeyShare.SIGNING)[: _COUNTED + 1].count(),
         "counted": _COUNTED,
     }
 
@@ -150,7 +149,7 @@ def _old_shares(proposed: Collection[str], may_propose: bool) -> Iterator[Item]:
 
 def _suspended_shares(may_propose: bool) -> Iterator[Item]:
     """Yield shares that can't sign until an operator has decided about them."""
-    waiting = KeyShare.objects.filter(~Q(suspended="") | ~Q(received_policies=[]), state__in=_IN_USE)
+    waiting = KeyShare.objects.filter(~Q(suspended="") | ~Q(received_policies=[]), state__in=KeyShare.SIGNING)
     for share in waiting.order_by("created_at")[:_SHOWN]:
         title = "Let this share act again?" if share.suspended else "Attach the old quorum's rules?"
         detail = "It was restored and signs nothing" if share.suspended else "It signs nothing without them"

@@ -28,8 +28,6 @@ from keys.policies import editing
 from keys.policies.content import content_of
 from vertex.errors import ApiError
 
-_GONE = (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED, KeyShare.State.DISCARDED)
-
 
 @admin.register(Policy)
 class PolicyAdmin(ReadOnlyAdmin):
@@ -151,7 +149,9 @@ def _change(request: HttpRequest, policy: Policy) -> HttpResponse | None:
 def _holders(policy: Policy) -> dict[str, Any]:
     """Return some of the shares and users that have a policy. The queries don't sort, so they read only a few rows."""
     shares = KeyShare.objects.filter(policy=policy).only("name", "scheme", "state", "created_at")
-    keys = sorted(shares[: FirstRows.MOST + 1], key=lambda key: (key.state not in _GONE, key.created_at), reverse=True)
+    keys = sorted(
+        shares[: FirstRows.MOST + 1], key=lambda key: (key.state not in KeyShare.ENDED, key.created_at), reverse=True
+    )
     users = list(ApiUser.objects.filter(default_policy=policy)[: SHOWN + 1])
     return {
         "keys": keys[:SHOWN],

@@ -1,10 +1,12 @@
 """The daily limits on a key's page."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from django.utils.html import format_html
 
+from console.toolkit.day_totals import day_total
 from console.toolkit.labels import Text
 from console.toolkit.phrases import html
 from keys.address_book.book import Book
@@ -12,12 +14,33 @@ from keys.address_book.phrases import capitalized
 from keys.address_book.vocabulary import Vocabulary
 from keys.address_book.wording import Wording
 from keys.models import KeyShare, Rule
+from keys.policies.claims import Limit
 from keys.policies.conflicts import FAMILIES
+from keys.policies.spent import used_limits
+from peers.day_holders import DayHolders, day_holders
 from transactions.addresses import family_of
 from transactions.chains import ETHEREUM, amount, chain_name
 from transactions.effects import ChainId, Effect
 
-_DIGITS = 5
+
+class _Day(NamedTuple):
+    """A key with today's holders, and with each of its limits and the part of it that is used."""
+
+    share: KeyShare
+    holders: DayHolders
+    used: list[tuple[Limit, int]]
+
+    def lines(self, here: int, assets: Collection[tuple[ChainId, str]], shown: Callable[[int], Text]) -> list[Text]:
+        """Return the totals for this vertex's lowest limit of some assets, and what is spent and left under it."""
+        if not self.share.threshold:
+            return [format_html("{} at this vertex. The total depends on the key's quorum", shown(here))]
+        lines, usual = _totals(self.holders, here, shown), DayHolders(len(self.share.parties), self.share.threshold)
+        if self.holders != usual:
+            text = "That is for today, whose former holders count too. From midnight (UTC) on: {} in all"
+            lines.append(format_html(text, shown(day_total(here, *usual))))
+        left, spent = min((limit.most - used, used) for limit, used in self.used if limit.covers.intersection(assets))
+        today = format_html("<b>Today at this vertex: {} spent, {} left</b>", shown(spent), shown(max(0, left)))
+        return [*lines, today]
 
 
 def daily_limits(share: KeyShare) -> list[Text]:
@@ -25,18 +48,20 @@ def daily_limits(share: KeyShare) -> list[Text]:
     policies = [policy for policy in (share.policy, share.user.default_policy) if policy is not None]
     rules = [rule for policy in policies for rule in policy.rules.all()]
     lines: list[Text] = []
+    day = _Day(share, day_holders([share])[share.id], used_limits(share, rules))
     if limits := [rule.parameters for rule in rules if rule.parameters.get("max_value_per_day") is not None]:
         lowest = min(limits, key=lambda each: int(each["max_value_per_day"]))
         chains = lowest.get("chain_ids", [ETHEREUM])
-        lines += _totals(share, int(lowest["max_value_per_day"]), lambda wei: amount(wei, chains))
-    return [*lines, *_asset_limits(share, [rule for rule in rules if rule.kind == "transfers"])] or ["no limit"]
+        coins = [(chain, "") for chain in chains]
+        lines += day.lines(int(lowest["max_value_per_day"]), coins, lambda wei: amount(wei, chains))
+    return [*lines, *_asset_limits(day, [rule for rule in rules if rule.kind == "transfers"])] or ["no limit"]
 
 
-def _asset_limits(share: KeyShare, rules: Sequence[Rule]) -> Iterator[Text]:
+def _asset_limits(day: _Day, rules: Sequence[Rule]) -> Iterator[Text]:
     """Yield a heading and the totals for each of the key's assets that all of these rules `transfers` list."""
     listed = [{(each["chain"], each.get("contract", "")): each for each in rule.parameters["assets"]} for rule in rules]
     common = [asset for asset in (listed[0] if listed else ()) if all(asset in each for each in listed)]
-    assets = [asset for asset in common if family_of(asset[0]) in FAMILIES[share.scheme]]
+    assets = [asset for asset in common if family_of(asset[0]) in FAMILIES[day.share.scheme]]
     if common and not assets:
         yield "nothing, because its rules list only assets that a key of this scheme can't hold"
     decimals = {asset: {each[asset]["decimals"] for each in listed} for asset in assets if asset[1]}
@@ -56,7 +81,7 @@ def _asset_limits(share: KeyShare, rules: Sequence[Rule]) -> Iterator[Text]:
             yield "no limit"
             continue
         here, is_shared = min(limits)
-        yield from _totals(share, here, partial(_amount, wording, chain, contract))
+        yield from day.lines(here, [asset], partial(_amount, wording, chain, contract))
         if is_shared:
             yield "Other keys with this rule use up the same limit"
 
@@ -65,16 +90,14 @@ def _amount(wording: Wording, chain: ChainId, contract: str, units: int) -> Text
     return html(wording.amount(Effect(kind="transfer", chain=chain, asset=contract, amount=units)))
 
 
-def _totals(share: KeyShare, here: int, shown: Callable[[int], Text]) -> list[Text]:
+def _totals(holders: DayHolders, here: int, shown: Callable[[int], Text]) -> list[Text]:
     """Return what a limit at each vertex allows in all: first if all vertices are honest, then if some are not.
 
     It can be more than the limit at one vertex. A transaction needs only some of the vertices, and each vertex counts
     only the transactions that it signs. A vertex that was taken over counts nothing.
     """
-    if not (threshold := share.threshold):
-        return [format_html("{} at this vertex. The total depends on the key's quorum", shown(here))]
-    parties = len(share.parties)
-    total = {f: shown(_divided(here * (parties - f), threshold - f)) for f in (0, 1, 2, threshold - 1) if f < threshold}
+    parties, threshold = holders
+    total = {f: shown(day_total(here, parties - f, threshold - f)) for f in (0, 1, 2, threshold - 1) if f < threshold}
     return [
         format_html("{} in all, if each of the {} vertices allows {}", total.pop(0), parties, shown(here)),
         *(
@@ -82,11 +105,3 @@ def _totals(share: KeyShare, here: int, shown: Callable[[int], Text]) -> list[Te
             for f, most in total.items()
         ),
     ]
-
-
-def _divided(wei: int, by: int) -> int:
-    """Return a quotient. If it isn't exact, round it up to `_DIGITS` digits, so that it fits on a line."""
-    if wei % by == 0:
-        return wei // by
-    step: int = 10 ** max(len(str(wei // by)) - _DIGITS, 0)
-    return (wei // (by * step) + 1) * step

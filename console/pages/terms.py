@@ -10,6 +10,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
 from console.pages.decisions import PAGES, DecisionPage
 from console.toolkit.decision_form import actor_of
+from console.toolkit.plan_words import only_asks_itself
 from console.toolkit.terms_form import TermsForm
 from peers.models import Plan
 from peers.plans.decisions import NewKey, PlannedMove, terms_of, terms_set
@@ -17,6 +18,7 @@ from peers.plans.state import read
 from vertex.errors import ApiError
 
 _MEANING_OF_MOVES = "The keys move once the operators of all vertices have approved. Nobody is asked a second time."
+_CHOOSE = "change the terms first: choose the peers that may ask for signatures, or “No peer”"
 
 
 class TermsPage(DecisionPage):
@@ -42,6 +44,19 @@ class TermsPage(DecisionPage):
         return TermsForm(
             data, state.members, initiator=initiator, quorum=state.content.new, more=more, terms=self.terms
         )
+
+    @property
+    def _must_choose_callers(self) -> bool:
+        """True if this vertex would sign for no peer with some key, and no operator has chosen that."""
+        if self.terms is None or self.terms.callers is not None or self.question is None:
+            return False
+        statement = self.question.statement
+        return bool(statement["terms"]["keys_without_callers"]) and not only_asks_itself(statement["plan"])
+
+    def _decided(self) -> str:
+        if self._must_choose_callers and self.form.cleaned_data["decision"] != "reject":
+            raise ApiError("bad_request_params", _CHOOSE)
+        return super()._decided()
 
     def handle_post(self) -> HttpResponse | None:
         if self.request.method != "POST" or "terms" not in self.request.GET:
@@ -69,6 +84,8 @@ class TermsPage(DecisionPage):
             vars(kind)["meaning"] = _MEANING_OF_MOVES  # that of the kind asks to compare digits, which peers don't need
         if statement.get("terms", {}).get("problems"):
             context |= {"may_confirm": False, "refusal": "change the terms first"}
+        elif self._must_choose_callers:
+            context |= {"may_confirm": False, "refusal": _CHOOSE}
         if self.terms_form is not None:
             context |= {"question": None, "may_reject": False}
         return context

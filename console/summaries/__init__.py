@@ -3,7 +3,7 @@
 from console.pages.cards import card_summary
 from console.summaries import access, calls, moves, plans, policies, reshares, shares
 from console.toolkit.summaries import register
-from keys.policies.approvals import CALLS
+from keys.policies.call_decisions import CALLS
 
 
 def register_summarisers() -> None:

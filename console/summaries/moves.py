@@ -10,6 +10,7 @@ from django.utils.html import format_html, format_html_join
 
 from audit.names import uuids_in
 from console.summaries.words import policies_text
+from console.toolkit.day_totals import totals_of_move
 from console.toolkit.labels import Fact, Text, bold, counted, whole
 from console.toolkit.parties import ClaimedName, change_text, is_verified, quorum_text, vertex_label
 from console.toolkit.summaries import Case, Summary
@@ -108,6 +109,8 @@ def _facts(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterat
     for each in changes:
         old, new = quorum(each.old_threshold, each.old), quorum(each.new_threshold, each.new)
         yield f"quorum of {counted(each.keys, 'key')}", format_html("{} → {}", old, new)
+        day = (Counter(each.old) | Counter(each.new)).total(), min(each.old_threshold, each.new_threshold)
+        yield from totals_of_move(statement["policies"], that_day=day, afterwards=(len(each.new), each.new_threshold))
     for name, digits in statement["vertices"].items():
         known = vertices.name_of(name)
         remark = f" It calls itself “{name}”." if known != name else ""

@@ -9,10 +9,19 @@ from django.utils.html import format_html, format_html_join
 
 from audit.names import uuids_in
 from console.summaries.moves import key_facts
+from console.summaries.outlook import outlook_facts, outlook_warnings
 from console.summaries.words import merged_policies_text, policies_text
 from console.toolkit.labels import Fact, Text, bold, counted, whole
 from console.toolkit.parties import vertex_label
-from console.toolkit.plan_words import absent_text, listed, move_text, new_key_text, new_quorum, old_quorum
+from console.toolkit.plan_words import (
+    absent_text,
+    listed,
+    move_text,
+    new_key_text,
+    new_quorum,
+    old_quorum,
+    only_asks_itself,
+)
 from console.toolkit.summaries import Case, Summary
 from console.toolkit.terms_form import in_console_words
 from peers.models import Plan
@@ -55,8 +64,8 @@ def new_key_summary(case: Case) -> Summary:
     return Summary(
         wish,
         "Each of these vertices gets a share, and what the key signs can't be taken back.",
-        list(_warnings_about_terms(case)),
-        [("quorum", new_quorum(plan)), *_terms(statement), *_progress(case, "peers_plan")],
+        [*_warnings_about_terms(case), *outlook_warnings(statement)],
+        [("quorum", new_quorum(plan)), *outlook_facts(statement), *_terms(statement), *_progress(case, "peers_plan")],
         _ids(case),
         replaces=_SHOWN,
         asked_by=plan["asked_by"],
@@ -71,7 +80,7 @@ def planned_move_summary(case: Case) -> Summary:
     return Summary(
         format_html("{} {}", "continue the paused move of" if paused else "move", change),
         _final(plan),
-        list(_warnings(case)),
+        [*_warnings(case), *outlook_warnings(case.statement)],
         _facts(case),
         _ids(case),
         replaces=(*_SHOWN, *_OF_MOVES),
@@ -87,8 +96,8 @@ def _final(plan: Statement) -> Text:
         return f"This vertex gets a share of {keys}, and the old shares are erased, which can't be undone."
     if plan["role"] == "leaves":
         return f"This vertex's {shares} {are} erased, and it no longer signs with {keys}, which can't be undone."
-    does = "does" if len(plan["joining"]) == 1 else "do"
-    joiners = format_html(", as {} {}", does, listed(plan["joining"])) if plan["joining"] else ""
+    gets = "gets" if len(plan["joining"]) == 1 else "get"
+    joiners = format_html(", and {} {} one too", listed(plan["joining"]), gets) if plan["joining"] else ""
     erased = "The old shares are erased, which can't be undone."
     return format_html("This vertex stays and gets a new share of {}{}. {}", keys, joiners, erased)
 
@@ -125,10 +134,13 @@ def _warnings_about_terms(case: Case) -> Iterator[Text]:
         yield format_html(_WAIVER, listed(terms["callers"]))
     if statement["policies"] and not terms["take_rules"]:
         yield "The rules that the other vertices pass on won't apply here."
-    if closed := terms["keys_without_callers"]:
+    if issued := terms.get("api_keys_of_owner"):
+        text = "The owner {} has API keys, whose holders can ask for signatures. They were given to: {}."
+        yield format_html(text, bold(terms["owner"]), ", ".join(sorted(set(issued.values()))))
+    if (closed := terms["keys_without_callers"]) and not only_asks_itself(statement["plan"]):
         which = f": {closed} of {keys} keys" if closed < keys else ""
-        advice = " To let peers ask, change the terms: choose a policy with such a rule, or tick the waiver."
-        reason = "A peer can ask only where a rule judges what is signed."
+        advice = " To let peers ask, change the terms: tick them, and choose such a policy or the waiver."
+        reason = "A peer can ask only if it is a caller, and a rule judges what is signed."
         yield f"With these terms this vertex signs for no peer{which}. {reason}{advice if case.is_open else ''}"
     if not any(terms[each] and terms[each]["rules"] for each in ("policy", "default_policy")):
         some = _number(statement[_NO_RULES]) if _NO_RULES in statement else 0
@@ -151,6 +163,7 @@ def _facts(case: Case) -> Iterator[Fact]:
     statement, plan = case.statement, case.statement["plan"]
     yield "quorum now", old_quorum(plan)
     yield "quorum afterwards", new_quorum(plan)
+    yield from outlook_facts(statement)
     lines = format_html_join("", "<li>{} {}</li>", ((bold(k["name"]), whole(k["public_key"])) for k in plan["keys"]))
     keys = format_html('<ul class="vx-keys">{}</ul>', lines)
     if len(plan["keys"]) > _OPEN_KEYS:
@@ -173,8 +186,10 @@ def _facts(case: Case) -> Iterator[Fact]:
 
 
 def _change_of_callers(callers: Statement) -> Text:
+    if callers["joining"] and not callers["leaving"]:
+        return format_html("{} may then ask too.", listed(callers["joining"]))
     if not callers["leaving"]:
-        return "They stay as they are."
+        return "At this vertex they stay as they are."
     if not callers["joining"]:
         return format_html("{} can no longer ask.", listed(callers["leaving"]))
     return format_html(
@@ -189,6 +204,8 @@ def _terms(statement: Statement) -> Iterator[Fact]:
     if callers and (closed := terms["keys_without_callers"]):
         callers = format_html("{}, but only with {} of {} keys", callers, keys - closed, keys)
     yield "peers that may ask for signatures", callers or "none"
+    for names, titles in terms.get("keys_by_callers", {}).items():
+        yield f"keys for {names or 'no peer'}", ", ".join(titles)
     if terms["keys_a_day"]:
         same = "with this scheme, quorum, owner, rules and callers. One operator can end it on the peer's page."
         asker = listed([statement["plan"]["initiator"]])

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from django.conf import settings
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
@@ -64,6 +65,11 @@ def move_text(about: Mapping[str, Any], titles: Sequence[str]) -> SafeString:
     keys = format_html("1 key, {}", quoted(titles[0])) if len(titles) == 1 else counted(len(titles), "key")
     thresholds = [(about["old_threshold"], about["new_threshold"])]
     return format_html("{}: {}", keys, change_text(known(about["leaving"]), known(about["joining"]), thresholds))
+
+
+def only_asks_itself(about: Mapping[str, Any]) -> bool:
+    """Return whether this vertex has made a request, and has proposed itself as the only caller."""
+    return bool(about.get("proposed_callers") == [about["initiator"]] == [settings.VERTEX_NAME])
 
 
 def absent_text(about: Mapping[str, Any], *, joins: bool) -> Text:

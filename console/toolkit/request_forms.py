@@ -42,6 +42,10 @@ class NewKeyForm(TermsForm):
             **self.fields,
         }
         self.fields["user_id"].error_messages["required"] = "Choose the API user whose software will use the key."
+        self.fields["callers"].help_text = (
+            "All vertices are asked to sign for this vertex, and for the peers that you tick. "
+            "They do so by default only if your policy or the owner's has a rule that judges what is signed."
+        )
 
     def default_owner(self, initiator: str) -> str | None:
         """Return None if there are users, because a new one would have no API key with which to use the key."""
@@ -57,6 +61,7 @@ class NewKeyForm(TermsForm):
         """Make the request of a valid form. Raise ApiError if it is refused."""
         given = self.cleaned_data
         key = {name: given[name] for name in ("scheme", "name", "threshold")}
+        key["callers"] = [self.own, *given["callers"]]
         plan = requests.key_request(caller, parties=[self.own, *given["parties"]], terms=Terms(**self.terms()), **key)
         return Asked([plan], {})
 
@@ -80,6 +85,12 @@ class QuorumForm(RequestForm):
                 others | {party: f"{NO_PEER}, with the party {party}" for party in self._strangers},
                 _ABSENT,
             ),
+            "callers": vertices_field(
+                "Propose the vertices that may ask for signatures",
+                offered,
+                "If you tick none, a joining vertex signs for those for which all present holders sign. "
+                "It can ask itself only if it replaces one vertex that can.",
+            ),
         }
 
     def clean(self) -> None:
@@ -92,6 +103,7 @@ class QuorumForm(RequestForm):
         """Make the request of a valid form. Raise ApiError if it is refused."""
         given = self.cleaned_data
         quorum = {"parties": given["parties"], "new_threshold": given["threshold"], "absent": given["absent"]}
+        quorum["callers"] = given["callers"] or None
         return Asked([requests.reshare_request(caller, share=self._share, **quorum)], {})
 
 

@@ -137,7 +137,7 @@ class TermsForm(RequestForm):
             "callers": vertices_field(
                 "Peers that may ask for signatures",
                 {name: name for name in members.names(each for each in quorum if each in members.peers)},
-                "If you tick none: those that the policy names, or else the key's other parties. "
+                "If you tick none: those that the policy names, or else the default that the decision shows. "
                 "They can ask only if a rule judges what is signed.",
             ),
             "no_callers": Tick("No peer may ask for signatures"),

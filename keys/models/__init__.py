@@ -8,7 +8,7 @@ from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passke
 from keys.models.policies import CountedRequest, Policy, Rule, RuleCount, RuleRequest
 from keys.models.receipts import Receipt, Statement
 from keys.models.sessions import Operation, ProtocolSession, SessionMessage, UsedSid
-from keys.models.shares import KeyShare, PairState, PartyIdentity, Scheme, ShareExport, key_title
+from keys.models.shares import Key, KeyShare, PairState, PartyIdentity, Scheme, ShareExport, key_title
 from keys.models.webhooks import WebhookDelivery, WebhookEndpoint
 
 __all__ = [
@@ -18,6 +18,7 @@ __all__ = [
     "ConsoleSession",
     "CountedRequest",
     "Inbox",
+    "Key",
     "KeyShare",
     "NamedAddress",
     "Node",

@@ -48,6 +48,10 @@ class Rule(models.Model):
     name = models.CharField(max_length=200, unique=True)
     kind = models.CharField(max_length=20)
     parameters = models.JSONField(default=dict)
+    # The fingerprint of the vertex with whose request the rule has come, or empty.
+    received_from = models.CharField(max_length=64, default="", db_default="", blank=True, editable=False)
+    # The ids of the rules whose counts it has taken over, each with the time until which their marks count for it.
+    took_over = models.JSONField(default=dict, db_default={}, blank=True, editable=False)
     created_at = models.DateTimeField(auto_now_add=True)
 
     def __str__(self) -> str:
@@ -57,7 +61,8 @@ class Rule(models.Model):
 class RuleCount(models.Model):
     """The number of calls, or the amount in wei, that a rule has allowed for one key in one period."""
 
-    rule = models.ForeignKey(Rule, on_delete=models.CASCADE, related_name="counts")
+    rule = models.ForeignKey(Rule, null=True, on_delete=models.SET_NULL, related_name="counts")
+    deleted_rule = models.JSONField(null=True)  # its id, kind and parameters, for a rule that takes this count over
     # The public key (hex) for which calls are counted. A reshare keeps the public key, so it doesn't reset the count.
     subject = models.CharField(max_length=80)
     period = models.BigIntegerField()  # beginning of the period, in seconds since 1970

@@ -116,6 +116,7 @@ class ProtocolSession(models.Model):
     finished_at = models.DateTimeField(null=True)
     # The number of receipts that the key needs before it can change. Not stored; 0 until a worker has counted them.
     awaited = 0
+    awaits_operator = False  # whether the key's next step may be a decision at this vertex. Not stored either.
 
     class Meta:
         constraints = [

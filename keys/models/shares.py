@@ -37,6 +37,18 @@ class PartyIdentity(models.Model):
     created_at = models.DateTimeField(auto_now_add=True)
 
 
+class Key(PartyIdentity):
+    """A key as its owner knows it: the line of this vertex's shares, one for each generation.
+
+    A party keeps its identity through all reshares, so that row is the key's too. Each share therefore has its key,
+    whichever release or restore has made it. A secret that was imported twice makes two keys.
+    """
+
+    class Meta:
+        proxy = True
+        default_permissions = ()
+
+
 class KeyShare(models.Model):
     """One party's share of one generation of a key.
 
@@ -59,6 +71,9 @@ class KeyShare(models.Model):
         ERASED = "erased"
         PARKED = "parked"
         DISCARDED = "discarded"
+
+    SIGNING = (State.ACTIVE, State.RETIRING)
+    ENDED = (State.SUPERSEDED, State.ERASED, State.DISCARDED)  # such a share never signs again
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     user = models.ForeignKey(ApiUser, on_delete=models.PROTECT, related_name="shares", db_index=False)
@@ -132,6 +147,11 @@ class KeyShare(models.Model):
 
     def __str__(self) -> str:
         return str(self.id)
+
+    @property
+    def is_incoming(self) -> bool:
+        """True if this share will sign once its reshare is complete."""
+        return self.state == self.State.QUARANTINED and self.generation > 1
 
     @property
     def title(self) -> str:

@@ -19,7 +19,6 @@ from vertex.errors import ApiError
 
 Content = Mapping[str, Any]  # a policy's name and rules
 _ANY_SCHEME = None  # for a policy without keys
-_GONE = (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED, KeyShare.State.DISCARDED)
 
 
 def check_new_policy(name: str, rules: Iterable[Rule]) -> None:
@@ -104,7 +103,7 @@ def _check_signs(before: Sequence[Content], after: Sequence[Content], scheme: st
 def _one_of_each_kind(keys: QuerySet[KeyShare]) -> QuerySet[KeyShare]:
     """Return one key in use for each combination of scheme, policy and default policy."""
     kind = ("scheme", "policy_id", "user__default_policy_id")
-    return keys.exclude(state__in=_GONE).select_related("user").order_by(*kind).distinct(*kind)
+    return keys.exclude(state__in=KeyShare.ENDED).select_related("user").order_by(*kind).distinct(*kind)
 
 
 def _contents(ids: Iterable[UUID | None]) -> list[Content]:

@@ -4,100 +4,31 @@ The rule `operator_approval` requires one operator. Giving a share or a key to a
 use, requires two.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
+from django.conf import settings
 from django.db import transaction
 from django.db.models import Q
 from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision
-from audit.services import AliasEvent, DecisionKind, Question
 from keys import clock
-from keys.models import ApiKey, KeyShare, Rule
+from keys.models import Key, Rule
 from keys.policies.approval_life import is_in_force
-from keys.policies.as_approval import approval_event
+from keys.policies.call_decisions import Futile, PassCall
 from keys.policies.request import GuardedCall
-from keys.policies.statements import shown_arguments, statement_of
+from keys.policies.statements import shown_arguments
+from keys.shares.generations import recent_share_ids
 from mpc.hashing import TH
 from vertex.errors import ApiError
 
 State = Decision.State
 MAX_OPEN = 100  # maximum number of calls of one user or peer that wait for operators
 WITHDRAWN_COUNT = timedelta(minutes=10)
-
-
-class _Call(DecisionKind):
-    """The decision of operators about one call. After the approval, the API user repeats the call."""
-
-    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        keys = KeyShare.objects.select_for_update(of=("self",), no_key=True).select_related("user__owner")
-        key = keys.filter(id=UUID(arguments["key_id"])).first() if "key_id" in arguments else None
-        if key is None:
-            raise ApiError("already_voted", "no call waits for this decision")
-        involved = audit.owner_actors(key.user.owner_name)
-        if self.people == 1:
-            # An operator who has seen an API key of this user can't approve the call, because the operator may have
-            # sent the call with that key. This also holds for a revoked API key, because the operator may have created
-            # another one with it.
-            involved |= set(ApiKey.objects.filter(user=key.user).values_list("issued_to", flat=True))
-        return Question(statement_of(key, arguments), user_id=key.user_id, involved=involved)
-
-    def alias_event(self, action: str, decision: Decision) -> AliasEvent | None:
-        return approval_event(action, decision)
-
-
-class PassCall(_Call):
-    """The decision of one operator that the rule `operator_approval` requires for a call."""
-
-    name = "call"
-    title = "Approve this call"
-    meaning = "Its caller can then repeat the call once. If you reject it, the same call is refused for a while."
-    meaning_while_open = (
-        "The call is signed as soon as enough have approved, and its caller need not repeat it. "
-        "If you reject it, the same call is refused for a while."
-    )
-    done = "The call is approved."
-    people = 1
-
-
-class ExportKey(_Call):
-    name = "export"
-    title = "Export the whole key"
-    meaning = "One party gets the private key. No quorum protects it any more, and this key never signs here again."
-    done = "The key may be exported."
-
-
-class BackUpShare(_Call):
-    name = "backup"
-    title = "Make a backup of this share"
-    meaning = (
-        "Erasing the share does not erase the copy. Copies from as many parties as must sign make up the whole key."
-    )
-    done = "The backup may be made."
-
-
-class ReshareKey(_Call):
-    name = "reshare"
-    title = "Reshare this key"
-    meaning = (
-        "The new parties get shares before any old one is deleted, and this vertex's rules about signatures don't bind "
-        "them. Approve only if you know each party."
-    )
-    done = "The reshare may begin."
-
-
-class DeleteActiveShare(_Call):
-    name = "delete"
-    title = "Delete this share"
-    meaning = "The share is in use, and no other share replaces it. If too many parties delete theirs, the key is lost."
-    done = "The share may be deleted."
-
-
-CALLS: tuple[DecisionKind, ...] = (PassCall(), ExportKey(), BackUpShare(), ReshareKey(), DeleteActiveShare())
 
 
 class NotApproved(Exception):
@@ -162,16 +93,23 @@ def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of:
     else:
         return
     _check_open(call, at_most=MAX_OPEN - 1)
-    with transaction.atomic():
-        audit.request_decision(
-            kind=_kind(call, rule),
-            subject=subject_of(call, rule),
-            arguments=arguments_of(call, rule, instead_of) | shown_arguments(call),
-            asked_by=call.actor,
-        )
+    try:
+        _ask_operators(call, rule, instead_of)
+    except Futile as error:
+        raise ApiError("share_erased", "this share was erased") from error
+    find_approval(call, rule)
+
+
+@transaction.atomic
+def _ask_operators(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule]) -> None:
+    """Open a decision about a call, unless an equal call has just done so with any share of the key."""
+    Key.objects.select_for_update(no_key=True).only("id").get(id=call.key.identity_id)
+    kind, subject = _kind(call, rule), subject_of(call, rule)
+    if audit.open_proposal(kind=kind, subject=subject) is None:
+        arguments = arguments_of(call, rule, instead_of) | shown_arguments(call)
+        audit.request_decision(kind=kind, subject=subject, arguments=arguments, asked_by=call.actor)
         # The decision's event has locked the event log, so this count includes all simultaneous calls before this one.
         _check_open(call, at_most=MAX_OPEN)
-    find_approval(call, rule)
 
 
 def _check_open(call: GuardedCall, *, at_most: int) -> None:
@@ -213,10 +151,14 @@ def arguments_of(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule
     return arguments if holding is None else arguments | {"rule_id": str(holding.id), "room": call.room}
 
 
-def subject_of(call: GuardedCall, rule: Rule | None) -> str:
-    """Return the subject of the decision about a call, by which the same caller's repeated call finds it."""
+def subject_of(call: GuardedCall, rule: Rule | None, share_id: UUID | None = None) -> str:
+    """Return the subject of the decision about a call, by which the same caller's repeated call finds it.
+
+    With `share_id`, return the subject under which 0.2.0 and earlier have stored a signature's decision.
+    """
+    digest = call.digest if share_id is None else call.digest_about(share_id)
     by = rule.id.bytes if rule is not None else call.api_key.encode()
-    return TH("asked", by, call.digest, *([call.peer.encode()] if call.peer else [])).hex()
+    return TH("asked", by, digest, *([call.peer.encode()] if call.peer else [])).hex()
 
 
 def _kind(call: GuardedCall, rule: Rule | None) -> str:
@@ -224,4 +166,7 @@ def _kind(call: GuardedCall, rule: Rule | None) -> str:
 
 
 def _last(call: GuardedCall, rule: Rule | None) -> Decision | None:
-    return audit.last_decision(kind=_kind(call, rule), subject=subject_of(call, rule))
+    in_force = 2 * audit.PROPOSAL_LIFE + timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
+    shares = recent_share_ids(call.key, in_force) if call.action == "sign" else []
+    aliases = [subject_of(call, rule, share_id) for share_id in shares]
+    return audit.last_decision(kind=_kind(call, rule), subject=subject_of(call, rule), aliases=aliases)

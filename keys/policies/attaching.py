@@ -6,6 +6,7 @@ from uuid import UUID
 
 from django.conf import settings
 from django.db import transaction
+from django.db.models import QuerySet
 
 from audit.models import Decision
 from audit.services import DecisionKind, Question, owner_actors
@@ -14,8 +15,10 @@ from keys.policies.admission import check_default_policy, check_policy_of_key
 from keys.policies.callers import waiver_sentence
 from keys.policies.changes import change_or_propose, lock_key, lock_policy, lock_user, record_change
 from keys.policies.content import content_of
+from keys.policies.spent import take_over_counts
 from keys.policies.waiting import end_refused_sessions
 from keys.selectors import public_key_hex
+from keys.signals import callers_changed
 from vertex.errors import ApiError
 
 _ONE_KEY, _ALL_KEYS = "this key", "every key of this user"
@@ -141,11 +144,18 @@ def attach_to_keys(keys: Sequence[KeyShare], policy: Policy | None, actor: str) 
     # Update all shares of each party, because a reshare may just have made a new one with the old policy.
     shares = KeyShare.objects.filter(identity_id__in=[key.identity_id for key in keys])
     shares.update(policy=policy, received_policies=[])
+    _apply(policy, shares)
     for key in keys:
         if policy is not None:
             record_change("policy.attached", actor, str(key.id), policy=policy.id, before=key.policy_id)
         else:
             record_change("policy.detached", actor, str(key.id), before=key.policy_id)
+
+
+def _apply(policy: Policy | None, shares: QuerySet[KeyShare]) -> None:
+    """Do what follows for shares that have just got this policy, or have lost theirs."""
+    take_over_counts(policy.rules.all() if policy is not None else (), shares)
+    callers_changed.send(sender=Policy, shares=shares)
     end_refused_sessions(shares)
 
 
@@ -153,10 +163,10 @@ def _set_default(user: ApiUser, policy: Policy | None, actor: str) -> None:
     before = user.default_policy_id
     user.default_policy = policy
     user.save(update_fields=["default_policy"])
+    _apply(policy, KeyShare.objects.filter(user=user))
     record_change(
         "policy.of_user", actor, str(user.id), policy=policy.id if policy is not None else None, before=before
     )
-    end_refused_sessions(KeyShare.objects.filter(user=user))
 
 
 def _named(arguments: Mapping[str, Any]) -> Policy | None:

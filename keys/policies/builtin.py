@@ -6,7 +6,7 @@ from typing import Any
 from rest_framework import serializers
 
 from keys.message_digest import HASH_ALGOS
-from keys.policies.claims import DAY, Approval, Claim, Count
+from keys.policies.claims import DAY, Approval, Claim, Count, Limit
 from keys.policies.ethereum import Ethereum
 from keys.policies.fields import ClockField, TimeZoneField, WeiField, choices_field
 from keys.policies.request import ACTIONS, GuardedCall
@@ -128,6 +128,11 @@ class Rate(BuiltIn):
 
     def claims(self, call: GuardedCall, parameters: dict[str, Any]) -> list[Claim]:
         return [Count(parameters["seconds"], 1, parameters["calls"])] if _concerned(call, parameters) else []
+
+    def limits(self, parameters: dict[str, Any], holder: str) -> list[Limit]:
+        actions = parameters.get("actions", ACTIONS)
+        covers = ["sign"] if "sign" in actions else actions  # beside signatures, other calls are few
+        return [Limit(parameters["seconds"], parameters["calls"], holder, frozenset(covers))]
 
 
 class OperatorApproval(BuiltIn):

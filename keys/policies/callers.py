@@ -5,13 +5,15 @@ A transaction that locks peers and policies locks the peers first.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from uuid import UUID
 
 from django.db import transaction
 
 from keys.models import KeyShare, Policy, Rule
 from keys.policies import queries
 from keys.policies.builtin import KINDS
-from keys.policies.changes import record_change
+from keys.policies.changes import keys_under, record_change
+from keys.signals import callers_changed
 from vertex.errors import ApiError
 
 PeerFinder = Callable[[Collection[str]], Mapping[str, str]]
@@ -52,6 +54,14 @@ def effective_callers(policy: Policy, rules: Iterable[Rule]) -> list[str]:
     return list(policy.callers) if counts else []
 
 
+def callers_by_share(shares: Collection[KeyShare]) -> dict[UUID, set[str]]:
+    """Return the peers that may ask for signatures with each share, by its id. The shares must have their users."""
+    ids = {share.id: {share.policy_id, share.user.default_policy_id} for share in shares}
+    policies = Policy.objects.filter(id__in=set().union(*ids.values())).exclude(callers=[]).prefetch_related("rules")
+    granted: dict[UUID | None, list[str]] = {each.id: effective_callers(each, each.rules.all()) for each in policies}
+    return {share: {name for each in own for name in granted.get(each, ())} for share, own in ids.items()}
+
+
 def is_granted(peer: str, key: KeyShare, read: Iterable[tuple[Policy, Rule]]) -> bool:
     """Return whether a key's policy or its user's default policy lets a peer ask for signatures.
 
@@ -89,6 +99,7 @@ def remove_caller(*, name: str, actor: str) -> None:
         policy.callers = [each for each in policy.callers if each != name]
         policy.callers_sign_anything = policy.callers_sign_anything and bool(policy.callers)
         policy.save(update_fields=["callers", "callers_sign_anything"])
+        callers_changed.send(sender=Policy, shares=keys_under(policy))
         left = {"callers": policy.callers, "callers_sign_anything": policy.callers_sign_anything}
         record_change("policy.caller_removed", actor, str(policy.id), name=name, **left)
 
@@ -100,6 +111,7 @@ def replace_callers(policy: Policy, *, remove: Collection[str], add: Collection[
         before, policy.callers = policy.callers, callers
         policy.callers_sign_anything = policy.callers_sign_anything and bool(callers)
         policy.save(update_fields=["callers", "callers_sign_anything"])
+        callers_changed.send(sender=Policy, shares=keys_under(policy))
         record_change("policy.callers_replaced", actor, str(policy.id), before=before, callers=callers)
 
 

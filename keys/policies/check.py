@@ -140,6 +140,7 @@ def policy_check(
         planned = Planned() if planned is None else planned
         operators = operators or _needs_operators(call, bindings)
         usages = _usages(call, bindings)
+        counts.inherit_marks(usages)
         with _limits_deny():
             new = counts.check_limits(usages, planned)
         holding = [usage for usage in usages if isinstance(usage.claim, Approval)]

@@ -2,6 +2,9 @@
 
 from dataclasses import dataclass
 
+from mpc.hashing import TH
+from transactions.effects import ChainId
+
 DAY = 86_400
 
 
@@ -30,6 +33,26 @@ class Count:
 @dataclass(frozen=True)
 class Approval:
     """The operator's approval that a call needs. Each approval is valid for one call."""
+
+
+@dataclass(frozen=True)
+class Limit:
+    """A rule's limit of `most` in `seconds`, and the `subject` of one key's count under it.
+
+    `covers` has what is counted: actions, or assets by chain and contract. If all keys of the rule use up one limit,
+    `shared` is the subject of their common count.
+    """
+
+    seconds: int
+    most: int
+    subject: str
+    covers: frozenset[str | tuple[ChainId, str]]
+    shared: str = ""
+
+
+def asset_subject(holder: str, chain: ChainId, contract: str) -> str:
+    """Return the subject of an asset's count. `holder` is a key's subject, or empty for all keys that have the rule."""
+    return TH("asset", holder.encode(), str(chain).encode(), contract.encode()).hex()
 
 
 Claim = Count | Approval

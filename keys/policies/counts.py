@@ -5,7 +5,7 @@ Claims with the same `Count.slot` count once too, by their largest amount.
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cached_property
@@ -39,9 +39,11 @@ class Usage:
 
         For an approval it names the user and any peer, because the operator has approved only that caller's call.
         """
-        if self.call.action != "sign":
-            return b""
-        call, claim, rule = self.call, self.claim, self.rule.id.bytes
+        return self.mark_under(self.rule.id) if self.call.action == "sign" else b""
+
+    def mark_under(self, rule_id: UUID) -> bytes:
+        """Return the mark that this claim of a signature has under a rule."""
+        call, claim, rule = self.call, self.claim, rule_id.bytes
         if isinstance(claim, Approval):
             return TH("counted", rule, call.key.user_id.bytes + call.peer.encode(), call.approval_id)
         if claim.subject:
@@ -107,6 +109,14 @@ class LimitExceeded(Exception):
 def is_repetition(usage: Usage) -> bool:
     """Return whether the rule has counted an equal signing request, or has used an approval for one."""
     return bool(usage.mark and queries.is_counted(usage.mark, usage.now))
+
+
+def inherit_marks(usages: Iterable[Usage]) -> None:
+    """Let a request be a repetition under a rule that has taken over the count in which it is included."""
+    for usage in usages:
+        earlier = [rule for rule, ends in usage.rule.took_over.items() if ends > usage.now]
+        if earlier and usage.mark and isinstance(usage.claim, Count):
+            queries.copy_mark([usage.mark_under(UUID(rule)) for rule in earlier], to=usage.mark, now=usage.now)
 
 
 def check_limits(usages: Sequence[Usage], planned: Planned) -> dict[Usage, int]:

@@ -22,7 +22,9 @@ from keys.policies.changes import (
 )
 from keys.policies.content import callers_of, content_of
 from keys.policies.external import check_key
+from keys.policies.spent import take_over_counts
 from keys.policies.waiting import end_refused_sessions
+from keys.signals import callers_changed
 from vertex.errors import ApiError
 from vertex.outbound import url_problem
 
@@ -74,6 +76,7 @@ def rule_delete(*, rule_id: UUID, actor: str) -> None:
     rule = lock_rule(rule_id)
     if rule.policies.exists():
         raise ApiError("rule_in_use", "a policy has this rule: remove the rule from the policy first")
+    rule.counts.update(deleted_rule={"id": str(rule.id), "kind": rule.kind, "parameters": rule.parameters})
     rule.delete()
     record_change("rule.deleted", actor, str(rule_id), name=rule.name)
 
@@ -135,6 +138,7 @@ def policy_rule_add(*, policy_id: UUID, rule_id: UUID, actor: str) -> None:
     if not policy.rules.contains(rule):
         check_added_rule(policy, rule)
         policy.rules.add(rule)
+        take_over_counts([rule], keys_under(policy))
         record_change("policy.rule_added", actor, str(policy.id), rule=str(rule.id))
         end_refused_sessions(keys_under(policy))
 
@@ -146,6 +150,7 @@ def grants_remove(*, policy_id: UUID, actor: str) -> None:
     removed = callers_of(policy)
     policy.confirms_deletion, policy.allows, policy.callers, policy.callers_sign_anything = False, [], [], False
     policy.save(update_fields=["confirms_deletion", "allows", "callers", "callers_sign_anything"])
+    callers_changed.send(sender=Policy, shares=keys_under(policy))
     record_change("policy.grants_removed", actor, str(policy.id), **removed)
     end_refused_sessions(keys_under(policy))
 

@@ -3,7 +3,7 @@
 from datetime import datetime
 from typing import Any
 
-from keys.policies.claims import DAY, Claim, Count
+from keys.policies.claims import DAY, Claim, Count, Limit
 from keys.policies.fields import MAX_LIST, AddressField, WeiField
 from keys.policies.request import GuardedCall
 from keys.policies.rule_kind import BuiltIn, RuleParameters
@@ -55,6 +55,10 @@ class Ethereum(BuiltIn):
         transaction = parse_transaction(call.message or b"")
         note = f"the limit is {amount(int(limit), [transaction.chain_id])}" if transaction.chain_id in CHAINS else ""
         return [Count(DAY, transaction.cost, int(limit), "wei", note=note)]
+
+    def limits(self, parameters: dict[str, Any], holder: str) -> list[Limit]:
+        most, coins = parameters.get("max_value_per_day"), ((chain, "") for chain in parameters["chain_ids"])
+        return [] if most is None else [Limit(DAY, int(most), holder, frozenset(coins))]
 
     def judges_content(self, parameters: dict[str, Any]) -> bool:
         return True

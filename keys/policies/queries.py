@@ -83,6 +83,15 @@ def is_counted(mark: bytes, now: int) -> bool:
     return bool(execute(_KNOWN, [mark, now]))
 
 
+def copy_mark(marks: list[bytes], *, to: bytes, now: int) -> None:
+    """Copy the record with the largest amount among these marks. Do nothing if none of them is counted."""
+    query = """
+        INSERT INTO keys_countedrequest (mark, ends, amount) SELECT %s, ends, amount FROM keys_countedrequest
+         WHERE mark = ANY(%s::bytea[]) AND ends > %s ORDER BY amount DESC LIMIT 1 ON CONFLICT DO NOTHING
+    """
+    execute(query, [to, marks, now])
+
+
 def read_count(mark: bytes, now: int, rule_id: UUID, subject: str, period: int) -> tuple[int | None, int]:
     """Return a mark's amount, or None unless `is_counted`. Also return a rule's count for a subject in a period."""
     [(stored, counted)] = fetch(_COUNTED, [mark, now, rule_id, subject, period])

@@ -1,14 +1,15 @@
 """Policies made from the rules that the parties of an old quorum sent in a reshare."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
 import msgspec
 from django.db import transaction
+from django.db.models import Exists, OuterRef, Q
 
 from audit import services as audit
-from keys.models import KeyShare, Policy, Rule
+from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies.attaching import attach_to_keys
 from keys.policies.builtin import KINDS
 from keys.policies.changes import lock_key, lock_keys, lock_rules
@@ -56,8 +57,19 @@ def _received_policy(
 ) -> Policy:
     """Create a policy with the rules of a key's policy and those that other parties sent."""
     held, default = (list(each.rules.all()) if each else [] for each in (key.policy, key.user.default_policy))
-    policy = Policy(name=f"received with {about}")
-    return policy_with_rules(policy, about=about, held=held, known=default, received=received, made=made, actor=actor)
+    policy, known = Policy(name=f"received with {about}"), [*shared_rules(key.user), *default]
+    return policy_with_rules(policy, about=about, held=held, known=known, received=received, made=made, actor=actor)
+
+
+def shared_rules(owner: ApiUser, senders: Collection[str] = ()) -> list[Rule]:
+    """Return the rules with one limit for all their keys, which an equal received rule must not duplicate.
+
+    These are the rules of the owner's keys, and those from earlier requests of the `senders` (fingerprints).
+    Equal rules of other companies stay apart, because one company could use up the other's limit.
+    """
+    related = Q(Exists(KeyShare.objects.filter(user=owner, policy__rules=OuterRef("pk"))))
+    related |= Q(received_from__in=list(senders))
+    return list(Rule.objects.filter(related, parameters__daily_limit_of="policy").order_by("-created_at"))
 
 
 def policy_with_rules(

@@ -94,8 +94,19 @@ class GuardedCall:
     def digest(self) -> bytes:
         """The hash (32 bytes) by which a repeated call is recognised, even if it names another room.
 
-        If the call asks for a signature, the hash covers only the signed data, the derivation path and the tweak.
-        If it names a payment, the hash covers that payment's terms in place of the signed data.
+        A signature is about the key, whichever share makes it. Any other call is about one share.
+        """
+        return self.digest_about(self.key.identity_id if self.action == "sign" else self.key.id)
+
+    def digest_about(self, key_or_share: UUID) -> bytes:
+        """Return the hash (32 bytes) of this call about a `Key` or a share."""
+        return TH("call", key_or_share.bytes, self.action.encode(), self._canonical)
+
+    @cached_property
+    def _canonical(self) -> bytes:
+        """The call's content. For a signature that is only the signed data, the derivation path and the tweak.
+
+        If the call names a payment, that payment's terms stand in place of the signed data.
         """
         content = self.without_room
         if self._payment_terms is not None:
@@ -107,15 +118,13 @@ class GuardedCall:
             signed = digest_of(self.message, algorithm) if algorithm else self.message
             path, tweak = content.get("derivation_path") or [], content.get("tweak")
             content = {"signed": signed.hex(), "path": path, "tweak": tweak}
-        canonical = msgspec.json.encode(content, order="deterministic")
-        return TH("call", self.key.id.bytes, self.action.encode(), canonical)
+        return msgspec.json.encode(content, order="deterministic")
 
     @cached_property
     def signature_id(self) -> bytes:
         """The hash (32 bytes) of the signing key and the signed data. Equal hashes mean interchangeable signatures.
 
-        Unlike `digest`, it stays the same after a reshare. It covers the chain code if there is a path, because two
-        imports of one private key can have different children.
+        It covers the chain code if there is a path, because two imports of one private key can have different children.
         """
         if self.is_psbt:
             return TH("inputs", self._signer[0], bytes(self.key.chain_code or b""), self._signed_inputs)

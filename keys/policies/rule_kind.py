@@ -6,7 +6,7 @@ from typing import Any, ClassVar
 
 from rest_framework import serializers
 
-from keys.policies.claims import Claim
+from keys.policies.claims import Claim, Limit
 from keys.policies.request import ACTIONS, GuardedCall, plain
 from keys.request_names import RequestSerializer
 from vertex.errors import as_api_error
@@ -76,6 +76,10 @@ class BuiltIn:
 
     def claims(self, call: GuardedCall, parameters: dict[str, Any]) -> list[Claim]:
         """Return the parts of limits and the approval that a call uses up. The rule must not refuse the call."""
+        return []
+
+    def limits(self, parameters: dict[str, Any], holder: str) -> list[Limit]:
+        """Return the limits that the calls of one key use up. `holder` is that key's `GuardedCall.subject`."""
         return []
 
     def binds_signatures(self, call: GuardedCall, parameters: dict[str, Any]) -> bool:

@@ -139,11 +139,12 @@ def mark_exported(session: ProtocolSession, lease: Lease) -> None:
                 "a key generation, import or reshare of this key is still running; repeat the call when it has ended",
             )
         check_caller(session.operation)
-        use_permits([Permit.from_data(key, session.params["permit"])])
-        exported_at = key.exported_at or timezone.now()
-        keystore().journal.replace(_name(key), msgspec.msgpack.encode(exported_at))
-        lease.update(round=2)
-        KeyShare.objects.filter(id=key.id).update(exported_at=exported_at)
+        with audit.recorded_last():
+            use_permits([Permit.from_data(key, session.params["permit"])])
+            exported_at = key.exported_at or timezone.now()
+            keystore().journal.replace(_name(key), msgspec.msgpack.encode(exported_at))
+            lease.update(round=2)
+            KeyShare.objects.filter(id=key.id).update(exported_at=exported_at)
         ShareExport.objects.create(share=key, caller=session.params["caller"], kind="whole key")
         data = {"session": str(session.id), "recipient": session.params["recipient"]}
         audit.record(action="key.exported", actor="system", subject=str(key.id), data=data)

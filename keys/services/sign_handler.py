@@ -223,12 +223,13 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
         require(key, "sign")
         cast("SignHandler", handler_of(session)).guard_callers(session, checkpoint)
         asked = items_of(session)
-        use_permits([Permit.from_data(key, asked[index]["permit"]) for index in checkpoint.items])
-        if checkpoint.peers and any(map(is_banned, queries.find_pairs(key.id, list(checkpoint.peers)))):
-            raise Abort("a signer was banned by another session meanwhile")
-        if session.sid != checkpoint.sid:  # only ECDSA has recorded it before
-            begin(session, lease, checkpoint.sid)
-        lease.enter_round_later(RELEASED)
+        with audit.recorded_last():  # a used approval is an event, and the session is locked before the log
+            use_permits([Permit.from_data(key, asked[index]["permit"]) for index in checkpoint.items])
+            if checkpoint.peers and any(map(is_banned, queries.find_pairs(key.id, list(checkpoint.peers)))):
+                raise Abort("a signer was banned by another session meanwhile")
+            if session.sid != checkpoint.sid:  # only ECDSA has recorded it before
+                begin(session, lease, checkpoint.sid)
+            lease.enter_round_later(RELEASED)
         audit.record_each(action="sign.released", actor="system", subject=str(key.id), data=event_data)
         check_running()
 

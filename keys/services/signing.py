@@ -45,13 +45,14 @@ def check_request(
     planned: Planned | None = None,
     peer: str = "",
     not_after: int | None = None,
+    or_soon: bool = False,
 ) -> Checked:
     """Check that this share can sign a request now, alone or in a batch. Raise ApiError if it can't.
 
-    `policy_check` describes the last three arguments.
+    `require` describes `or_soon`, and `policy_check` the three arguments before it.
     """
     signed = signed_data(key, fields)
-    require(key, "sign")
+    require(key, "sign", or_soon=or_soon)
     permit = policy_check(key=key, action="sign", fields=fields, planned=planned, peer=peer, not_after=not_after)
     return Checked(signed | {"permit": permit.to_data()})
 

@@ -1,7 +1,7 @@
 """Changes of API users and their API keys. A new token is returned once, and only its hash is stored."""
 
 import secrets
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
@@ -23,6 +23,24 @@ from vertex.errors import ApiError, get_or_refuse
 MADE_WITH = "key:"  # prefix of `ApiKey.issued_to` if the key was made with another API key
 MAX_OWN_KEYS = 1000  # maximum number of API keys that a user has made, including revoked ones until they are deleted
 _GONE = (KeyShare.State.ERASED, KeyShare.State.DISCARDED)
+_PROMISES: list[Callable[[ApiUser], bool]] = []
+
+
+def register_promise(gets_keys: Callable[[ApiUser], bool]) -> None:
+    """Add a function that returns whether a user can get a key without a further decision."""
+    _PROMISES.append(gets_keys)
+
+
+def api_keys_issued(user: ApiUser) -> dict[str, str]:
+    """Return the actor that was given each of a user's API keys, by the API key's public part.
+
+    Revoked ones count while the user has a valid one, which may have been made with them. Such further API keys are
+    listed only if their maker was deleted.
+    """
+    keys = list(user.api_keys.values_list("public_id", "issued_to", "revoked_at"))
+    makers = {MADE_WITH + public_id for public_id, _, _ in keys}
+    has_valid = any(revoked_at is None for _, _, revoked_at in keys)
+    return {public_id: issued_to for public_id, issued_to, _ in keys if has_valid and issued_to not in makers}
 
 
 @transaction.atomic
@@ -131,7 +149,7 @@ def _holds_shares(user: ApiUser) -> bool:
     held = user.shares.exclude(state__in=_GONE).filter(~Q(state=KeyShare.State.CREATED) | generating)
     approved = Decision.objects.filter(kind__in=("new_key", "move"), state=Decision.State.TAKEN, user_id=user.id)
     recent = approved.filter(created_at__gt=clock.now() - 2 * audit.PROPOSAL_LIFE, statement__has_key="terms")
-    return held.exists() or recent.exists()
+    return held.exists() or recent.exists() or any(gets_keys(user) for gets_keys in _PROMISES)
 
 
 def _decide(user_id: UUID, actor: str, caller: str) -> Decision:

@@ -40,7 +40,7 @@ State = ProtocolSession.State
 # The longest pause (seconds) before a waiting session is retried. The second value is for sessions that only wait for
 # the other parties to finish.
 MAX_PAUSE, MAX_PAUSE_SETTLED = 60.0, 600.0
-SETTLE_WAIT = 2.0  # seconds that a worker waits for the receipts that a key needs before it releases the session
+SETTLE_WAIT = 2.0  # the most seconds that a worker waits for a key's next receipts before it parks the session
 KEYSTORE_PATIENCE = timedelta(seconds=10)  # how long a session that has sent nothing waits for its keystore
 _busy_threads: defaultdict[str, set[int]] = defaultdict(set)  # by queue
 
@@ -250,8 +250,10 @@ def _exchange(session: ProtocolSession, handler: SessionHandler, lease: Lease, *
 
     Raises Parked if the relay fails.
     """
+    # Receipts end a wait at the relay, but an operator's decision can't. It wakes a parked session at once.
+    wait = 0.0 if session.awaits_operator else SETTLE_WAIT
     try:
-        exchanged = exchange_receipts(session, lease, wait=SETTLE_WAIT, settled=settled)
+        exchanged = exchange_receipts(session, lease, wait=wait, settled=settled)
     except (RelayRefused, RelayUnavailable) as error:
         raise Parked from error
     new = [handler.receive_statement(session, statement) for statement in exchanged.statements]

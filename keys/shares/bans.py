@@ -161,6 +161,7 @@ class LiftBans(DecisionKind):
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         key = lock_share(subject)
+        list(key.pairs.select_for_update().exclude(banned_at=None).values("id"))
         if not open_bans(key):
             raise ApiError("bad_request_params", "no counterparty of this share is banned")
         return Question(statement_of(key), user_id=key.user_id, involved=audit.owner_actors(key.user.owner_name))

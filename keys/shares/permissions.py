@@ -72,17 +72,18 @@ def possible_errors(action: Action) -> tuple[str, ...]:
     return tuple(sorted(errors))
 
 
-def require(key: KeyShare, action: Action) -> str:
+def require(key: KeyShare, action: Action, *, or_soon: bool = False) -> str:
     """Check that a share allows an action now. Return the action's entry in the table.
 
-    Raises ApiError if the share doesn't allow the action.
+    Raises ApiError if the share doesn't allow the action. With `or_soon`, a share that `is_incoming` passes too. That
+    is only for accepting a call that will wait.
     """
     if key.suspended and action in _SUSPENDED:
         raise ApiError(_CONFLICT, f"this share is suspended until an operator decides: {key.suspended}")
     if key.received_policies and action in _SUSPENDED:
         text = "this share came with policies of its old quorum; an operator must first attach them, or another policy"
         raise ApiError(_CONFLICT, text)
-    entry = TABLE[table_row(key)][action]
+    entry = TABLE[State.ACTIVE if or_soon and key.is_incoming else table_row(key)][action]
     if entry == OK and key.exported_at and action in _ENDED_BY_EXPORT:
         raise ApiError(_SUPERSEDED, "this key was exported whole, so its shares must not be used any more")
     if entry == _KEYGEN and key.state == State.DISCARDED:

@@ -6,8 +6,8 @@ from uuid import UUID
 
 from django.db.models import Model
 
-from keys.models import KeyShare, PairState, PartyIdentity
-from vertex.postgres.rows import execute, fetch, insert, select, update
+from keys.models import ApiUser, KeyShare, PairState, PartyIdentity
+from vertex.postgres.rows import attach, execute, fetch, insert, select, update
 
 
 def share_state(key_id: UUID) -> str | None:
@@ -32,6 +32,25 @@ def share_with_identity(key_id: UUID) -> KeyShare:
     [(share, identity)] = fetch(query, [key_id], **models)
     share.identity = identity
     return share
+
+
+def last_shares(key_id: UUID) -> list[KeyShare]:
+    """Return the shares of a `Key` that are neither erased nor discarded, with their identity and their user.
+
+    If there are none, return the newest erased share, or else the newest discarded one.
+    """
+    query = """
+        SELECT {share:-sealed_share}, {identity}, {owner} FROM keys_keyshare AS share
+          JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
+          JOIN keys_apiuser AS owner ON owner.id = share.user_id WHERE share.identity_id = %s
+         ORDER BY share.state = 'discarded', share.state = 'erased',
+                  CASE WHEN share.state IN ('erased', 'discarded') THEN share.created_at END DESC
+         FETCH FIRST ROW WITH TIES
+    """
+    rows = fetch(query, [key_id], share=KeyShare, identity=PartyIdentity, owner=ApiUser)
+    for share, identity, user in rows:
+        attach(share, identity=identity, user=user)
+    return [share for share, _, _ in rows]
 
 
 def lock_predecessor(key_id: str | None) -> KeyShare | None:

@@ -31,7 +31,7 @@ from keys.views.invalid_calls import report_invalid_call
 from keys.views.refusals import RecordingView
 from keys.views.request_check import check_request
 from vertex.auth import IsAdmin, IsUser
-from vertex.errors import ApiError
+from vertex.errors import RETRY_AFTER, ApiError
 from vertex.requests import request_id
 
 M = TypeVar("M", bound=Model | dict[str, Any])
@@ -187,7 +187,8 @@ def _digest(request: Request, action: str) -> bytes:
 
 def _response(answer: Answer | Pending) -> Response:
     if isinstance(answer, Answer):
-        return Response(answer.body, status=answer.status)
+        again = {"Retry-After": str(RETRY_AFTER)} if answer.status in (429, 503) else None
+        return Response(answer.body, status=answer.status, headers=again)
     headers = {"Location": f"/operations/{answer.operation_id}", "Preference-Applied": "respond-async"}
     return Response({"operation_id": str(answer.operation_id)}, status=202, headers=headers)
 

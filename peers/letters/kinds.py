@@ -1,5 +1,6 @@
 """The contents of letters, as JSON. Unknown fields are ignored, so that later releases can add some."""
 
+from datetime import datetime
 from typing import Annotated, Any, Literal
 from uuid import UUID
 
@@ -7,7 +8,7 @@ from msgspec import Meta, Struct
 
 from mpc.wire import MAX_BATCH
 from peers.letters.fields import Hex32, Hex64, Letter, Time
-from peers.letters.plan_kinds import Ask, End, Position, Start
+from peers.letters.plan_kinds import Ask, End, Position, Start, Vertices
 
 MAX_LISTED = 200  # parties or decisions in one letter
 MAX_SIGNERS = 1_000
@@ -55,12 +56,14 @@ class Reply(Struct, frozen=True, omit_defaults=True):
 class Answer(Letter, frozen=True, tag="answer"):
     """The replies to the requests of a letter, by their ids. `others` is the reply to all requests not listed.
 
-    A vertex that signs all requests at once sends no answer.
+    A vertex that signs all requests at once sends no answer. A vertex that was a generation behind writes again when
+    its share can sign, with that generation's id in `activated`.
     """
 
     topic: UUID
     replies: Annotated[dict[UUID, Reply], Meta(max_length=MAX_BATCH)] = {}
     others: Reply | None = None
+    activated: Hex32 | None = None
 
 
 class Decided(Letter, frozen=True, tag="decided"):
@@ -79,15 +82,27 @@ class Settled(Letter, frozen=True, tag="settled"):
     is_receipt: bool = False
 
 
+class Stated(Struct, frozen=True):
+    """The sender's statement that these parties of its own sign for exactly these vertices, at a time by its clock."""
+
+    parties: Annotated[list[Hex32], Meta(max_length=MAX_LISTED)]
+    callers: Vertices
+    at: Annotated[datetime, Meta(tz=True)]
+
+
+Statements = Annotated[list[Stated], Meta(max_length=MAX_LISTED)]
+
+
 class WhichParties(Letter, frozen=True, tag="which_parties"):
     """The question which of these parties are the recipient's. Each comes with a proof that the sender shares its key.
 
-    The answer repeats `cursor`.
+    The answer repeats `cursor`. Both have `statements` about the keys of which their recipient is a known holder.
     """
 
     topic: UUID
     proofs: Annotated[dict[Hex32, Hex32], Meta(max_length=MAX_LISTED)]
     cursor: Annotated[str, Meta(max_length=100)] = ""
+    statements: Statements = []
 
 
 class Parties(Letter, frozen=True, tag="parties"):
@@ -96,6 +111,7 @@ class Parties(Letter, frozen=True, tag="parties"):
     topic: UUID
     memberships: Annotated[dict[Hex32, Hex64], Meta(max_length=MAX_LISTED)] = {}
     cursor: Annotated[str, Meta(max_length=100)] = ""
+    statements: Statements = []
 
 
 Content = Invitation | Answer | Decided | Settled | WhichParties | Parties | Ask | Position | Start | End

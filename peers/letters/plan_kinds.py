@@ -45,6 +45,13 @@ class Rules(Struct, frozen=True):
     signature: Signature
 
 
+class Callers(Struct, frozen=True):
+    """A vertex's statement for whom it signs with a plan's keys (`peers.plans.grants`), signed by its identity key."""
+
+    text: Annotated[str, Meta(max_length=100_000)]
+    signature: Signature
+
+
 class Cause(Struct, frozen=True, omit_defaults=True):
     """The reason why `vertex` doesn't go on. It never contains rules or amounts. `about` is a further vertex."""
 
@@ -56,7 +63,7 @@ class Cause(Struct, frozen=True, omit_defaults=True):
 class Ask(Letter, frozen=True, tag="plan"):
     """The driver's question where the recipient stands. `text` and `signature` are the plan, until it has answered.
 
-    With `open`, all vertices have checked the plan, and `seats` and `rules` have the answers of the old quorum.
+    With `open`, all vertices have checked the plan, and `seats`, `rules` and `callers` have their answers.
     `stages` are those of all vertices, for people. With `wants_seats`, the answer must have the recipient's seats.
     `request_id` comes with `text`. It is the caller's X-Request-Id, which the recipient must validate.
     """
@@ -73,6 +80,7 @@ class Ask(Letter, frozen=True, tag="plan"):
     stages: Annotated[dict[Hex32, Stage], Meta(max_length=MAX_VERTICES)] = {}
     wants_seats: bool = False
     request_id: str = ""
+    callers: dict[Hex32, Callers] = {}
 
 
 class Position(Letter, frozen=True, tag="position"):
@@ -94,6 +102,7 @@ class Position(Letter, frozen=True, tag="position"):
     busy: Indexes = []
     done: Indexes = []
     no_grant: bool = False
+    callers: Callers | None = None
 
 
 class Attempt(Struct, frozen=True):

@@ -1,12 +1,13 @@
 """The models of the app `peers`."""
 
-from peers.models.peers import Activity, OwnCard, Peer, PeerParty
+from peers.models.peers import Activity, CallersChange, OwnCard, Peer, PeerParty
 from peers.models.plans import Plan, PlannedKey, StandingApproval
 from peers.models.requests import AwaitedDecision, SigningRequest
 
 __all__ = [
     "Activity",
     "AwaitedDecision",
+    "CallersChange",
     "OwnCard",
     "Peer",
     "PeerParty",

@@ -86,6 +86,21 @@ class PeerParty(models.Model):
 
     party = models.BinaryField(primary_key=True, max_length=32)
     peer = models.ForeignKey(Peer, on_delete=models.CASCADE, related_name="parties")
+    # The peer's last statement: the fingerprints of the vertices for which this party signs. Null if it has made none.
+    callers = models.JSONField(null=True)
+    stated_at = models.DateTimeField(null=True)  # by the peer's clock
 
     class Meta:
         default_permissions = ()
+
+
+class CallersChange(models.Model):
+    """A change of the callers of this vertex's share, which the key's other holders must learn."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    share_id = models.UUIDField(db_index=True)  # a foreign key would lock the share after its policy
+    at = models.DateTimeField(null=True)  # set by the sweep after the commit, so that no peer's cursor has passed it
+
+    class Meta:
+        default_permissions = ()
+        indexes = [models.Index(fields=["at", "id"], name="callers_change_in_order")]

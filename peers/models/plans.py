@@ -39,10 +39,14 @@ class Plan(models.Model):
     unseated = models.JSONField(default=dict)
     positions = models.JSONField(default=dict)  # a `peers.plans.state.Heard` for each other vertex
     rules = models.JSONField(default=dict)  # the signed `Rules` that each vertex passes on
+    callers = models.JSONField(default=dict, db_default={})  # the signed `Callers` of each vertex that states them
     # The owner, policy and callers that operators choose if this vertex gets a share (`peers.plans.terms.Terms`).
     terms = models.JSONField(default=dict)
     owner = models.ForeignKey(ApiUser, null=True, on_delete=models.SET_NULL, related_name="+")
-    standing = models.ForeignKey("StandingApproval", null=True, on_delete=models.SET_NULL, related_name="plans")
+    # The id stays after that approval's end. Clearing it would lock the plan after its peer.
+    standing = models.ForeignKey(
+        "StandingApproval", null=True, on_delete=models.DO_NOTHING, db_constraint=False, related_name="plans"
+    )
     decision = models.UUIDField(null=True)  # the decision for which this vertex waits
     opened_at = models.DateTimeField(null=True)  # when all vertices had checked the plan
     approved_at = models.DateTimeField(null=True)  # when this vertex agreed to a new key or a refresh

@@ -1,4 +1,4 @@
-"""The letters by which peers learn which parties of their keys belong to each other.
+"""The letters by which peers learn which parties of their keys belong to each other, and for whom those sign.
 
 A vertex asks each peer about the parties that have no name yet. It proves that it knows the key's chain code, so a peer
 outside the key learns nothing from an answer, and only random ids from a question. Answers are entries of party lists.
@@ -10,6 +10,7 @@ from datetime import datetime
 from functools import lru_cache
 from uuid import UUID, uuid4
 
+import msgspec
 from celery import shared_task
 from django.conf import settings
 
@@ -24,7 +25,7 @@ from peers.letters.opening import Received
 from peers.letters.sending import channel_to, send_if_possible
 from peers.models import Peer
 from peers.own_keys import own_keys
-from peers.parties import queries
+from peers.parties import queries, statements
 from vertex import redis_commands
 from vertex.celery import app
 
@@ -83,15 +84,21 @@ def answer_question(received: Received, asked: WhichParties) -> None:
         if hmac.compare_digest(asked.proofs[party.hex()], _proof(bytes(share.chain_code or b""), party, asking)):
             with suppress(ShareUnusable):  # the party has left its key
                 memberships[party.hex()] = membership(share.identity).hex()
-    received.answer(Parties(asked.topic, memberships, asked.cursor))
+    statements.store(received, asked.statements)
+    stated = statements.statements_for(received.peer.name, list(map(bytes.fromhex, memberships)))
+    received.answer(Parties(asked.topic, memberships, asked.cursor, stated))
 
 
-def learn_answer(peer: Peer, answer: Parties) -> set[str]:
+def learn_answer(received: Received, answer: Parties) -> set[str]:
     """Record the parties in a peer's answer, and return them (hex). Ignore parties that this vertex did not ask for."""
     asked = {party.decode() for party in redis_commands.send(("SMEMBERS", _asked(answer.topic)))[0]}
     given = {party: signature for party, signature in answer.memberships.items() if party in asked}
+    peer, unnamed = received.peer, queries.unnamed_among(list(map(bytes.fromhex, given)))
     learned = {party for party, signature in given.items() if learn(peer, *map(bytes.fromhex, (party, signature)))}
-    if asked and answer.cursor:
+    statements.store(received, answer.statements)
+    if answer.cursor and any(party.hex() in learned for party in unnamed):
+        app.send_task(_TASK, args=[peer.name], queue="life")  # the question lacked the statements for this holder
+    elif asked and answer.cursor:
         at, _, change_id = answer.cursor.partition(" ")
         with suppress(ValueError, OverflowError):  # a changed cursor only leaves that peer's parties without a name
             queries.advance_cursor(peer.name, datetime.fromisoformat(at).astimezone(), UUID(change_id))
@@ -101,28 +108,31 @@ def learn_answer(peer: Peer, answer: Parties) -> set[str]:
 
 def sweep() -> None:
     """Have workers ask the peers about the parties of new keys and reshares, and new peers about those of all keys."""
+    queries.date_callers_changes()
     for name in queries.take_peers_to_ask():
         app.send_task(_TASK, args=[name], queue="life")
 
 
 @shared_task(name=_TASK)
 def which_parties_task(peer: str) -> None:
-    """Ask a peer about the next parties that have no name."""
+    """Ask a peer about the next parties that have no name or are its own, and state this vertex's callers."""
     changes = queries.changes_for(peer, limit=MAX_LISTED)
-    unnamed = queries.unnamed_among([bytes.fromhex(party) for change in changes for party in change.parties])
+    listed = [bytes.fromhex(party) for change in changes for party in change.parties]
+    wanted = queries.unnamed_among(listed) | statements.held_by(peer, listed)
     chain_codes: dict[bytes, bytes] = {}
     last = None
     for change in changes:
         more = {
             party: change.chain_code
             for party in map(bytes.fromhex, change.parties)
-            if party in unnamed and change.chain_code
+            if party in wanted and change.chain_code
         }
         if last is not None and len(chain_codes | more) > MAX_LISTED:
             break
         chain_codes, last = chain_codes | more, change
     if last is not None and chain_codes:
-        send_if_possible(peer, _question(uuid4(), chain_codes, f"{last.at.isoformat()} {last.id}"))
+        question = _question(uuid4(), chain_codes, f"{last.at.isoformat()} {last.id}")
+        send_if_possible(peer, msgspec.structs.replace(question, statements=statements.statements_for(peer, listed)))
     elif last is not None:
         queries.advance_cursor(peer, last.at, last.id)
         sweep()

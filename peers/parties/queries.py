@@ -18,17 +18,33 @@ _CHANGES = """
       WHERE reshare.state IN ('running', 'voting', 'committed')
         AND (began_at + interval '10 seconds', reshare.id) > ({after})
         AND began_at + interval '10 seconds' < now() - interval '2 seconds' ORDER BY 1, 2 LIMIT {limit})
+    UNION ALL
+    (SELECT at, change.id, chain_code, parties FROM peers_callerschange AS change
+       JOIN keys_keyshare AS share ON share.id = share_id
+      WHERE (at, change.id) > ({after}) AND at < now() - interval '2 seconds' ORDER BY 1, 2 LIMIT {limit})
 """
-_CURSOR = "coalesce(named_until, '-infinity'), coalesce(named_share, '00000000-0000-0000-0000-000000000000')"
+# A cursor from the future, after the clock was set back, would hide all changes until then.
+_CURSOR = """CASE WHEN named_until <= now() THEN named_until ELSE '-infinity' END,
+             coalesce(named_share, '00000000-0000-0000-0000-000000000000')"""
 
 
 class Change(NamedTuple):
-    """A new share or reshare, with the parties (hex) that it names."""
+    """A new share, a reshare or a change of callers, with the parties (hex) that it names."""
 
     at: datetime
     id: UUID
     chain_code: bytes | None
     parties: list[str]
+
+
+def date_callers_changes() -> None:
+    """Give the committed changes of callers their time, and delete the earlier ones of the same shares."""
+    query = """
+        WITH dated AS (UPDATE peers_callerschange SET at = now() WHERE id = ANY(ARRAY(
+            SELECT id FROM peers_callerschange WHERE at IS NULL LIMIT 5000 FOR UPDATE SKIP LOCKED)) RETURNING share_id)
+        DELETE FROM peers_callerschange WHERE at < now() AND share_id = ANY(ARRAY(SELECT share_id FROM dated))
+    """
+    execute(query)
 
 
 def take_peers_to_ask() -> list[str]:

@@ -13,7 +13,7 @@ from audit import services as audit
 from peers.letters.opening import MAX_SKEW, Received
 from peers.letters.plan_kinds import Ask, Cause, End, Position, Start
 from peers.models import Peer, Plan
-from peers.plans import attempts, driving, ending, own_part, seating, signatures
+from peers.plans import attempts, driving, ending, grants, own_part, seating, signatures
 from peers.plans.causes import Refused, worded
 from peers.plans.content import LIFE, Content, digest_of, is_sound, parse, works_without
 from peers.plans.members import Members, fingerprint
@@ -206,6 +206,8 @@ def _open(state: PlanState, letter: Ask) -> None:
             if vertex not in letter.rules:
                 raise Refused("invalid")
             seating.take_rules(state, vertex, letter.rules[vertex])
+    for vertex, callers in letter.callers.items():
+        grants.take(state, vertex, callers)
     own_part.open_plan(state)
 
 

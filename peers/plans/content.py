@@ -32,10 +32,11 @@ class Key(Struct, frozen=True, omit_defaults=True):
     parties: Vertices = []  # the identities of the old quorum, sorted
 
 
-class Content(Struct, frozen=True):
+class Content(Struct, frozen=True, omit_defaults=True):
     """The initiator's request. All keys go from the vertices `old` to the vertices `new`.
 
-    `old` lacks the vertices that the initiator doesn't know. These take no part.
+    `old` lacks the vertices that the initiator doesn't know. These take no part. `callers` are the vertices of the new
+    quorum that the initiator proposes as callers. A vertex of 0.2.0 ignores them.
     """
 
     id: UUID
@@ -47,6 +48,7 @@ class Content(Struct, frozen=True):
     new_threshold: int
     keys: Annotated[list[Key], Meta(min_length=1, max_length=MAX_KEYS)]
     not_after: Time
+    callers: Vertices | None = None
 
     @property
     def members(self) -> list[str]:
@@ -67,6 +69,11 @@ class Content(Struct, frozen=True):
     def unnamed(self) -> int:
         """The number of each key's old parties whose vertex is not in `old`."""
         return len(self.keys[0].parties) - len(self.old)
+
+    @property
+    def replaces_one(self) -> bool:
+        """True if exactly one vertex leaves, and exactly one joins."""
+        return len(self.joining) == len(self.leaving) + self.unnamed == 1
 
     def may_drive(self, vertex: str) -> bool:
         """Return whether this vertex may ask the others."""
@@ -107,7 +114,7 @@ def is_sound(plan: Content) -> bool:
     old, new, keys = plan.old, plan.new, plan.keys
     if len(set(old)) < len(old) or len(set(new)) < len(new) or not all(key.name.isprintable() for key in keys):
         return False
-    if not 2 <= plan.new_threshold <= len(new) <= settings.VERTEX_MAX_PARTIES:
+    if not 2 <= plan.new_threshold <= len(new) <= settings.VERTEX_MAX_PARTIES or not {*(plan.callers or ())} <= {*new}:
         return False
     if plan.kind == "key":
         return not old and plan.initiator in new and keys == [Key(keys[0].scheme, keys[0].name)]

@@ -16,10 +16,11 @@ from audit.services.people import PROPOSE, check_permission
 from keys.models import ApiUser
 from keys.policies.callers import lock_callers
 from peers.models import Plan
-from peers.plans import facts
+from peers.plans import facts, grants
+from peers.plans.offer import Offer
 from peers.plans.standing import standing_create
 from peers.plans.state import PlanState, changing, read
-from peers.plans.terms import Offer, Terms, waiver_condition
+from peers.plans.terms import Terms, lock_terms, waiver_condition
 from peers.plans.waking import wake
 from reshare.models import Move
 from reshare.orders.move_decision import MoveKeys
@@ -42,7 +43,9 @@ def _check_open(state: PlanState, *, begun: bool = False) -> None:
 
 def _about(state: PlanState) -> dict[str, Any]:
     role = facts.role_of(state.content, state.own)
-    return facts.quorums_of(state) | {"asked_by": state.plan.asked_by, "role": role, "digest": state.digest.hex()}
+    about = facts.quorums_of(state) | {"asked_by": state.plan.asked_by, "role": role, "digest": state.digest.hex()}
+    proposed = state.content.callers
+    return about if proposed is None else about | {"proposed_callers": state.members.names(proposed)}
 
 
 def _question(statement: dict[str, Any], offer: Offer) -> Question:
@@ -53,6 +56,8 @@ def _question(statement: dict[str, Any], offer: Offer) -> Question:
 
 def _accept(state: PlanState, decision: Decision) -> Offer:
     offer = Offer(state)
+    if offer.statement() != decision.statement["terms"]:  # no lock covers an owner that doesn't exist yet
+        raise ApiError("bad_request_params", "the facts have changed since you saw them: read the current ones")
     offer.accept(decision.decided_by or "")
     decision.user_id = state.plan.owner_id
     decision.save(update_fields=["user_id"])
@@ -75,11 +80,13 @@ class NewKey(DecisionKind):
             raise ApiError("already_voted", "this key is approved already")
         _check_open(state)
         key = state.content.keys[0]
-        statement = {
+        statement: dict[str, Any] = {
             "plan": _about(state) | {"keys": [{"name": facts.title_of(key), "scheme": key.scheme}]},
             "vertices": facts.digits_by_name(state),
             "policies": facts.passed_on(state)[0],
         }
+        if state.callers:  # a plan that 0.2.0 has stored has none
+            statement["plan"]["outlook"] = grants.outlook_of(state, state.keys[0])
         return _question(statement, Offer(state))
 
     def carry_out(self, decision: Decision) -> None:
@@ -114,6 +121,8 @@ class PlannedMove(MoveKeys):
         callers["sign_anything"] = any(key.get("callers", {}).get("sign_anything") for key in shown)
         keys = [{"name": key["name"], "public_key": key["public_key"]} for key in shown]
         statement = question.statement | {"plan": _about(state) | {"keys": keys, "callers": callers}}
+        if outlooks := [key["outlook"] for key in shown if "outlook" in key]:
+            statement["plan"]["outlook"] = grants.merged(outlooks)
         if state.joins and move.state == Move.State.WAITING:
             return _question(statement, Offer(state))
         owners = ApiUser.objects.filter(shares__moves__move=move).values_list("owner__username", flat=True).distinct()
@@ -138,6 +147,7 @@ class PlannedMove(MoveKeys):
 
     def lock(self, subject: str) -> None:
         _locked(subject)
+        super().lock(subject)
 
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
         super().reject(subject, answer)
@@ -171,9 +181,11 @@ def terms_set(*, subject: str, actor: str, seen: bytes | None = None, **changes:
                 "this decision has no terms. Only a vertex that gets its first share chooses owner, rules and callers"
             )
             raise ApiError("bad_request_params", text)
+        DECISION_KINDS[kind_of(state.plan)].lock(subject)
+        lock_terms(state, terms, changed := msgspec.structs.replace(terms, **changes))
         if seen is not None and seen != _hash_of_facts(state.plan):
             raise ApiError("bad_request_params", "the facts have changed since you saw them: read the current ones")
-        apply_terms(state, msgspec.structs.replace(terms, **changes))
+        apply_terms(state, changed)
     plan = state.plan
     wake(plan.id)
     return audit.request_decision(kind=kind_of(plan), subject=subject, arguments={}, asked_by=plan.asked_by)
@@ -193,6 +205,7 @@ def apply_terms(state: PlanState, terms: Terms) -> None:
     """Give a locked plan these terms. Raise ApiError if operators could not approve them."""
     if terms.keys_a_day and (state.plan.kind != "key" or state.content.initiator == state.own):
         raise ApiError("bad_request_params", "keys_a_day: only a peer's new keys can have a standing approval")
+    lock_terms(state, terms)
     if terms.callers:
         terms = msgspec.structs.replace(terms, callers=lock_callers(terms.callers, sign_anything=False))
     state.plan.terms = msgspec.to_builtins(terms)

@@ -8,7 +8,7 @@ from django.conf import settings
 
 from mpc.hashing import TH
 from peers.letters.plan_kinds import Ask, Attempt, Cause, Position, Seat, Stage, Start
-from peers.plans import attempts, own_part, seating
+from peers.plans import attempts, grants, own_part, seating
 from peers.plans.causes import Refused, worded
 from peers.plans.state import IN_FLIGHT, Heard, KeyState, PlanState
 
@@ -50,6 +50,7 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
                 seating.take_seats(state, state.keys[index], {vertex: seat})
         if position.rules is not None:
             seating.take_rules(state, vertex, position.rules)
+        grants.take(state, vertex, position.callers)
     except Refused:
         text = f"{state.members.name(vertex)} has sent a party or rules that it has not signed"
         state.halt(state.own_refusal("invalid", text))
@@ -161,6 +162,7 @@ def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> As
         rules={each: state.rules[each] for each in passing} if opens and vertex in content.joining else {},
         wants_seats=is_new or lacks,
         request_id=plan.request_id if is_new else "",
+        callers=state.callers if opens else {},
     )
 
 

@@ -12,6 +12,7 @@ from keys.models import KeyShare, Scheme
 from keys.policies.check import refusal_now
 from keys.services.party_lists import digits_of
 from mpc.identity import encode_keygen_id
+from peers.plans import grants
 from peers.plans.content import Content, Key
 from peers.plans.members import STRANGER
 from peers.plans.state import KeyState, PlanState
@@ -75,7 +76,7 @@ def passed_on(state: PlanState) -> list[list[dict[str, Any]]]:
     return [[policy for policy in found.values() if policy["rules"]] for found in by_key]
 
 
-def store_key_facts(state: PlanState) -> None:
+def store_key_facts(state: PlanState, *, with_outlook: bool = False) -> None:
     """Store the present facts about each key of a move, in the form that moves with rooms have."""
     shares = KeyShare.objects.select_related("user").defer("sealed_share").filter(planned__plan=state.plan).in_bulk()
     own, successions = own_facts(shares), Successions(state)
@@ -92,6 +93,8 @@ def store_key_facts(state: PlanState) -> None:
             facts |= {"key_id": str(share.id), "name": share.title, "user": share.user.name, **own[share.id]}
             facts["refused_by"] = refusal_now(share, "reshare", {"key_id": share.id})
             facts["callers"] = successions.of(share, leaving)
+        if with_outlook:
+            facts["outlook"] = grants.outlook_of(state, key)
         rows.append(MovedKey(pk=key.row.moved_id, facts=facts))
     MovedKey.objects.bulk_update(rows, ["facts"])
 

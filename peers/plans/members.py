@@ -1,6 +1,6 @@
 """This vertex and its peers, by the fingerprints under which plans name them."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Self, cast
@@ -64,6 +64,10 @@ class Members:
     def names(self, vertices: Iterable[str]) -> list[str]:
         """Return the names of vertices, sorted."""
         return sorted(map(self.name, vertices), key=str.lower)
+
+    def vertices(self, names: Collection[str]) -> list[str]:
+        """Return the peers that have exactly these names, sorted."""
+        return sorted(vertex for vertex, peer in self.peers.items() if peer.name in names)
 
     def find(self, name: str) -> str | None:
         """Return the vertex with this name, ignoring case, or None."""

@@ -18,7 +18,6 @@ from peers.plans.decisions import kind_of
 from peers.plans.members import STRANGER
 from peers.plans.standing import use_standing
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
-from peers.plans.succession import hand_over
 from reshare.models import Move
 from reshare.orders.moves import CHANGED
 from vertex.errors import ApiError
@@ -32,7 +31,7 @@ def advance(state: PlanState) -> None:
         plan.signature = plan.signature or signatures.sign_plan(state.digest)
         seating.sign_own_part(state)
     for key in state.in_stage("complete"):
-        _complete(state, key)
+        state.update(key, done=True)
     for key in state.in_stage("failed"):
         _fail(state, key)
     for key in state.in_stage("idle"):
@@ -86,6 +85,7 @@ def position(state: PlanState, *, with_seats: bool) -> Position:
         busy=[key.index for key in state.in_stage(*IN_FLIGHT)],
         done=[key.index for key in state.in_stage("done")],
         no_grant=state.joins and stage == "ready" and not _grants_initiator(state),
+        callers=state.callers.get(state.own) if with_seats else None,
     )
 
 
@@ -119,9 +119,9 @@ def open_plan(state: PlanState) -> None:
         state.plan.unseated = {"vertices": sorted(unverified), "names": sorted(names)}
     if state.plan.move is not None:
         _leave_out_replaced(state)
-        facts.store_key_facts(state)
+        facts.store_key_facts(state, with_outlook=True)
     state.plan.opened_at = state.now
-    state.plan.save(update_fields=["opened_at", "unseated", *(["rules"] if "rules" in vars(state) else [])])
+    state.plan.save(update_fields=["opened_at", "unseated", *({"rules", "callers"} & vars(state).keys())])
     state.changed()
 
 
@@ -159,7 +159,7 @@ def _ask_operators(state: PlanState) -> None:
     elif plan.opened_at is not None:
         plan.save(update_fields=["absent"])  # the question reads it
         with suppress(ApiError):  # the chosen owner or policy was deleted, so operators must choose again
-            if last is None or plan.changed_at == state.now:
+            if last is None or plan.changed_at == state.now or state.joins:  # its owner and policies can change
                 last = audit.request_decision(kind=kind, subject=str(plan.id), arguments={}, asked_by=plan.asked_by)
         if last is not None and plan.decision != last.id:
             plan.decision = last.id
@@ -205,26 +205,3 @@ def _fail(state: PlanState, key: KeyState) -> None:
     state.update(key, error=key.seen.error or f"the reshare was {key.seen.reshare}", tried_at=state.now)
     if state.plan.kind != "move" and key.seen.filled:
         state.leave_out(key, state.own_refusal("failed", key.row.error))
-
-
-def _complete(state: PlanState, key: KeyState) -> None:
-    """Do what the decision about a move covers once a key's new quorum can sign."""
-    state.update(key, done=True)
-    move, share_id = state.plan.move, key.seen.new_share_id
-    if move is None or share_id is None:
-        return
-    if state.joins:
-        _drop_declined_rules(state, key, share_id)
-    elif (change := key.moved.values_list("facts__callers", flat=True).get())["leaving"]:
-        hand_over(state, share_id, **change, actor=move.approved_by or "system")
-
-
-def _drop_declined_rules(state: PlanState, key: KeyState, share_id: UUID) -> None:
-    """Let a new share sign without the old quorum's rules that operators have read and declined. Others still wait."""
-    shares = KeyShare.objects.filter(id=share_id).exclude(received_policies=[])
-    for waiting in shares.values_list("received_policies", flat=True):
-        read = facts.passed_on(state)[key.index]
-        effects = [(rule["kind"], rule["parameters"]) for policy in read for rule in policy["rules"]]
-        rules = [(rule["kind"], rule["parameters"]) for policy in waiting for rule in policy["rules"]]
-        if all(policy["rules"] for policy in waiting) and all(each in effects for each in rules):
-            shares.update(received_policies=[])

@@ -46,6 +46,18 @@ def new_quorum(members: Members, names: Sequence[str], threshold: int, field: st
     return tuple(sorted(vertices))
 
 
+def proposed_callers(members: Members, names: Sequence[str] | None, changes: Sequence[Quorums]) -> list[str] | None:
+    """Return the vertices that a request's `callers` name. Raise ApiError if the proposal would have no effect."""
+    if names is None:
+        return None
+    if not any({*change.new} - {*change.old} for change in changes):
+        raise ApiError(_BAD, "callers: no vertex joins, so all keep their callers. Change each vertex's policy instead")
+    vertices = sorted({members.named(name, "callers") for name in names})
+    if outside := [each for each in vertices if not any(each in change.new for change in changes)]:
+        raise ApiError(_BAD, f"callers: {members.name(outside[0])} gets no share, so it can't ask for signatures")
+    return vertices
+
+
 class Holders:
     """The vertices that hold the parties of some keys."""
 

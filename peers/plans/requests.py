@@ -48,7 +48,14 @@ class Caller:
 
 
 def key_request(
-    caller: Caller, *, scheme: str, parties: Sequence[str], threshold: int, name: str = "", terms: Terms | None = None
+    caller: Caller,
+    *,
+    scheme: str,
+    parties: Sequence[str],
+    threshold: int,
+    name: str = "",
+    terms: Terms | None = None,
+    callers: Sequence[str] | None = None,
 ) -> Plan:
     """Ask for a new key. An API user owns it. An operator states `terms`, about which two operators then decide."""
     members = Members.read()
@@ -56,7 +63,8 @@ def key_request(
     if members.own not in new:
         raise ApiError("bad_request_params", f"parties: add this vertex, {settings.VERTEX_NAME}, or ask one of these")
     with transaction.atomic(), audit.recorded_last():
-        [state] = _store(caller, "key", members, [(Quorums((), 0, new, threshold, ()), [Key(scheme, name)])])  # type: ignore[arg-type]
+        key = Key(scheme, name)  # type: ignore[arg-type]
+        [state] = _store(caller, "key", members, [(Quorums((), 0, new, threshold, ()), [key])], callers=callers)
         if caller.operation is not None and (user := caller.operation.user) is not None:
             check_new_key(user, scheme)
             state.update(state.keys[0], policy=user.default_policy, policy_hash=policy_hash(user.default_policy))
@@ -68,7 +76,13 @@ def key_request(
 
 
 def reshare_request(
-    caller: Caller, *, share: KeyShare, parties: Sequence[str], new_threshold: int, absent: Collection[str] = ()
+    caller: Caller,
+    *,
+    share: KeyShare,
+    parties: Sequence[str],
+    new_threshold: int,
+    absent: Collection[str] = (),
+    callers: Sequence[str] | None = None,
 ) -> Plan:
     """Ask to move one key to the vertices with these names."""
     members = Members.read()
@@ -76,7 +90,7 @@ def reshare_request(
     with transaction.atomic(), audit.recorded_last():
         _raise_first(_obstacles([share]))
         change = quorums.Holders(members, [share]).change(share, new, new_threshold, absent)
-        return _store(caller, "move", members, [(change, [key_in_plan(share)])])[0].plan
+        return _store(caller, "move", members, [(change, [key_in_plan(share)])], callers=callers)[0].plan
 
 
 def refresh_request(caller: Caller, *, share: KeyShare) -> Plan:
@@ -90,7 +104,14 @@ def refresh_request(caller: Caller, *, share: KeyShare) -> Plan:
 
 
 def replacement_request(
-    caller: Caller, *, shares: Sequence[KeyShare], leaving: str, joining: str, absent: Collection[str] = (), every: bool
+    caller: Caller,
+    *,
+    shares: Sequence[KeyShare],
+    leaving: str,
+    joining: str,
+    absent: Collection[str] = (),
+    every: bool,
+    callers: Sequence[str] | None = None,
 ) -> tuple[list[Plan], dict[str, str]]:
     """Ask to move keys from one vertex to another. Return the plans, and why keys were left out, by public key.
 
@@ -118,7 +139,8 @@ def replacement_request(
             for size in [most_keys(len({*change.old, *change.new}))]
             for start in range(0, len(keys), size)
         ]
-        return [each.plan for each in _store(caller, "move", members, parts, left_out=left_out)], left_out
+        states = _store(caller, "move", members, parts, left_out=left_out, callers=callers)
+        return [each.plan for each in states], left_out
 
 
 def _obstacles(shares: Sequence[KeyShare], *, every_move: bool = False) -> dict[UUID, ApiError]:
@@ -147,9 +169,11 @@ def _store(
     parts: Sequence[tuple[Quorums, list[Key]]],
     *,
     left_out: dict[str, str] | None = None,
+    callers: Sequence[str] | None = None,
 ) -> list[PlanState]:
     """Store the call and one plan for each part, and have a worker begin them after the commit."""
     check_running()
+    proposed = quorums.proposed_callers(members, callers, [change for change, _ in parts])
     if Plan.objects.filter(asked_by=caller.actor, ended_at=None).count() + len(parts) > MAX_OPEN:
         text = f"you would have more than {MAX_OPEN} open requests: wait until operators have decided, or cancel some"
         raise ApiError("too_many_requests", text)
@@ -165,7 +189,8 @@ def _store(
     states = []
     for change, keys in parts:
         old, new = (list(change.old), change.old_threshold), (list(change.new), change.new_threshold)
-        content = Content(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1)
+        own = proposed and [each for each in proposed if each in change.new]
+        content = Content(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1, own)
         states.append(plan_store(content, content.encode(), members, absent=list(change.absent), **fields))
         wake(content.id)
     return states

@@ -4,21 +4,28 @@ Each party of a quorum must be signed by a different vertex, which is this one o
 could hold several shares, and sign alone.
 """
 
+from collections import defaultdict
 from collections.abc import Mapping
+from typing import Any
 from uuid import UUID, uuid4
 
 import msgspec
 from django.conf import settings
+from django.db.models import Q, Value
+from django.db.models.functions import Lower
 
-from keys.models import ApiUser, KeyShare
+from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.changes import lock_policy
 from keys.policies.content import policies_with_rules
+from keys.request_fields import MAX_NAME
+from keys.selectors import public_key_hex
 from keys.services.create import key_store
 from mpc.wire import MAX_RULES_BYTES
 from peers.letters.plan_kinds import Rules, Seat
 from peers.parties import queries as parties
-from peers.plans import signatures
+from peers.plans import grants, signatures
 from peers.plans.causes import Refused
+from peers.plans.content import Key
 from peers.plans.state import KeyState, PlanState
 from peers.plans.terms import policy_hash
 from reshare.models import MovedKey
@@ -54,6 +61,10 @@ def take_rules(state: PlanState, vertex: str, rules: Rules) -> None:
     valid = signatures.are_rules_of(state.members.pem(vertex), state.digest, rules, keys=len(state.keys))
     if not valid or _is_too_large(state, rules):
         raise Refused("invalid")
+    try:
+        grants.take(state, vertex, signatures.enclosed_callers(rules))
+    except msgspec.ValidationError as error:
+        raise Refused("invalid") from error
     state.keep_rules(vertex, rules)
 
 
@@ -64,37 +75,41 @@ def _is_too_large(state: PlanState, rules: Rules) -> bool:
 
 def remember_holders(state: PlanState, key: KeyState) -> None:
     """Record which peers hold the parties of a key, so that signatures and pages need not ask for that."""
-    for vertex, seat in state.seats[key.index].items():
+    for vertex, seat in sorted(state.seats[key.index].items(), key=lambda each: state.members.name(each[0])):
         if (peer := state.members.peers.get(vertex)) is not None:
             parties.store_party(bytes.fromhex(seat.party), peer_id=peer.id, identity_key=peer.identity_key)
 
 
 def sign_own_part(state: PlanState) -> None:
-    """Sign the seats of this vertex's old shares, and the rules that it passes on. This happens once."""
-    shares = (
-        KeyShare.objects.select_related("identity").defer("sealed_share").filter(planned__plan=state.plan).in_bulk()
-    )
+    """Sign the seats of this vertex's old shares, its callers, and the rules that it passes on. This happens once."""
+    held = KeyShare.objects.filter(planned__plan=state.plan)
+    shares = held.select_related("identity", "user").defer("sealed_share").in_bulk()
     for key in state.in_stage("idle") if not state.joins else ():
         seat = signatures.sign_seat(state.digest, key.index, shares[key.row.share_id].identity)
         state.seat(key, {state.own: seat})
+    if state.plan.kind == "refresh":
+        return
     if not state.content.passes_rules(state.own):
+        grants.state_own(state, shares, [[]] * len(state.keys))
         return
     if state.joins:
-        by_key = [_rules_of_new_key(state)]
+        by_key = [rules_of_new_key(state)]
     else:
         own = own_facts(key.row.share_id for key in state.in_stage("idle"))
         by_key = [own.get(key.row.share_id, {}).get("policies", []) for key in state.keys]
-    rules = signatures.sign_rules(state.digest, by_key)
+    rules = signatures.sign_rules(state.digest, by_key, grants.state_own(state, shares, by_key))
     if _is_too_large(state, rules):
         state.halt(state.own_refusal("too_large"))
     else:
         state.keep_rules(state.own, rules)
 
 
-def _rules_of_new_key(state: PlanState) -> list[dict[str, object]]:
-    terms = state.plan.terms
-    user = ApiUser.objects.filter(id=state.plan.owner_id or terms.get("user_id")).first() or ApiUser()
-    return policies_with_rules(KeyShare(user=user, policy_id=terms.get("policy_id")))
+def rules_of_new_key(state: PlanState) -> list[dict[str, Any]]:
+    """Return the policies that the initiator of a new key passes on under its present terms."""
+    owner_id = state.plan.owner_id or state.plan.terms.get("user_id")
+    owner = ApiUser.objects.filter(Q(id=owner_id) if owner_id else Q(name=state.members.name(state.own))).first()
+    policy = Policy.objects.filter(id__in=[state.plan.terms.get("policy_id")]).first()
+    return policies_with_rules(KeyShare(user=owner or ApiUser(), policy=policy))
 
 
 def make_parties(state: PlanState) -> None:
@@ -102,8 +117,10 @@ def make_parties(state: PlanState) -> None:
     lacking = [key for key in state.in_stage("idle") if key.seen.share != KeyShare.State.CREATED]
     if not lacking:
         return
+    state.lock_peers()
     owner = ApiUser.objects.select_for_update(no_key=True).filter(id__in=[state.plan.owner_id]).first()
     unused = KeyShare.objects.filter(user=owner, gid=None, state=KeyShare.State.CREATED).count()
+    names = _Names(state, owner)
     hashes: dict[UUID | None, str] = {}
     shown: dict[int | None, str] = dict(MovedKey.objects.filter(move=state.plan.id).values_list("id", "facts__key_id"))
     for number, key in enumerate(lacking):
@@ -117,9 +134,28 @@ def make_parties(state: PlanState) -> None:
         else:
             first = shown.get(row.moved_id) if not row.attempts else None
             share = KeyShare(id=UUID(first) if first else uuid4(), user=owner, policy_id=row.policy_id)
-            share.scheme, share.name = about.scheme, about.name
+            share.scheme, share.name = about.scheme, names.take(about, share.id)
             key_store(share, actor=state.plan.asked_by)
             key.moved.update(share=share)
             state.update(key, share_id=share.id, room="")
             key.seen = key.seen._replace(share=share.state)
             state.seat(key, {state.own: signatures.sign_seat(state.digest, key.index, share.identity)})
+
+
+class _Names:
+    """The names of a peer's keys that the owner's other keys have, or had. Programs find keys by their names."""
+
+    def __init__(self, state: PlanState, owner: ApiUser | None) -> None:
+        keys = state.content.keys if state.content.initiator != state.own else []
+        shares = KeyShare.objects.filter(user=owner).exclude(state=KeyShare.State.DISCARDED).alias(lower=Lower("name"))
+        same = shares.filter(lower__in=[Lower(Value(key.name)) for key in keys if key.name])
+        self._public_keys = defaultdict[str, set[str | None]](set)  # by name. None is for a key that is not made yet.
+        for name, scheme, public_key in same.values_list("name", "scheme", "public_key"):
+            self._public_keys[name.lower()].add(public_key_hex(scheme, public_key))
+
+    def take(self, key: Key, share_id: UUID) -> str:
+        """Return the name for a key's new share. It has a suffix if another key has that name."""
+        named = self._public_keys[key.name.lower()]
+        named.add(key.public_key)
+        suffix = f" ({share_id.hex[:8]})" if key.name and len(named) > 1 else ""
+        return key.name[: MAX_NAME - len(suffix)] + suffix

@@ -1,4 +1,4 @@
-"""The signatures of a plan, of seats and of passed-on rules. They let the driver forward these, but not change them.
+"""The signatures of a plan, of seats, callers and passed-on rules. They let the driver forward these unchanged.
 
 Only workers can sign.
 """
@@ -15,12 +15,13 @@ from audit import chain
 from keys.models import PartyIdentity
 from keys.services.party_lists import is_member
 from mpc.hashing import TH
-from peers.letters.plan_kinds import Policy, Rules, Seat
+from peers.letters.plan_kinds import Callers, Policy, Rule, Rules, Seat
 from peers.own_keys import own_keys
 from peers.parties.exchange import membership
 from peers.plans.members import public_key
 
 _PREFIX = b"vertex-plan:"  # no JWS, card or log head begins like this
+_ENCLOSED = "stated_callers"
 
 
 def _sign(purpose: str, *parts: bytes) -> str:
@@ -63,14 +64,36 @@ def is_seat_of(pem: str | None, digest: bytes, index: int, seat: Seat) -> bool:
     return by_vertex and pem is not None and is_member(party, bytes.fromhex(seat.membership), pem)
 
 
-def sign_rules(digest: bytes, by_key: Sequence[Sequence[Mapping[str, Any]]]) -> Rules:
-    """Return the signed policies of each key of a plan. Equal policies are stated once, and grants are dropped."""
+def sign_callers(digest: bytes, text: str) -> Callers:
+    """Return this vertex's signed statement about its callers in a plan."""
+    return Callers(text, _sign("plan callers", digest, text.encode()))
+
+
+def are_callers_of(pem: str | None, digest: bytes, callers: Callers) -> bool:
+    """Return whether the vertex with this identity key has signed this statement."""
+    return _is_signed(pem, callers.signature, "plan callers", digest, callers.text.encode())
+
+
+def enclosed_callers(rules: Rules) -> Callers | None:
+    """Return the statement that `sign_rules` has enclosed, or None. Raise msgspec.ValidationError."""
+    found = (rule for policy in rules.policies[-1:] for rule in policy.rules if rule.kind == _ENCLOSED)
+    return next((msgspec.convert(rule.parameters, Callers) for rule in found), None)
+
+
+def sign_rules(digest: bytes, by_key: Sequence[Sequence[Mapping[str, Any]]], callers: Callers | None = None) -> Rules:
+    """Return the signed policies of each key of a plan. Equal policies are stated once, and grants are dropped.
+
+    `callers` are enclosed as a policy that no key has, which 0.2.0 forwards and ignores. A joining vertex needs the
+    rules, so no driver can keep that statement from it.
+    """
     positions: dict[bytes, int] = {}
     listed = [
         [positions.setdefault(msgspec.json.encode(msgspec.convert(each, Policy)), len(positions)) for each in policies]
         for policies in by_key
     ]
     distinct = [msgspec.json.decode(each, type=Policy) for each in positions]
+    if callers is not None:
+        distinct.append(Policy("", [Rule("", _ENCLOSED, msgspec.to_builtins(callers))]))
     return Rules(distinct, listed, _sign("plan rules", digest, _encoded(distinct, listed)))
 
 

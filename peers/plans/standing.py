@@ -10,6 +10,7 @@ from django.db.models.functions import Now
 
 from audit import services as audit
 from audit.services.people import PROPOSE, check_permission
+from keys.models import ApiUser
 from peers.models import Plan, StandingApproval
 from peers.plans.members import Members
 from peers.plans.state import PlanState
@@ -25,6 +26,12 @@ def _bound(state: PlanState) -> dict[str, Any]:
     return {"initiator": plan.initiator, "scheme": plan.keys[0].scheme, **quorum}
 
 
+def covering(state: PlanState) -> QuerySet[StandingApproval]:
+    """Return the standing approvals of keys like the one that a plan makes."""
+    approvals = StandingApproval.objects.filter(**_bound(state))
+    return approvals if state.plan.kind == "key" else approvals.none()
+
+
 def standing_create(state: PlanState, *, keys_a_day: int, actor: str) -> None:
     """Extend the approval of this plan to later ones like it. It replaces an earlier standing approval of them."""
     key, peer = state.keys[0].row, state.members.peers[state.content.initiator]
@@ -38,7 +45,10 @@ def standing_create(state: PlanState, *, keys_a_day: int, actor: str) -> None:
 
 def use_standing(state: PlanState) -> bool:
     """Approve a new key if a standing approval covers it and has a key left today. Return whether it does."""
-    row = StandingApproval.objects.select_for_update(no_key=True).filter(**_bound(state)).first()
+    if not covering(state).exists():
+        return False
+    state.lock_peers()
+    row = covering(state).select_for_update(no_key=True).first()
     if row is None or not is_in_force(row):
         return False
     if Plan.objects.filter(standing=row, approved_at__gt=state.now - _DAY).count() >= row.keys_a_day:
@@ -48,6 +58,12 @@ def use_standing(state: PlanState) -> bool:
     data = {"id": str(row.id)}
     audit.record(action="standing_approval.used", actor=state.plan.asked_by, subject=str(state.plan.id), data=data)
     return True
+
+
+def gets_keys(user: ApiUser) -> bool:
+    """Return whether a standing approval gives this user keys, or has approved one that is not made yet."""
+    approved = Plan.objects.filter(owner=user, ended_at=None, asked_by__startswith="peer:")
+    return user.standing_approvals.exists() or approved.exists()
 
 
 def is_in_force(row: StandingApproval) -> bool:

@@ -1,6 +1,6 @@
 """A stored plan with its keys, as one step reads and changes it."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -16,8 +16,9 @@ from audit import services as audit
 from keys import clock
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.services import UNSTARTED
+from peers.as_callers import lock_named
 from peers.letters.fields import Letter
-from peers.letters.plan_kinds import Cause, Rules, Seat, Stage
+from peers.letters.plan_kinds import Callers, Cause, Rules, Seat, Stage
 from peers.models import Plan, PlannedKey
 from peers.plans import queries
 from peers.plans.causes import Refusal, worded
@@ -143,6 +144,11 @@ class PlanState:
         """The rules that vertices pass on."""
         return msgspec.convert(self.plan.rules, dict[str, Rules])
 
+    @cached_property
+    def callers(self) -> dict[str, Callers]:
+        """The vertices' statements for whom they sign."""
+        return msgspec.convert(self.plan.callers, dict[str, Callers])
+
     @property
     def own(self) -> str:
         return self.members.own
@@ -180,6 +186,10 @@ class PlanState:
         refusal = worded(Cause(self.own, code, about), self.members)
         return Refusal(refusal.cause, text) if text else refusal
 
+    def lock_peers(self, further: Iterable[str] = ()) -> None:
+        """Lock the plan's peers, and further ones by name. A step must do this before it locks a user or a policy."""
+        lock_named({*self.members.names(self.content.members), *further})
+
     def changed(self) -> None:
         """Record that something has happened, so that the next steps follow soon."""
         self.plan.changed_at = self.now
@@ -213,6 +223,11 @@ class PlanState:
         self.rules[vertex] = rules
         self.plan.rules = msgspec.to_builtins(self.rules)
 
+    def keep_callers(self, vertex: str, callers: Callers) -> None:
+        """Store the verified statement of a vertex."""
+        self.callers[vertex] = callers
+        self.plan.callers = msgspec.to_builtins(self.callers)
+
 
 def read(plan: Plan) -> PlanState:
     """Return a plan's state, for reading."""
@@ -221,10 +236,7 @@ def read(plan: Plan) -> PlanState:
 
 @contextmanager
 def changing(plan_id: UUID) -> Iterator[PlanState | None]:
-    """Lock a plan, and store its changes at the block's end. Yield None if there is no such plan.
-
-    Locks are taken in this order: the plan, its move, its decision, shares, policies, the event log.
-    """
+    """Lock a plan, and store its changes at the block's end. Yield None if there is no such plan."""
     with transaction.atomic(), audit.recorded_last():
         plan = Plan.objects.select_for_update(no_key=True).defer("rules").filter(id=plan_id).first()
         if plan is None:

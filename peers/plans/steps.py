@@ -1,7 +1,7 @@
 """One step of a plan, in a worker: read its state, change it in one transaction, then send letters and join rooms."""
 
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from datetime import timedelta
 from typing import cast
 from uuid import UUID
@@ -14,7 +14,7 @@ from mpc.hashing import TH
 from peers.letters.kinds import Content
 from peers.letters.sending import send
 from peers.models import Plan
-from peers.plans import driving, ending, own_part, waking
+from peers.plans import completion, driving, ending, grants, own_part, waking
 from peers.plans.state import IN_FLIGHT, PlanState, changing
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.liveness import reconciled
@@ -32,7 +32,7 @@ def step_task(plan_id: str, after: int | None = None) -> None:
 def step(plan_id: UUID, news: Callable[[PlanState], None] = lambda state: None) -> bool:
     """Take a plan's next step. `news` first applies a letter. Return False if there is no such plan."""
     with ExitStack() as until_return:
-        with changing(plan_id) as state:
+        with _changing_after_completions(plan_id) as state:
             if state is None:
                 return False
             until_return.enter_context(bound_request_id(state.plan.request_id))
@@ -48,9 +48,22 @@ def step(plan_id: UUID, news: Callable[[PlanState], None] = lambda state: None) 
     return True
 
 
+@contextmanager
+def _changing_after_completions(plan_id: UUID) -> Iterator[PlanState | None]:
+    """Lock a plan as `changing` does. First finish a move's complete keys, in a transaction of their own."""
+    while True:
+        with changing(plan_id) as state:
+            if state is None or state.plan.kind != "move" or state.plan.ended_at or not state.in_stage("complete"):
+                yield state
+                return
+            completion.complete(state, state.in_stage("complete"))
+
+
 def _change(state: PlanState, news: Callable[[PlanState], None]) -> None:
     plan, was_stopped = state.plan, state.plan.stop is not None
     if plan.ended_at is None:
+        for key in grants.withdrawn(state):
+            state.leave_out(key, state.own_refusal("changed", "its callers have changed since the request: ask again"))
         own_part.advance(state)
     news(state)
     if plan.ended_at is None:

@@ -31,7 +31,7 @@ _HELD = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING, KeyShare.State.QUARANTI
 def key_in_plan(share: KeyShare) -> Key:
     """Return a share's key as a plan states it."""
     public_key, gid = public_key_hex(share.scheme, share.public_key) or "", bytes(share.gid or b"").hex()
-    return Key(share.scheme, share.name, public_key, gid, sorted(share.parties))  # type: ignore[arg-type]
+    return Key(share.scheme, share.title, public_key, gid, sorted(share.parties))  # type: ignore[arg-type]
 
 
 def conflicts_of(shares: Sequence[KeyShare]) -> dict[UUID, ApiError]:

@@ -1,6 +1,6 @@
-"""The replacement of the leaving peers by the joining ones in the `callers` of a key that has moved."""
+"""The change of a moved key's `callers` at a vertex that stays: leaving peers go, and joining ones may come."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Any
 from uuid import UUID, uuid4
 
@@ -8,15 +8,13 @@ from django.db.models import QuerySet
 
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.attaching import attach_to_keys
-from keys.policies.callers import effective_callers, replace_callers
-from keys.policies.changes import lock_key, lock_policy, lock_rules
+from keys.policies.callers import effective_callers, judges_content, replace_callers
+from keys.policies.changes import lock_keys, lock_rules
 from keys.policies.editing import policy_store
 from mpc.hashing import TH
 from peers.as_callers import lock_named
 from peers.models import PlannedKey, StandingApproval
 from peers.plans.state import PlanState
-
-_GONE = (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED, KeyShare.State.DISCARDED)
 
 
 class Successions:
@@ -24,54 +22,83 @@ class Successions:
 
     def __init__(self, state: PlanState) -> None:
         self._stays = state.own in state.content.new
-        self._joining = state.members.names(state.content.joining)
-        self._grants: dict[UUID, tuple[list[str], bool]] = {}
+        self._plan, self._names = state.content, state.members.names
+        self._policies: dict[UUID, Policy] = {}
 
     def of(self, share: KeyShare, leaving: Collection[str]) -> dict[str, Any]:
         """Return the callers that a key loses and gets, and whether the new ones can have anything signed.
 
-        A joining peer gets nothing unless a leaving one may ask.
+        A joining peer inherits the grant of the one peer that it replaces, unless the request proposes callers without
+        it. Any other joining peer must be proposed, and then gets a grant only beside a rule that judges.
         """
-        grants = [self._granted(each) for each in (share.policy_id, share.user.default_policy_id) if each is not None]
-        granted = {name for callers, _ in grants for name in callers}
-        lost = sorted(granted.intersection(leaving)) if self._stays else []
-        joining = [name for name in self._joining if lost and name not in granted]
-        return {"leaving": lost, "joining": joining, "sign_anything": bool(joining) and any(w for _, w in grants)}
+        plan, ids = self._plan, (share.policy_id, share.user.default_policy_id)
+        policies = [self._policy(each) for each in ids if each is not None and self._stays]
+        granted = {name for each in policies for name in effective_callers(each, each.rules.all())}
+        lost = sorted(granted.intersection(leaving))
+        inherits = bool(lost) and plan.replaces_one
+        wanted = plan.joining if inherits and plan.callers is None else {*plan.joining} & {*(plan.callers or ())}
+        joining = [name for name in self._names(wanted) if name not in granted]
+        has_waiver = any(each.callers_sign_anything for each in policies)
+        if not inherits and (has_waiver or not any(map(_judges, policies))):
+            joining = []
+        return {"leaving": lost, "joining": joining, "sign_anything": bool(joining) and has_waiver}
 
-    def _granted(self, policy_id: UUID) -> tuple[list[str], bool]:
-        if policy_id not in self._grants:
-            policy = Policy.objects.get(pk=policy_id)
-            self._grants[policy_id] = effective_callers(policy, policy.rules.all()), policy.callers_sign_anything
-        return self._grants[policy_id]
+    def _policy(self, policy_id: UUID) -> Policy:
+        if policy_id not in self._policies:
+            self._policies[policy_id] = Policy.objects.prefetch_related("rules").get(pk=policy_id)
+        return self._policies[policy_id]
 
 
-def hand_over(
-    state: PlanState, share_id: UUID, *, leaving: list[str], joining: list[str], sign_anything: bool, actor: str
+def _judges(policy: Policy) -> bool:
+    return any(map(judges_content, policy.rules.all()))
+
+
+def hand_over(state: PlanState, changes: Mapping[UUID, Mapping[str, Any]], *, actor: str) -> None:
+    """Change the callers of new shares, by their ids, as operators have read it from `Successions.of`."""
+    shares = lock_keys(changes)
+    active = lock_named([peer.name for vertex, peer in state.members.peers.items() if vertex in state.content.joining])
+    ids = {each for share in shares for each in (share.policy_id, share.user.default_policy_id) if each}
+    locked = {each.id: each for each in Policy.objects.select_for_update().filter(id__in=ids).order_by("name")}
+    # All keys are judged before the first change, because they can share a policy.
+    judged = [(share, _granting(state, share, locked, changes[share.id]["leaving"])) for share in shares]
+    for share, granting in judged:
+        change, policies = changes[share.id], _policies_of(share, locked)
+        has_new_waiver = any(each.callers_sign_anything for each in policies) and not change["sign_anything"]
+        joining = [name for name in change["joining"] if name in active and not has_new_waiver]
+        if granting is not None:
+            _replace(state, share, granting, change["leaving"], joining, actor)
+
+
+def _policies_of(share: KeyShare, locked: Mapping[UUID, Policy]) -> list[Policy]:
+    return [locked[each] for each in (share.policy_id, share.user.default_policy_id) if each is not None]
+
+
+def _granting(state: PlanState, share: KeyShare, locked: Mapping[UUID, Policy], leaving: list[str]) -> Policy | None:
+    """Return the policy that still names a leaving peer, or else one under which proposed callers can ask."""
+    policies = _policies_of(share, locked)
+    naming = [each for each in policies if set(leaving) & set(effective_callers(each, each.rules.all()))]
+    judging = [each for each in policies if state.content.callers and not leaving and _judges(each)]
+    return next(iter(naming + judging), None)
+
+
+def _replace(
+    state: PlanState, share: KeyShare, granting: Policy, leaving: list[str], joining: list[str], actor: str
 ) -> None:
-    """Replace callers for a key's new share, if a leaving peer is still one. Operators have read `sign_anything`.
+    """Replace the callers of one key.
 
     A policy that only this move's keys have is changed, so that later rules of it still reach them. Its leaving callers
     stay until all these keys have moved. Otherwise the key gets a copy, because no other key may get a new caller.
     """
-    active = {peer.name for vertex, peer in state.members.peers.items() if vertex in state.content.joining}
-    joining = list(lock_named(active.intersection(joining)))
-    share = lock_key(share_id)
-    policies = [lock_policy(each) for each in dict.fromkeys((share.policy_id, share.user.default_policy_id)) if each]
-    granting = [each for each in policies if set(leaving) & set(effective_callers(each, each.rules.all()))]
-    if not granting:
-        return
-    if any(each.callers_sign_anything for each in policies) and not sign_anything:
-        joining = []
-    if granting[0].id == share.policy_id and _only_serves(state, granting[0]):
+    if granting.id == share.policy_id and _only_serves(state, granting):
         moved = state.plan.keys.filter(done=True).values("share__identity")
-        waiting = _keys_with(granting[0]).exclude(identity__in=moved).exists()
-        replace_callers(granting[0], remove=() if waiting else leaving, add=joining, actor=actor)
+        waiting = _keys_with(granting).exclude(identity__in=moved).exists()
+        replace_callers(granting, remove=() if waiting else leaving, add=joining, actor=actor)
     elif joining:  # otherwise a copy would only remove peers that can't ask without a share
-        attach_to_keys([share], _copy(state, share.policy, granting[0], leaving, joining, actor), actor)
+        attach_to_keys([share], _copy(state, share.policy, granting, leaving, joining, actor), actor)
 
 
 def _keys_with(policy: Policy) -> QuerySet[KeyShare]:
-    return KeyShare.objects.filter(policy=policy).exclude(state__in=_GONE)
+    return KeyShare.objects.filter(policy=policy).exclude(state__in=KeyShare.ENDED)
 
 
 def _only_serves(state: PlanState, policy: Policy) -> bool:

@@ -11,6 +11,7 @@ from django.db import transaction
 
 from audit import services as audit
 from keys.calls import abandoned, operations
+from keys.key_ids import PublicKey
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.check import Denied, Permit
 from keys.policies.counts import Planned
@@ -19,13 +20,14 @@ from keys.selectors import key_of
 from keys.services.signature_counts import Ending, count, counting_errors, outcome_of
 from keys.services.signing import check_request, message_params, signed_data
 from keys.sessions.signing_requests import may_be_signed
+from keys.shares.generations import present_share
 from keys.stopping import check_running
 from peers.models import SigningRequest
 from peers.signing import queries, requests
 from peers.signing.bodies import MAX_BODIES, size_of
 from peers.signing.history import History
 from peers.signing.holders import Holders
-from peers.signing.outcomes import no_signature
+from peers.signing.outcomes import left_error, no_signature
 from peers.signing.planning import plan, store_due
 from peers.signing.psbts import check_psbt
 from peers.signing.requests import Request
@@ -64,6 +66,7 @@ class SigningCall:
     """A call without a room. `asked` has the validated fields of its request, or of each request of a `batch`.
 
     A call that `only_asks` signs nothing. Its result is empty if a quorum would sign, and operators are asked as usual.
+    A call that `means_keys` has named addresses or names, so its ids stand for keys as a public key does.
     """
 
     user: ApiUser
@@ -73,6 +76,7 @@ class SigningCall:
     may_wait: bool
     time: datetime
     only_asks: bool = False
+    means_keys: bool = False
 
     def start(self, operation: Operation, deadline: datetime) -> None:
         """Check the requests, and begin to get them signed. Raise ApiError if a single request is refused."""
@@ -100,12 +104,17 @@ class SigningCall:
     def _key(self, named: Any, keys: dict[Any, _Key]) -> _Key:
         if named not in keys:
             key = key_of(user=self.user, key_id=named, scheme=self.scheme)
+            if self.means_keys and key.state not in KeyShare.SIGNING:
+                key = present_share(key.identity_id)
             keys[named] = keys[key.id] = keys.get(key.id) or _Key(key, Holders.of(key))
         return keys[named]
 
     def _checked(self, about: _Key, fields: Fields, deadline: datetime) -> SigningRequest:
         """Return the row for a request that passes, or that waits for an operator. Raise ApiError otherwise."""
         key, named, decision = about.key, fields.pop("signers", None), None
+        means_key = self.means_keys or isinstance(fields["key_id"], PublicKey)
+        if means_key and key.state in KeyShare.ENDED and about.holders.names:
+            raise left_error(key)
         fields["key_id"] = key.id
         if "psbt" in fields:
             check_psbt(key, fields, has_peers=bool(about.holders.names))
@@ -118,7 +127,10 @@ class SigningCall:
         signers = about.holders.named(named, settings.VERTEX_NAME) if named is not None and key.threshold else None
         not_after = int(deadline.timestamp()) if self.may_wait else None
         try:
-            item = check_request(key=key, fields=fields, planned=about.planned, not_after=not_after).params
+            checked = check_request(
+                key=key, fields=fields, planned=about.planned, not_after=not_after, or_soon=means_key
+            )
+            item = checked.params
         except Denied as denied:
             if not denied.waits:
                 raise

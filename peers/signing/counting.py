@@ -33,8 +33,8 @@ def initiator_ending(row: SigningRequest, history: History, error: ApiError | No
 
 
 def outcome_of_peer(conduct: Conduct) -> Outcome | None:
-    """Return how an invited peer has ended a request. Return None if it is ready, or waits for its operators."""
-    if conduct.outcome in ("ready", "approval"):
+    """Return how an invited peer has ended a request. Return None if it is ready, or may still become so."""
+    if conduct.outcome in ("ready", "approval", "changing"):
         return None
     if conduct.outcome == "refused":
         return "failed" if conduct.err_type in _FAULTS else "refused"
@@ -45,7 +45,7 @@ def _own_outcome(history: History, error: ApiError | None, signers: Mapping[str,
     """Return a request's outcome. If one peer has refused and another has failed, the fault has cost the quorum."""
     if error is None:
         return "done"
-    if history.released:
+    if history.released or error.err_type == "not_ready":
         return "failed"
     if error.err_type == "policy_validation_failed" and error.retry_after is not None:
         return None

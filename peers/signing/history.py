@@ -8,10 +8,14 @@ from itertools import combinations
 from typing import Literal
 from uuid import UUID
 
-from msgspec import Struct
+from msgspec import Struct, field
 
-Outcome = Literal["ready", "approval", "refused", "clock", "silent", "failed", "unreachable"]
+from keys.models import KeyShare
+from keys.shares.generations import BEHIND, REPLACED
+
+Outcome = Literal["ready", "approval", "refused", "clock", "silent", "failed", "unreachable", "changing"]
 MIN_MISHAPS = 3  # attempts that may fail at this vertex or at the relay, before the request fails
+ROOM_RETRIES = 2  # after more waits for a peer, a request first asks without a room, which stores nothing
 
 
 class Step(StrEnum):
@@ -22,15 +26,33 @@ class Step(StrEnum):
     CHECK = "check"  # it asks peers whether they would sign
     PARTIES = "parties"  # it asks peers whether they hold parties of the key
     REASON = "reason"  # a signer has refused it in a shared room, and that signer's letter is still missing
-    WAIT = "wait"  # it waits for operators
+    WAIT = "wait"  # it waits for operators, or for a peer that is `changing` its share
 
 
 class Conduct(Struct, frozen=True, omit_defaults=True):
     """The last thing that a peer did about a request. With `out`, the peer is not asked again."""
 
-    outcome: Outcome
+    stored: Outcome = field(name="outcome")
     err_type: str = ""
     out: bool = False
+    is_changing: bool = False  # a flag, because 0.2.0 can't read a stored request with another outcome
+
+    @classmethod
+    def changing(cls, err_type: str, *, out: bool) -> "Conduct":
+        """Return the conduct of a peer that is a generation ahead or behind."""
+        return cls("failed", err_type, out, is_changing=True)
+
+    @property
+    def outcome(self) -> Outcome:
+        return "changing" if self.is_changing else self.stored
+
+
+def is_change(err_type: str, own_state: str | None) -> bool:
+    """Return whether a signer's error means that it is a generation ahead of this vertex's share, or behind it.
+
+    A signer can be ahead only while a reshare is replacing this share. Otherwise it has deleted its own for good.
+    """
+    return err_type == BEHIND or (err_type in REPLACED and own_state != KeyShare.State.ACTIVE)
 
 
 @dataclass(frozen=True)
@@ -63,6 +85,8 @@ class History(Struct, omit_defaults=True):
     wakes: int = 0  # the number of peers' letters that have ended a wait
     retries: int = 0  # the number of waits that were short, because a peer was down
     cancelled_by: str = ""  # the actor that has cancelled it
+    # The peers that have reported their share of this generation as active, and whether they were asked again for that.
+    activated: dict[str, bool] = {}
 
     def begin(self, step: Step, peers: Iterable[str]) -> None:
         """Record the beginning of an attempt."""
@@ -89,6 +113,13 @@ class History(Struct, omit_defaults=True):
         if not shared:
             self.failed.append(self.asked)
 
+    def record_change(self, suspects: Collection[str], err_type: str) -> None:
+        """Record that the attempt's room has reported another generation.
+
+        That report is unsigned, and one signer can send it in another's name. So the suspects are not `out`.
+        """
+        self.blame(suspects, Conduct.changing(err_type, out=False), shared=False)
+
     def record_mishap(self, message: str, *, shared: bool) -> None:
         """Record that the attempt has failed at this vertex or at the relay."""
         self.mishaps, self.mishap = self.mishaps + 1, message
@@ -104,8 +135,8 @@ class History(Struct, omit_defaults=True):
         return timedelta(seconds=2 ** min(self.wakes, 15) // 8)
 
     def retry_pause(self) -> timedelta | None:
-        """Count a wait for a peer that is down, and return its growing pause. Return None if no peer is down."""
-        if not any(each.outcome in ("silent", "failed", "unreachable") for each in self.conduct.values()):
+        """Count a wait for a peer that is down or changing, and return its growing pause. Otherwise return None."""
+        if not any(each.outcome in ("silent", "failed", "unreachable", "changing") for each in self.conduct.values()):
             return None
         self.retries += 1
         return timedelta(seconds=2 ** min(self.retries, 15))
@@ -119,6 +150,29 @@ class History(Struct, omit_defaults=True):
         """Forget everything but refusals, after a wait."""
         self.conduct = {peer: each for peer, each in self.conduct.items() if each.outcome == "refused"}
         self.step, self.strikes, self.failed, self.mishaps, self.alone = Step.NONE, {}, [], 0, False
+
+    def begin_generation(self) -> None:
+        """Forget everything about the old quorum but the refusals of its policies."""
+        self.begin_again()
+        self.conduct = {
+            peer: each for peer, each in self.conduct.items() if each.err_type == "policy_validation_failed"
+        }
+        self.asked, self.activated, self.mishap, self.retries, self.begun = [], {}, "", 0, False
+
+    def readmit_activated(self) -> None:
+        """Let each peer be asked once more that was behind, and has reported its share as active.
+
+        That report can overtake the peer's reply.
+        """
+        for peer in [peer for peer, is_used in self.activated.items() if not is_used]:
+            if self.outcome_of(peer) == "changing":
+                del self.conduct[peer]
+                self.activated[peer] = True
+
+    def awaits_change(self, roster: Roster) -> bool:
+        """Return whether a reshare that is completing can still bring a quorum. A peer that is ahead has a new one."""
+        causes = {each.err_type for each in self.conduct.values() if each.outcome == "changing"}
+        return bool(causes) and (causes != {BEHIND} or self.may_recover(roster))
 
     def signers(self, roster: Roster, *, after_approvals: bool = False) -> list[str] | None:
         """Return the peers to try next, or None if no set is left.
@@ -154,7 +208,7 @@ class History(Struct, omit_defaults=True):
                 return Step.PARTIES, unasked
             return Step.WAIT if self.signers(roster, after_approvals=True) else Step.NONE, []
         unsure = [peer for peer in signers if self.outcome_of(peer) != "ready"]
-        if unsure and (waits_here or self.waited):
+        if unsure and (waits_here or self.waited or self.retries > ROOM_RETRIES):
             return Step.CHECK, unsure
         return (Step.WAIT, []) if waits_here else (Step.ROOM, signers)
 

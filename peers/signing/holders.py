@@ -15,6 +15,7 @@ class Holders:
     """All peers of this vertex, in the order of preference, as they relate to one key.
 
     `parties` has one party (hex) for each peer that holds any. `unnamed` other parties belong to no known peer.
+    `signs` is false if this vertex's share was superseded, or is not active yet.
     """
 
     needed: int
@@ -22,6 +23,7 @@ class Holders:
     suspended: Collection[str]
     parties: dict[str, str]
     unnamed: int
+    signs: bool = True
 
     @classmethod
     def of(cls, key: KeyShare) -> Self:
@@ -31,7 +33,8 @@ class Holders:
         held = [(name, party.hex()) for name, _, party in rows if party is not None]
         names = list(dict.fromkeys(name for name, _, _ in rows))
         suspended = {name for name, is_suspended, _ in rows if is_suspended}
-        return cls((key.threshold or 0) - 1, names, suspended, dict(held), len(others) - len(held))
+        unnamed, signs = len(others) - len(held), key.state in KeyShare.SIGNING
+        return cls((key.threshold or 0) - 1, names, suspended, dict(held), unnamed, signs)
 
     def roster(self, allowed: Collection[str] | None) -> Roster:
         """Return the peers that may sign. `allowed` are those that the caller has named, or None for all."""

@@ -9,7 +9,7 @@ from django.conf import settings
 from django.db import transaction
 
 from keys.caller import guard_token_later
-from keys.models import ProtocolSession
+from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Denied, Permit, ask_rule_servers
 from keys.policies.counts import Planned
 from keys.services.sign_handler import RELEASED, SignHandler
@@ -19,6 +19,8 @@ from keys.sessions.faults import TIMED_OUT, Attendance, PartyFault
 from keys.sessions.lease import Lease
 from keys.sessions.services import session_fail
 from keys.sessions.signing_requests import Item, items_of, signature_answer, signatures_of
+from keys.shares.generations import REPLACED
+from keys.shares.queries import share_state
 from keys.stopping import check_running
 from mpc.batch import NOT_AGREED
 from mpc.errors import Abort
@@ -31,7 +33,7 @@ from peers.signing.history import Conduct, Step
 from peers.signing.inviting import invitations, post
 from peers.signing.planning import VARIANT, plan
 from peers.signing.requests import Changes, Request, after_commit
-from peers.signing.signers import check_signers
+from peers.signing.signers import OtherGeneration, check_signers, with_generation
 from vertex.errors import ApiError
 
 SILENT = "silent"
@@ -92,8 +94,8 @@ class InitiatorHandler(SignHandler):
             queries.guard_peer_later(name, bytes.fromhex(party), if_barred=barred)
 
     def error(self, session: ProtocolSession, error: ApiError) -> ApiError:
-        """Return the error unchanged. Each request remembers whether a signature share has left."""
-        return error
+        """Return no `may_be_signed`, because each request remembers whether a signature share has left."""
+        return with_generation(session, error)
 
     def answer_calls(self, session: ProtocolSession, results: list[Any]) -> None:
         with requests.changing(session.share_id) as changes:
@@ -125,6 +127,8 @@ def _check(session: ProtocolSession, lease: Lease) -> dict[UUID, ApiError]:
                 permit = ask_rule_servers(Permit.from_data(session.share, item["permit"]), by_worker=True)
                 item["permit"] = permit.to_data() | {"servers": False}
         except ApiError as error:
+            if error.err_type in REPLACED and share_state(session.share_id) in KeyShare.ENDED:
+                raise
             refused[UUID(item["operation"])] = error
     return refused
 
@@ -167,6 +171,11 @@ def _record_failure(session: ProtocolSession, request: Request, error: ApiError,
     history, is_shared = request.history, len(items_of(session)) > 1
     if history.is_refused:
         pass  # the peer's letter has explained it
+    elif isinstance(error, OtherGeneration):
+        named = [name for name, party in session.params["peers"].items() if bytes.fromhex(party) in error.signers]
+        history.record_change(named, error.err_type)
+        for name in history.asked if error.is_reported else ():  # the report may be false, so others come first
+            changes.count(name)
     elif isinstance(error, PartyFault):
         suspects, conduct = _suspects(session, request, error, is_shared)
         # If a peer never came, no request is the cause. So the requests stay together.

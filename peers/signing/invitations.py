@@ -8,7 +8,7 @@ from django.db import IntegrityError, transaction
 
 from keys.calls import operations
 from keys.calls.call import Call, Preference, call_digest
-from keys.models import KeyShare
+from keys.models import KeyShare, Operation
 from keys.policies.check import Denied
 from keys.policies.counts import Planned
 from keys.services.batch_signing import MAX_SHARED
@@ -17,15 +17,18 @@ from keys.services.signing import check_request
 from keys.sessions.rooms import Room
 from keys.sessions.services import new_session, session_store
 from keys.sessions.signing_requests import Item
+from keys.shares.generations import BEHIND, recent_share_ids
 from keys.shares.permissions import require
 from peers.letters.kinds import Answer, Asked, Invitation, Reply
 from peers.letters.opening import Received
 from peers.parties import exchange as parties
-from peers.signing import queries
+from peers.signing import activation, queries
 from peers.signing.bodies import body_of, fields_of
 from peers.signing.calls import LONGEST_OPEN
 from peers.signing.counting import count_invited
+from peers.signing.outcomes import left_error
 from peers.signing.psbts import check_inputs
+from peers.signing.signers import OtherGeneration
 from peers.signing.unfinished import check_unsigned
 from vertex.errors import ApiError
 from vertex.requests import bound_request_id, common_request_id, valid_request_id
@@ -51,6 +54,9 @@ def _handle(received: Received, invitation: Invitation) -> None:
         checked.check()
         if invitation.room and checked.items:
             checked.open_session()
+    except OtherGeneration as error:
+        received.answer(Answer(invitation.topic, others=Reply("refused", error.err_type)))
+        return
     except ApiError as error:
         queries.count_asked_later(received.peer.name, refused=len(invitation.requests))
         received.answer(Answer(invitation.topic, others=Reply("refused", error.err_type)))
@@ -100,6 +106,12 @@ def _key_of(received: Received, invitation: Invitation) -> KeyShare:
     if found.open_sessions >= MAX_SESSIONS:
         raise ApiError("too_many_requests", "too many sessions of this peer are open")
     check_unsigned(peer.name)
+    if activation.is_behind(key):
+        activation.promise_news(key, peer.name, received.relay)
+        if activation.is_behind(key := queries.key_with_id(key.id)):  # otherwise the news were sent a moment ago
+            raise OtherGeneration(BEHIND)
+    if key.state in KeyShare.ENDED and key.reshares_from.exists():
+        raise OtherGeneration(left_error(key).err_type)
     require(key, "sign")
     return key
 
@@ -177,7 +189,11 @@ class _Checked:
 
     def _operation(self, request_id: UUID) -> UUID:
         """Return the id of the peer's call with this request's id. Raise ApiError if that call had other content."""
-        action, content = f"{self.key.scheme}.sign", body_of(self.items[request_id]) | {"key_id": str(self.key.id)}
+        action, body = f"{self.key.scheme}.sign", body_of(self.items[request_id])
+
+        def digest_with(share_id: UUID) -> bytes:
+            return call_digest(action, body | {"key_id": str(share_id)})
+
         call = Call(
             caller=self.received.peer.actor,
             action=action,
@@ -185,9 +201,16 @@ class _Checked:
             preference=Preference(respond_async=True, seconds=FILLS_WITHIN.total_seconds()),
             user=self.key.user,
             idempotency_key=str(request_id),
-            digest=call_digest(action, content),
+            digest=digest_with(self.key.id),
             request_id=self.items[request_id]["request_id"],
         )
         operation = operations.new_operation(call)
         operation.with_peers = True
-        return (operations.store_or_find(operation) or operation).id
+        try:
+            return (operations.store_or_find(operation) or operation).id
+        except ApiError:  # an earlier attempt may have named an earlier share of the key
+            digests = list(map(digest_with, recent_share_ids(self.key, LONGEST_OPEN)))
+            same = Operation.objects.filter(caller=call.caller, idempotency_key=request_id, request_digest__in=digests)
+            if (earlier := same.first()) is None:
+                raise
+            return earlier.id

@@ -11,13 +11,14 @@ from keys.services.signature_counts import Ending
 from keys.sessions.faults import PartyFault
 from keys.sessions.rooms import PartyRefused
 from keys.sessions.signing_requests import batch_answer, items_of, may_be_signed
+from keys.shares.generations import BEHIND
 from mpc.protocol import Release
 from peers.letters.kinds import Answer, Reply
 from peers.letters.sending import send_if_possible
 from peers.signing import queries
 from peers.signing.counting import count_invited
 from peers.signing.invitations import VARIANT
-from peers.signing.signers import check_signers
+from peers.signing.signers import OtherGeneration, check_signers, with_generation
 from peers.signing.unfinished import count_unsigned
 from vertex.errors import ApiError
 
@@ -49,8 +50,8 @@ class InvitedHandler(SignHandler):
         queries.guard_peer_later(session.peer, bytes.fromhex(signers[0]), if_barred=barred)
 
     def error(self, session: ProtocolSession, error: ApiError) -> ApiError:
-        """Return the error unchanged. `fail_calls` needs its cause."""
-        return error
+        """Return no `may_be_signed`, because `fail_calls` needs the cause."""
+        return with_generation(session, error)
 
     def answer_calls(self, session: ProtocolSession, results: list[Any]) -> None:
         outcomes: dict[UUID, dict[str, Any] | ApiError] = {}
@@ -71,7 +72,13 @@ class InvitedHandler(SignHandler):
             if "operation" in item:
                 failure = may_be_signed([item["digest"]], error.message) if session.round == RELEASED else error
                 outcomes[UUID(item["operation"])] = _stored_error(failure.body)
-        _count(session, [error] * len(items_of(session)), _finish(outcomes))
+        ended = _finish(outcomes)
+        # Only a third signer can be behind. Otherwise the initiator's report is false.
+        is_possible = error.err_type != BEHIND or len(session.params["signers"]) > 2
+        if isinstance(error, OtherGeneration) and is_possible:
+            count_unsigned(session.peer, len(outcomes), is_abandoned=False)
+            return
+        _count(session, [error] * len(items_of(session)), ended)
         refused = len(outcomes) if error.err_type in _REFUSALS else 0
         queries.count_asked_later(session.peer, refused=refused, failed=len(outcomes) - refused)
         count_unsigned(session.peer, len(outcomes), is_abandoned=not refused and _is_abandoned(session, error))
@@ -114,4 +121,4 @@ def _is_abandoned(session: ProtocolSession, error: ApiError) -> bool:
     has_waited = session.state == ProtocolSession.State.WAITING
     if isinstance(error, PartyRefused):
         return has_waited and len(session.params["signers"]) == 2
-    return has_waited or isinstance(error, PartyFault)
+    return has_waited or isinstance(error, PartyFault | OtherGeneration)

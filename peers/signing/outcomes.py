@@ -2,6 +2,7 @@
 
 from django.conf import settings
 
+from keys.models import KeyShare
 from keys.sessions.signing_requests import may_be_signed
 from peers.letters.opening import MAX_SKEW
 from peers.signing.history import History
@@ -18,6 +19,7 @@ _DID = {
     "silent": "did not answer in time",
     "failed": "began, but did not finish",
     "unreachable": "can't be reached",
+    "changing": "is completing a reshare",
     "suspended": "is suspended here",
     "unknown": "may not have got its letter",
     "not_asked": "was not asked",
@@ -42,19 +44,32 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     if history.mishap:
         facts.append(f"an attempt failed here ({history.mishap.partition(';')[0]})")
     needed = f"{holders.needed + 1} parties must sign"
-    if repeatable:
+    is_changing = late and (not holders.signs or history.awaits_change(holders.roster(request.row.signers)))
+    if is_changing:
+        text = f"a reshare of this key was not complete in time: repeat the call. {needed}"
+        facts = facts if holders.signs else [f"{settings.VERTEX_NAME} {_DID['changing']}"]
+    elif repeatable:
         text = f"operators must approve this call: repeat it afterwards, or use Prefer: respond-async. {needed}"
     else:
         text = f"no quorum has signed{' in time' if late else ''}. {needed}"
     text = f"{text}: {'; '.join(facts)}"
     if history.released:
         error = may_be_signed([request.row.item["digest"]], text)
+    elif is_changing:
+        error = ApiError("not_ready", text)
     elif own_decision or any(each.get("err_type") == _POLICY for each in peers):
         error = ApiError(_POLICY, text, retry_after=1 if repeatable else None)  # which frees the Idempotency-Key
     else:
         error = ApiError("executor_result", text)
     error.peers, error.decision_id = list(peers), own_decision
     return error
+
+
+def left_error(share: KeyShare) -> ApiError:
+    """Return the error for a key whose last share at this vertex has ended."""
+    err_type = "share_superseded" if share.state == KeyShare.State.SUPERSEDED else "share_erased"
+    text = f"this share was {share.state}, and this vertex no longer holds the key: ask a vertex of its present quorum"
+    return ApiError(err_type, text)
 
 
 def cancelled(request: Request) -> ApiError:

@@ -18,8 +18,9 @@ from keys.sessions.rooms import Room
 from keys.sessions.services import new_session, session_store
 from peers.signing import queries
 from peers.signing.bodies import MAX_BODIES, body_of, size_of
-from peers.signing.history import Conduct, Roster, Step
+from peers.signing.history import ROOM_RETRIES, Conduct, Roster, Step
 from peers.signing.holders import Holders
+from peers.signing.next_share import follow_key
 from peers.signing.outcomes import cancelled, no_signature
 from peers.signing.requests import Changes, Request, after_commit, changing
 from vertex.celery import app
@@ -60,6 +61,12 @@ def plan(key: KeyShare, new: Sequence[Request] = (), holders: Holders | None = N
         for request in new:
             request.row.due_at = load.now
             changes.keep(request)
+        if load.state not in KeyShare.SIGNING:
+            if (successor := follow_key(key, new, changes, load.now)) is not None:
+                after_commit(partial(plan, successor))
+            return
+        if key.state != load.state:
+            key.state, holders = load.state, None
         if load.rooms >= MAX_ROOMS or load.young_rooms >= MAX_YOUNG or not (new or load.has_due):
             return
         due = list(map(Request.of, queries.due_requests(key.id, limit=AT_ONCE))) if load.has_due else []
@@ -107,6 +114,7 @@ class _Plan:
         if history.step == Step.WAIT:
             history.begin_again()
             self._changes.keep(request)
+        history.readmit_activated()
         only_asks = "only_asks" in row.item
         step, peers = history.next_step(roster, waits_here=row.decision is not None or only_asks)
         if peers:
@@ -115,7 +123,10 @@ class _Plan:
             self._changes.end(request, {})
             return Step.NONE, []
         is_patient = (history.waited or row.decision is not None) and history.may_recover(roster)
-        if row.may_wait and (step == Step.WAIT or is_patient):
+        # If approvals would do too, a caller that can't wait for them learns that after two short waits.
+        if history.awaits_change(roster) and (step != Step.WAIT or row.may_wait or history.retries < ROOM_RETRIES):
+            self._await_change(request)
+        elif row.may_wait and (step == Step.WAIT or is_patient):
             self._wait(request)
         else:
             self._changes.end(request, no_signature(request, self._holders, repeatable=step == Step.WAIT or is_patient))
@@ -158,6 +169,12 @@ class _Plan:
             pause = min(pause, request.history.wake())
         request.history.step, request.history.waited = Step.WAIT, True
         row.due_at = row.deadline if row.decision is not None else min(row.deadline, self._now + pause)
+        self._changes.keep(request)
+
+    def _await_change(self, request: Request) -> None:
+        """Let a request wait for the news of a new share. The pause is for lost letters, and for older releases."""
+        pause = min(SHORTEST_PAUSE, (request.history.retry_pause() or SHORTEST_PAUSE) / 8)
+        request.history.step, request.row.due_at = Step.WAIT, min(request.row.deadline, self._now + pause)
         self._changes.keep(request)
 
     def _chunks(self, requests: list[Request]) -> Iterator[list[Request]]:

@@ -22,7 +22,7 @@ def check_psbt(key: KeyShare, fields: dict[str, Any], *, has_peers: bool) -> Non
 
 def check_inputs(key: KeyShare, fields: dict[str, Any], *, signers: int) -> None:
     """Raise ApiError if a PSBT can't be read, or has too many inputs for a room with this number of signers."""
-    require(key, "sign")  # first, because a key that is not made yet can't read a PSBT
+    require(key, "sign", or_soon=True)  # first, because a key that is not made yet can't read a PSBT
     inputs, most = len(psbt_params(key, fields)["inputs"]), max(1, MAX_SHARED // (signers - 1))
     if inputs > most:
         text = f"the PSBT has {inputs} inputs, and {signers} parties can sign at most {most}: spend fewer at a time"

@@ -9,7 +9,7 @@ from keys.models import ApiUser, KeyShare, PartyIdentity
 from peers.models import SigningRequest
 from vertex.postgres.rows import attach, execute, execute_later, fetch, insert, select, update_statement
 
-_REQUESTS_LOCK = 0x7369_676E  # the first half of the number of a share's lock
+_REQUESTS_LOCK = 0x7369_676E  # the first half of the number of a key's lock
 _KEY = """
     SELECT {share:-sealed_share}, {identity}, {owner}%s FROM keys_keyshare AS share
       JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
@@ -78,19 +78,24 @@ def guard_peer_later(name: str, party: bytes, *, if_barred: Exception) -> None:
 # --- the initiator's requests ---------------------------------------------------------------------------------------
 
 
-def lock_requests_later(share_id: UUID) -> None:
-    """Wait until no other transaction changes this share's requests, and keep others out until the commit."""
-    number = int.from_bytes(share_id.bytes[:4], signed=True)
-    execute_later("SELECT pg_advisory_xact_lock(%s::int, %s::int)", [_REQUESTS_LOCK, number])
+def lock_requests_later(share_ids: Sequence[UUID]) -> None:
+    """Wait until no other transaction changes the requests of these shares' keys. Keep others out until the commit."""
+    if len(share_ids) > 1:  # a fixed order of locks
+        ordered = "SELECT id FROM keys_keyshare WHERE id = ANY(%s) ORDER BY uuid_hash(identity_id)"
+        share_ids = [share_id for (share_id,) in fetch(ordered, [list(share_ids)])]
+    query = "SELECT pg_advisory_xact_lock(%s::int, uuid_hash(identity_id)) FROM keys_keyshare WHERE id = %s"
+    for share_id in share_ids:
+        execute_later(query, [_REQUESTS_LOCK, share_id])
 
 
 class Load(NamedTuple):
-    """The rooms in which a share signs now, how many of them are young, and whether a request is due."""
+    """The rooms in which a share signs now, how many of them are young, whether a request is due, and its state."""
 
     rooms: int
     young_rooms: int
     has_due: bool
     now: datetime
+    state: str
 
 
 def load_of(share_id: UUID, *, young: float) -> Load:
@@ -99,16 +104,28 @@ def load_of(share_id: UUID, *, young: float) -> Load:
         SELECT count(DISTINCT attempt),
                count(DISTINCT attempt) FILTER (WHERE began_at > statement_timestamp() - %s * interval '1 second'),
                EXISTS (SELECT FROM peers_signingrequest WHERE share_id = %s AND due_at <= statement_timestamp()),
-               statement_timestamp()
+               statement_timestamp(), (SELECT state FROM keys_keyshare WHERE id = %s)
           FROM peers_signingrequest WHERE share_id = %s AND due_at IS NULL
     """
-    return Load(*fetch(query, [young, share_id, share_id])[0])
+    return Load(*fetch(query, [young, share_id, share_id, share_id])[0])
 
 
 def due_requests(share_id: UUID, *, limit: int) -> list[SigningRequest]:
     """Return a share's oldest requests that are due."""
     condition = "share_id = %s AND due_at <= statement_timestamp() ORDER BY created_at, operation_id LIMIT %s"
     return select(SigningRequest, condition, [share_id, limit])
+
+
+def idle_requests(share_id: UUID, *, ending_by: datetime | None = None) -> list[SigningRequest]:
+    """Return a share's requests that no session has. With `ending_by`, only the cancelled and the overdue ones."""
+    ends = "(deadline <= COALESCE(%s, deadline) OR history->>'cancelled_by' <> '')"
+    return select(SigningRequest, f"share_id = %s AND due_at IS NOT NULL AND {ends}", [share_id, ending_by])
+
+
+def requests_of_generation(gid: bytes) -> list[tuple[UUID, UUID]]:
+    """Return share and id of each request about a share of this generation."""
+    query = "SELECT share_id, operation_id FROM peers_signingrequest JOIN keys_keyshare ON id = share_id WHERE gid = %s"
+    return fetch(query, [gid])
 
 
 def requests_in(attempt: UUID) -> list[SigningRequest]:
@@ -142,9 +159,10 @@ def mark_with_peers_later(operation_id: UUID) -> None:
 
 
 def shares_with_due_requests(*, limit: int) -> list[UUID]:
-    """Return the ids of some shares that have a due request."""
+    """Return the ids of some shares that have a due request, or that have requests and don't sign."""
     query = """
         SELECT share_id FROM peers_signingrequest WHERE due_at <= statement_timestamp()
+            OR (SELECT state FROM keys_keyshare WHERE id = share_id) NOT IN ('active', 'retiring')
          GROUP BY share_id ORDER BY random() LIMIT %s
     """
     return [share_id for (share_id,) in fetch(query, [limit])]

@@ -2,17 +2,19 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from uuid import UUID
 
 from keys import clock
 from keys.caller import revoked_error
+from keys.models import KeyShare
 from keys.services.signature_counts import SIGNER_REFUSED, SIGNER_WAITS
 from keys.sessions import relays
 from keys.sessions.rooms import group_of
 from peers.letters.kinds import Answer, Reply
 from peers.signing import queries, requests
 from peers.signing.counting import outcome_of_peer
-from peers.signing.history import Conduct, Step
+from peers.signing.history import Conduct, Step, is_change
 from peers.signing.planning import plan, plan_share
 from peers.signing.requests import Changes, Request
 from relay.client import NOBODY, RelayRefused, RelayUnavailable
@@ -27,6 +29,18 @@ def record_answer(peer: str, answer: Answer) -> None:
     waiting = {each: reply.decision for each, reply in answer.replies.items() if reply.decision is not None}
     others = _conduct(answer.others) if answer.others is not None else None
     record_conduct(answer.topic, peer, replies, others=others, decisions=waiting)
+    if answer.activated is not None:
+        _change_each(queries.requests_of_generation(bytes.fromhex(answer.activated)), partial(_activated, peer))
+
+
+def _activated(peer: str, request: Request, changes: Changes) -> None:
+    """Ask a peer again that was behind. Only its first report counts, because it could repeat them without end."""
+    history = request.history
+    if peer not in history.activated:
+        history.activated[peer] = False
+        if history.step == Step.WAIT and history.outcome_of(peer) == "changing":
+            request.row.due_at = request.row.created_at
+        changes.keep(request)
 
 
 def record_parties(topic: UUID, peer: str, *, holds: bool) -> None:
@@ -54,26 +68,33 @@ def record_conduct(
     if (share_id := queries.share_of_attempt(attempt)) is None:
         return
     with requests.changing(share_id) as changes:
+        key = queries.key_with_id(share_id)
         asked = [request for request in requests.in_attempt(attempt).values() if peer in request.history.asked]
         for request in asked:
             if (conduct := each.get(request.id, others)) is not None:
+                if conduct.outcome == "refused" and is_change(conduct.err_type, key.state):
+                    conduct = Conduct.changing(conduct.err_type, out=True)
                 _record(request, peer, conduct, decisions.get(request.id), changes)
     if not asked:
         return
-    key = queries.key_with_id(share_id)
     if not asked[0].is_in_session:
         plan(key)
     elif all(request.history.is_refused for request in asked):
-        room, size = str(attempt), len(asked[0].history.asked) + 1
-        reason = _reason_to_end(asked)
-        with suppress(RelayRefused, RelayUnavailable):  # then the session ends by its time limit
-            relay = relays.relay(relays.resolve(None))
-            relay.refuse(room, party=NOBODY, err_type=reason, group=group_of(key, room), room_size=size)
+        end_room(key, str(attempt), size=len(asked[0].history.asked) + 1, reason=_reason_to_end(asked))
+
+
+def end_room(key: KeyShare, room: str, *, size: int, reason: str) -> None:
+    """End an attempt's room for all its signers. If the relay fails, their sessions end by their time limits."""
+    with suppress(RelayRefused, RelayUnavailable):
+        relay = relays.relay(relays.resolve(None))
+        relay.refuse(room, party=NOBODY, err_type=reason, group=group_of(key, room), room_size=size)
 
 
 def _reason_to_end(asked: list[Request]) -> str:
     """Return the reason for the other signers of a room that can sign nothing. By it they count the requests."""
-    replies = (each.history.conduct.get(peer) for each in asked for peer in each.history.asked)
+    replies = [each.history.conduct.get(peer) for each in asked for peer in each.history.asked]
+    if changing := [conduct for conduct in replies if conduct is not None and conduct.outcome == "changing"]:
+        return changing[0].err_type
     outcomes = {outcome_of_peer(conduct) for conduct in replies if conduct is not None and conduct.out}
     if "failed" in outcomes:
         return "executor_result"

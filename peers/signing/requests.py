@@ -1,7 +1,4 @@
-"""The open requests of an initiator. A transaction changes them under the locks of their shares.
-
-Locks are taken in this order: session, the shares' requests, operations, the peers' counts, and the event log.
-"""
+"""The open requests of an initiator. A transaction changes them under the locks of their keys."""
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -26,7 +23,7 @@ from vertex.celery import app
 from vertex.errors import ApiError
 
 SETTLE_TASK = "peers.settle"
-_CHANGING = ("decision", "history", "attempt", "due_at", "began_at")
+_CHANGING = ("share_id", "decision", "history", "attempt", "due_at", "began_at")
 
 
 @dataclass(eq=False)
@@ -130,10 +127,9 @@ def after_commit(work: Callable[[], object]) -> None:
 
 @contextmanager
 def changing(*share_ids: UUID) -> Iterator[Changes]:
-    """Lock these shares' requests, in the caller's transaction or a new one. Store the changes at the block's end."""
+    """Lock the requests of these shares' keys, in the caller's transaction or a new one. Then store the changes."""
     with transaction.atomic(savepoint=False), audit.recorded_last():
-        for share_id in sorted(share_ids):
-            queries.lock_requests_later(share_id)
+        queries.lock_requests_later(share_ids)
         changes = Changes()
         yield changes
         changes.store()

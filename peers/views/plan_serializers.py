@@ -44,6 +44,10 @@ class _Absent(RequestSerializer):
     absent = NamesField(required=False, default=list, help_text="Leaving vertices that are not waited for.")
 
 
+def _proposed_callers() -> NamesField:
+    return NamesField(required=False, help_text="Without a room: the vertices that are proposed as callers.")
+
+
 class _KeygenByNames(RequestSerializer):
     unsupported = calls.KeygenSerializer.unsupported
     synonyms = {"parties": "peers vertices members"}
@@ -52,6 +56,7 @@ class _KeygenByNames(RequestSerializer):
     threshold = QuorumField()
     name = NameField(required=False, default="", max_length=MAX_NAME, help_text="Without a room: the key's name.")
     num_parties = QuorumField(required=False)
+    callers = _proposed_callers()
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         if attrs.pop("num_parties", None) not in (None, len(attrs["parties"])):
@@ -65,6 +70,7 @@ class _MoveByNames(_Absent):
     synonyms = {"key_ids": "keys key_id public_keys", "from": "leaving source", "to": "joining target"}
 
     to = NameField(max_length=MAX_NAME, help_text="The vertex that joins.")
+    callers = _proposed_callers()
     key_ids = StrictListField(
         child=StrictKeyIdField(),
         required=False,
@@ -169,6 +175,7 @@ class NewQuorumSerializer(ExpectedKeyMixin, _Absent):
     key_id = KeyIdField()
     parties = NamesField(help_text="The names of all vertices of the new quorum.")
     new_threshold = QuorumField()
+    callers = _proposed_callers()
     old_threshold = QuorumField(required=False, allow_null=True)
 
 
@@ -186,7 +193,7 @@ class ApproveSerializer(DecisionSerializer):
     take_rules = StrictBooleanField(
         required=False, help_text="Whether the keys get the rules that are passed on. By default only without a policy."
     )
-    callers = NamesField(required=False, help_text="By default those of the policy, or the keys' other parties.")
+    callers = NamesField(required=False, help_text="By default those of the policy, the request or the old quorum.")
     callers_sign_anything = StrictBooleanField(required=False, help_text="Lets `callers` ask without a judging rule.")
     keys_a_day = StrictIntegerField(
         required=False, min_value=0, max_value=MAX_KEYS_A_DAY, help_text="Also approves so many keys like this a day."

@@ -117,7 +117,7 @@ class NewQuorum(UserView):
         """Give a key a new quorum. This vertex asks its peers, and the operators of each vertex decide once. The
         operation ends when the new quorum can sign. Only a repeated call is answered with its result."""
         fields = valid(named.NewQuorumSerializer, request.data)
-        quorum = {name: fields.pop(name) for name in ("parties", "new_threshold", "absent")}
+        quorum = {name: fields.pop(name, None) for name in ("parties", "new_threshold", "absent", "callers")}
 
         def start(caller: Caller) -> None:
             requests.reshare_request(caller, share=_compared_share(request, self.scheme, fields), **quorum)
@@ -151,7 +151,7 @@ class Moves(move_views.Moves):
             if len(found) < len(ids):
                 raise ApiError("key_id_not_exists", "key_ids: a key does not exist, or is listed twice")
             change = {"leaving": fields["from"], "joining": fields["to"], "absent": fields["absent"]}
-            requests.replacement_request(caller, shares=found, every=not ids, **change)
+            requests.replacement_request(caller, shares=found, every=not ids, callers=fields.get("callers"), **change)
 
         return _accepted(request, "move", start)
 

@@ -122,6 +122,13 @@ def missing_receipts(attempt: Attempt, view: View) -> int:
     return len(attempt.new) - count(Kind.STORED)
 
 
+def awaits_decision(row: Reshare, view: View) -> bool:
+    """Return whether all new shares of an attempt are stored, and nobody has decided about this party's old share."""
+    rid = bytes(row.rid or b"")
+    undecided = row.old_share is not None and view.ledger.get(rid) in (None, Ledger.PENDING)
+    return undecided and rid in view.facts.stored and row.state == State.VOTING
+
+
 def update_status(snapshot: Snapshot) -> list[Reshare]:
     """Store the state, times, conflicts, alarms and deletion ledger of each attempt in which this party takes part.
 
@@ -167,9 +174,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
                 audit.record(action="reshare.alarms", actor="system", subject=str(row.id), data=data)
         for field, value in changes.items():
             setattr(row, field, value)
-        undecided = snapshot.view.ledger.get(attempt.rid) in (None, Ledger.PENDING)
-        ready = undecided and attempt.rid in snapshot.view.facts.stored and state == State.VOTING
-        if row.old_share is not None and (ready or (has_ended and row.moved_id is not None)):
+        if awaits_decision(row, snapshot.view) or (row.old_share and has_ended and row.moved_id is not None):
             waiting.append(row)
     return waiting
 

@@ -15,6 +15,7 @@ from keys.receipts.storage_proofs import prove_possession
 from keys.shares.erasure import share_erase
 from keys.shares.identities import identity_open
 from keys.shares.storage import journal_entry, share_open, share_read, share_row_from_journal, share_store
+from keys.signals import generation_changed
 from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult
@@ -112,6 +113,9 @@ class StepRunner:
                 changed["new_share"] = step.new[1]
             if step.ledger is not None and self._set_ledger(*step.ledger):
                 changed["ledger"] = step.ledger[1]
+            if changed.get("old_share") == Old.SUPERSEDED or changed.get("new_share") == New.ACTIVE:
+                party = self._snapshot.old_share or self._row(self._rid)
+                generation_changed.send(sender=KeyShare, key_id=party.identity_id)
             if changed:
                 self._event(self._move.transition.name.replace(" ", "_"), **changed)
 

@@ -65,6 +65,9 @@ class MoveKeys(DecisionKind):
             _leave_in_one_move(move)
             _attach_policies(move, decision.decided_by or "")
 
+    def lock(self, subject: str) -> None:
+        Move.objects.select_for_update().filter(id=UUID(subject)).first()
+
     def may_reject(self, subject: str) -> bool:
         return Move.objects.filter(id=UUID(subject), state=State.WAITING).exists()
 

@@ -31,7 +31,7 @@ from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, r
 from reshare import webhook_events
 from reshare.engine.executor import advance
 from reshare.engine.snapshot import attempt_of
-from reshare.engine.status import missing_receipts
+from reshare.engine.status import awaits_decision, missing_receipts
 from reshare.evidence import other_attempts, preimages
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
@@ -161,10 +161,10 @@ class ReshareHandler(SessionHandler):
     def finish(self, session: ProtocolSession, lease: Lease, result: ReshareResult) -> None:
         row = session.reshare
         with transaction.atomic():
+            lease.update(round=6)
             if not queries.store_digest(row.id, result.digest, new_gid=result.gid_new, run=Run.THROUGH):
                 raise Abort("this vertex knows another digest of this attempt, so a party has signed two digests")
             receipts.store_statement(subject=result.rid, digest=result.digest, preimage=result.preimage)
-            lease.update(round=6)
         snapshot = advance(bytes(row.identity.public), bytes(row.gid or b""), results={result.rid: result})
         row = snapshot.rows[result.rid]
         answer = row.old_share_id if row.role == Role.DEPARTING else row.new_share_id
@@ -252,6 +252,7 @@ class ReshareHandler(SessionHandler):
         known = snapshot.rows.get(bytes(row.rid or b""))
         if known is not None:
             session.awaited = missing_receipts(attempt_of(known), snapshot.view)
+            session.awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
         return known is not None and known.ended_at is not None
 
 

@@ -48,6 +48,7 @@ def delete_request(*, user: ApiUser, operation: Operation, key_id: UUID, scheme:
         _begin(user, operation, found, permit)
 
 
+@audit.recorded_last()
 def _begin(user: ApiUser, operation: Operation, found: KeyShare, permit: Permit | None) -> None:
     key = KeyShare.objects.select_for_update(of=("self",)).select_related("identity").get(id=found.id)
     effect = require(key, "delete")

@@ -125,6 +125,7 @@ def running_demo(run_dir: Path, option: str) -> Iterator[subprocess.Popen[str]]:
 def test_demo_changes_a_quorum_and_keeps_the_consoles_open(tmp_path: Path) -> None:
     with running_demo(tmp_path, "--keep") as process:
         printed = "".join(takewhile(lambda line: not line.startswith("Ctrl-C"), process.stdout))
+        assert re.search(r"\b[1-9]\d* calls, 0 failed", printed), printed
         story = r"public key (\w{66}).*replaces C by D.*pending .*→ confirmed .*→ erased .*A, D signed.*is still \1"
         assert re.search(story + r"\nEvery step succeeded", printed, re.DOTALL), printed
         [user] = re.findall(r"Sign in as (\w+)", printed)

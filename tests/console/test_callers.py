@@ -25,12 +25,12 @@ pytestmark = pytest.mark.usefixtures("operators")
 
 def test_pages_of_key_and_policy_name_the_callers_and_the_waiver(key: KeyShare) -> None:
     client, page = client_of("viewer"), url(KeyShare, "change", key.pk)
-    assert "Who may ask only its owner" in visible(client.get(page))
+    assert "Who may ask here only its owner" in visible(client.get(page))
     attach(key, policy_for("c", waiver=True, name="waived"))
     assert "The peer c can have anything signed with this key. " in visible(client.get(page))
     attach(key, judged := policy_for("<b>", rules=(rule("operator_approval"),), name="judged"), default=True)
     text = visible(client.get(page))
-    assert "Who may ask its owner and the peers <b>, c" in text
+    assert "Who may ask here its owner and the peers <b>, c" in text
     assert "The peer c can have anything signed with this key, unless one of its rules refuses it." in text
     assert "The peer <b> may ask for signatures." in visible(client.get(url(Policy, "change", judged.pk)), "body")
     policy_for("d", name="unjudged")
@@ -113,6 +113,6 @@ def test_daily_limit_is_shown_for_vertices_that_are_taken_over(
 ) -> None:
     assert key.policy is not None
     key.policy.rules.add(rule("ethereum", chain_ids=[1], max_value_per_day=str(10**18)))
-    KeyShare.objects.update(threshold=threshold, parties=["07" * 32] * parties)
+    KeyShare.objects.update(threshold=threshold, parties=[f"{7 + n:02x}" * 32 for n in range(parties)])
     page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
     assert f"{in_all} ETH in all, if each of the {parties} vertices allows 1 ETH {taken_over}" in page

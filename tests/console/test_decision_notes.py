@@ -21,7 +21,7 @@ from tests.audit.console import PASSWORD
 from tests.console import cases
 from tests.console.at_a import confirm, decision_page, filled, operator
 from tests.console.pages import buttons, visible
-from tests.peers.plans.scene import Scene, scene
+from tests.peers.plans.scene import JUDGING, Scene, scene
 
 pytestmark = pytest.mark.check
 
@@ -30,7 +30,7 @@ OVER, OLD_SHARES, LEFT_OUT = "Nothing is left to decide", "old shares are delete
 
 
 def test_outcome_of_an_answer_stands_above_the_page(operator: Client, scene: Scene) -> None:
-    plan = scene.waiting("move", "joining")
+    plan = scene.waiting("move", "joining", passed_on=JUDGING)
     answer = filled(operator.get(decision_page(plan))) | {"decision": "confirm", "reason": "ok", "password": PASSWORD}
     for lacking, cause in (("reason", "Write a reason."), ("password", "Enter your password.")):
         above, _, page = visible(operator.post(decision_page(plan), answer | {lacking: ""}), "body").partition(" asks ")

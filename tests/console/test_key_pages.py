@@ -52,8 +52,11 @@ def token_in(answer: Any) -> str:
 
 
 def share(user: ApiUser, **fields: Any) -> KeyShare:
-    identity, _ = PartyIdentity.objects.get_or_create(public=b"\x07" * 32, defaults={"sealed_secret": SEALED})
-    defaults = {"gid": bytes(32), "threshold": 2, "public_key": b"\x02" + bytes(32), "parties": ["07" * 32] * 3}
+    other = fields.get("gid") if "predecessor" not in fields else None  # another gid alone makes another key
+    party = other if any(other or b"") else b"\x07" * 32
+    parties = [party.hex(), "08" * 32, "09" * 32]
+    identity, _ = PartyIdentity.objects.get_or_create(public=party, defaults={"sealed_secret": SEALED})
+    defaults = {"gid": bytes(32), "threshold": 2, "public_key": b"\x02" + (other or bytes(32)), "parties": parties}
     return KeyShare.objects.create(user=user, identity=identity, scheme="ecdsa", **(defaults | fields))
 
 
@@ -226,8 +229,8 @@ def test_page_of_a_share_lists_all_generations_of_its_key() -> None:
     second = share(user, state="superseded", generation=2, predecessor=first, gid=b"\1" * 32)
     third = share(user, state="superseded", generation=3, predecessor=second, gid=b"\2" * 32)
     page = client_of("viewer").get(url(KeyShare, "change", second.pk)).content.decode()
-    links = re.findall(r'keyshare/([0-9a-f-]{36})/change/">generation', page)
-    assert links == [str(row.pk) for row in (first, second, third)]
+    assert re.findall(r"generation (\d):", page) == ["3", "2", "1"]
+    assert all(str(row.pk) in page for row in (first, second, third))
 
 
 def test_page_of_a_policy_links_to_its_rules() -> None:
@@ -275,7 +278,7 @@ def test_groups_are_not_edited_in_the_console() -> None:
 def test_approver_reads_the_meaning_of_a_call_and_decides_on_it(decision: str, state: str) -> None:
     # Operators must see the amount of a payment, and not only the transaction in hex.
     user, _ = user_create(name="treasury", owner=None, actor="admin")
-    key = share(user, state="superseded")
+    key = share(user, state="active", sealed_share=SEALED, data_key="k")
     policy = Policy.objects.create(name="p")
     policy.rules.create(name="by hand", kind="operator_approval", parameters={"above": "5"})
     KeyShare.objects.update(policy=policy)
@@ -315,11 +318,11 @@ def test_page_of_a_key_shows_the_total_limit_of_all_vertices() -> None:
     # Two of the three vertices sign each payment, and both count it. So three daily limits of 1 ETH allow payments of
     # 3 / 2 = 1.5 ETH in all.
     user, _ = user_create(name="treasury", owner=None, actor="admin")
-    key = share(user, state="superseded", sealed_share=SEALED)
+    key = share(user, state="active", sealed_share=SEALED, data_key="k")
     page = url(KeyShare, "change", key.pk)
     assert "no limit" in client_of("viewer").get(page).content.decode()
     policy = Policy.objects.create(name="p")
-    policy.rules.create(name="limit", kind="ethereum", parameters={"max_value_per_day": str(10**18)})
+    policy.rules.create(name="limit", kind="ethereum", parameters={"max_value_per_day": str(10**18), "chain_ids": [1]})
     KeyShare.objects.update(policy=policy)
     total = "1.5 ETH in all, if each of the 3 vertices allows 1 ETH"
     assert total in client_of("viewer").get(page).content.decode()

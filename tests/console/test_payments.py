@@ -321,7 +321,7 @@ def test_page_of_a_key_shows_the_lowest_daily_limit_of_each_asset(key: KeyShare)
     assert (
         f"The coin on Ethereum (chain 1): no limit The token USDC ({USDC}) on Ethereum (chain 1): "
         "15,000 USDC in all, if each of the 3 vertices allows 10,000 USDC 20,000 USDC if 1 of them is taken over "
-        "Other keys with this rule use up the same limit"
+        "Today at this vertex: 0 USDC spent, 10,000 USDC left Other keys with this rule use up the same limit"
     ) in page
 
 

@@ -9,7 +9,7 @@ from pytest_django import Settings
 from audit.models import Decision
 from keys.models import ApiUser, Policy
 from peers.models import Peer, Plan, StandingApproval
-from peers.plans import facts, terms
+from peers.plans import facts, offer
 from peers.plans.content import parse
 from tests.audit.console import client_of
 from tests.console.at_a import confirm, decision_page, error_at, filled, operator, progress_text
@@ -39,7 +39,7 @@ SENTENCES = {
     ("key", "initiator"): (f"The admin token asks to make the ECDSA key “new wallet” {QUORUM}.", "gets a share"),
     ("move", "initiator"): (
         "The API user treasury asks to move 2 keys: c leaves and d joins.",
-        "This vertex stays and gets a new share of these keys, as does d. The old shares are erased, which can't be",
+        "This vertex stays and gets a new share of these keys, and d gets one too. The old shares are erased",
     ),
     ("move", "leaving"): (
         "The peer b asks to move 2 keys: a (this vertex) leaves and d joins.",
@@ -54,7 +54,7 @@ SENTENCES = {
 
 @pytest.mark.parametrize(("kind", "role"), SENTENCES)
 def test_decision_begins_with_what_it_means_here(operator: Client, scene: Scene, kind: Any, role: Any) -> None:
-    plan = scene.waiting(kind, role, keys=2)
+    plan = scene.waiting(kind, role, keys=2, passed_on=JUDGING)
     (heading, final), text = SENTENCES[kind, role], unfolded(operator, plan)
     assert text.startswith(f"Decision {heading}")
     assert final in text.partition(f"Deadline: {plan.deadline.day} {plan.deadline:%b %Y}")[0]
@@ -62,6 +62,8 @@ def test_decision_begins_with_what_it_means_here(operator: Client, scene: Scene,
     assert not any(each in text for each in (str(plan.id), scene.decision(plan).statement["plan"]["digest"]))
     assert ("Change the terms" in text) == (kind == "key" or role == "joining")
     assert heading in visible(operator.get("/console/"))
+    if (kind, role) == ("key", "initiator"):
+        set_terms(operator, plan, no_callers="on")
     confirm(operator, plan)
     assert unfolded(operator, plan).startswith(f"Decision {heading.replace(' asks ', ' asked ')}")
 
@@ -107,7 +109,7 @@ TERMS: dict[str, tuple[Any, dict[str, Any], list[str], list[str]]] = {
         ["(they apply here)", RULE, "may ask for signatures b and c"],
         [NO_RULES, UNLIMITED, CLOSED],
     ),
-    "nothing passed on": ((), {}, [CLOSED, "or tick the waiver", UNLIMITED, "signatures none"], [NO_RULES]),
+    "nothing passed on": ((), {}, [CLOSED, "or the waiver", UNLIMITED, "signatures none"], [NO_RULES]),
     "declined": (JUDGING, {"take_rules": ""}, ["won't apply here", UNLIMITED, CLOSED], ["they apply here"]),
     "waiver": (
         (),
@@ -147,7 +149,7 @@ def test_page_with_the_form_for_terms_can_not_approve(operator: Client, scene: S
 
 def test_answers_about_earlier_terms_do_not_count(operator: Client, scene: Scene, settings: Settings) -> None:
     settings.VERTEX_TWO_PERSON = True
-    plan, approver = scene.waiting("key", "joining"), client_of("approver")
+    plan, approver = scene.waiting("key", "joining", passed_on=JUDGING), client_of("approver")
     user = ApiUser.objects.create(name="payments")
     assert "Proposed" in confirm(operator, plan)
     earlier = approver.get(decision_page(plan))
@@ -202,7 +204,7 @@ def test_keys_without_rules_come_first_and_have_no_callers(
     operator: Client, scene: Scene, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(facts, "passed_on", lambda state: [list(JUDGING), []])
-    monkeypatch.setattr(terms, "passed_on", facts.passed_on)
+    monkeypatch.setattr(offer, "passed_on", facts.passed_on)
     text = unfolded(operator, scene.waiting("move", "joining", keys=2))
     assert f"{CLOSED}: 1 of 2 keys." in text
     assert "signatures b and c, but only with 1 of 2 keys" in text

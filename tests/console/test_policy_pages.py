@@ -82,7 +82,7 @@ def test_pages_show_a_policy_as_sentences_with_its_holders(key: KeyShare, policy
 
 
 def test_key_without_a_quorum_shows_its_daily_limit(key: KeyShare, policy: Policy) -> None:
-    KeyShare.objects.update(policy=policy, state="erased", threshold=None, sealed_share=None, data_key=None)
+    KeyShare.objects.update(policy=policy, state="created", gid=None, threshold=None, sealed_share=None, data_key=None)
     assert "in a day 0.66 ETH at this vertex" in visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
 
 

@@ -7,6 +7,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import psycopg
 import pytest
 
 from cluster.cluster import Cluster
@@ -104,6 +105,9 @@ def payer(payers_key: Account, cluster: ProxiedCluster, chain: Chain, node: RpcP
         "address"
     ]
     chain.fund(sender)
+    for name in payers_key.shares:  # or this payer's rules would take over the counts of earlier ones
+        with psycopg.connect(cluster.owner_url(name)) as database:
+            database.execute("DELETE FROM keys_rulecount")
     with ThreadPoolExecutor(8) as threads:
         made = Payer(payers_key, cluster, chain, node, token, sender, threads)
         made.limit()

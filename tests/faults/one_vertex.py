@@ -72,6 +72,7 @@ class OneVertexRun(Run):
         self.initiator = self.rng.choice(life.members)
         self.invited, self.third = self._peers_of(life, self.initiator)
         policies = {member: self._attach_policy(member) for member in life.members}
+        before = {member: self._counted(member, policies[member], [], 0).count for member in life.members}
         calls: dict[bytes, str] = {}
         made: list[bool] = []
 
@@ -85,7 +86,7 @@ class OneVertexRun(Run):
         self._under_fault(self.invited if self.scenario.role == Role.INVITED else self.initiator, begin, done)
         self.world.until(lambda: not self._left_behind(), lambda: f"left behind: {self._left_behind()}")
         ended = [Ended(message, *life.operation(self.initiator, each)) for message, each in calls.items()]
-        counted = [self._counted(member, policies[member], ended) for member in life.members]
+        counted = [self._counted(member, policies[member], ended, before[member]) for member in life.members]
         self.result.outcome = " or ".join(sorted({each.outcome for each in ended}))
         may_fail = path == Path.ONE_PEER or (path == Path.PEERS and self.fault.exclusive)
         self.result.wrong += wrong_outcomes(life.public_key, ended, counted, self.initiator.vertex, may_fail=may_fail)
@@ -157,11 +158,11 @@ class OneVertexRun(Run):
             (each.vertex, *row) for each in self.life.members for row in query(each.vertex, _OPEN, *[each.key_id] * 2)
         ]
 
-    def _counted(self, member: Member, policy: str, ended: list[Ended]) -> Counted:
+    def _counted(self, member: Member, policy: str, ended: list[Ended], taken_over: int) -> Counted:
         query, digests = self.world.witness.query, [each.digest for each in ended]
         [(count,)] = query(member.vertex, _COUNT, policy)
         released = {digest for (digest,) in query(member.vertex, _RELEASED, member.key_id, digests)}
-        return Counted(member.vertex, int(count), released)
+        return Counted(member.vertex, int(count) - taken_over, released)
 
 
 _HOLDERS = """SELECT name FROM peers_peer peer JOIN peers_activity activity ON activity.peer_id = peer.id

@@ -16,6 +16,7 @@ from tests.faults.scenario import Scenario
 from tests.faults.shapes import SAME
 from tests.faults.struck import AtPoint, Fault, Gone, LyingRelay, Rejection
 from tests.faults.vertices import STORE_BY
+from tests.faults.waiting_calls import WaitingCallsRun
 
 STEPS = ("checks", "opens", "agrees", "starts", "completes", "ends")
 _UNCOMMITTED, _UNSENT, _SENT = "before commit of step: ", "before letters of step: ", "after letters of step: "
@@ -46,6 +47,14 @@ _KILLED = {
 }
 # The points at which an initiator that leaves is gone for good. Before them, no other vertex has its plan.
 _GONE = (_SENT + "checks", _SENT + "opens", _UNSENT + "starts", _UNJOINED, _PROTOCOL, "after receipt: CONFIRMED")
+# The points in the pause, between the first erasure and the first new signature.
+_ERASED, _ACTIVE, _NEWS = "after erased: erase", "database: activate", "before news of generation"
+_IN_PAUSE = {
+    Role.INITIATOR: (_NEWS, _ERASED, f"before {_ACTIVE}", f"after {_ACTIVE}"),
+    Role.REMAINING: (_ERASED, f"before {_ACTIVE}"),
+    Role.DEPARTING: (_ERASED,),
+    Role.JOINING: (f"before {_ACTIVE}", _NEWS),
+}
 _LOST_LETTERS = partial(LyingRelay, "loses letters", Disturbance(lose_request=0.5, lose_answer=0.5, letters=True), 8.0)
 
 
@@ -74,4 +83,11 @@ def _faults() -> Iterator[tuple[Path, Role, Callable[[], Fault]]]:
 
 def plans() -> list[Scenario]:
     """Return the scenarios in which a key is made, moved or refreshed through one vertex."""
-    return [Scenario(SAME, path, role, make, make().name, run=PlannedRun, alone=True) for path, role, make in _faults()]
+    found = [
+        Scenario(SAME, path, role, make, make().name, run=PlannedRun, alone=True) for path, role, make in _faults()
+    ]
+    for role, names in _IN_PAUSE.items():
+        for make in (partial(AtPoint, _point(name, Path.NEW_QUORUM, role)) for name in names):
+            name = f"{make().name} with waiting calls"
+            found.append(Scenario(SAME, Path.NEW_QUORUM, role, make, name, run=WaitingCallsRun, alone=True))
+    return found

@@ -4,7 +4,7 @@ Each scenario makes its own 2-of-3 keys. It runs alone, because a kill point in 
 """
 
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -47,6 +47,7 @@ class PlannedRun(Run):
     """
 
     public_keys: Sequence[bytes] = ()
+    terms: Mapping[str, Any] = {}  # of each vertex that gets its first share, besides the owner
 
     def perform(self) -> None:
         names = self.rng.sample(self.world.names[:4], 4)
@@ -153,7 +154,7 @@ class PlannedRun(Run):
         """Answer a vertex's decision as soon as it is open, unless the vertex is absent by then."""
         party, query = self.parties[name], self.world.witness.query
         gets_first_share = name == self.joiner or "threshold" in request.body
-        terms = {"user_id": str(query(name, _OWNER, party.key_id)[0][0])} if gets_first_share else {}
+        terms = {"user_id": str(query(name, _OWNER, party.key_id)[0][0]), **self.terms} if gets_first_share else {}
         answers: list[Any] = []
 
         def answered() -> bool:

@@ -240,6 +240,7 @@ SITES = {
         Site("move asked", "peers.plans.requests:replacement_request", _unlabelled),
         Site("commit of step", "peers.plans.steps:_schedule", _step),
         Site("letters of step", "peers.plans.steps:_deliver", _step),
+        Site("news of generation", "peers.generations:present_share", _unlabelled),
     )
 }
 

@@ -44,8 +44,8 @@ class OldVertex(Vertex):
 class Installation(Cluster):
     """Three vertices and a relay of a release. Two operators decide at vertex c, and vertex a allows backups."""
 
-    def __init__(self, release, old, folder, webhook_host):
-        super().__init__(3, folder, settings={"VERTEX_WEBHOOK_HOSTS": webhook_host})
+    def __init__(self, release, old, folder, webhook_host, parties=3):
+        super().__init__(parties, folder, settings={"VERTEX_WEBHOOK_HOSTS": webhook_host})
         self.old = old
         self.relay_type = partial(OldRelay, release, old)
         self.vertex_type = partial(OldVertex, release, old)
@@ -93,11 +93,11 @@ class Installation(Cluster):
         self.manage(name, "migrate", "--no-input", as_owner=True)
         self._start_again(vertex)
 
-    def go_back(self, name):
+    def go_back(self, name, *, migrate=True):
         """Stop an upgraded vertex, reverse the migrations that the release doesn't have, and start the release."""
         vertex = self.vertex(name)
         vertex.stop()
-        for app, migration in reversed(self.old.last_migrations().items()):
+        for app, migration in reversed(self.old.last_migrations().items()) if migrate else ():
             self.manage(name, "migrate", "--no-input", app, migration, as_owner=True)
         vertex.upgraded = False
         self._start_again(vertex)
@@ -106,3 +106,13 @@ class Installation(Cluster):
         for process in PROCESSES:
             vertex.restart(process)
         self.wait_ready()
+
+
+class FourCompanies(Installation):
+    """Four vertices of a release, at each of which the admin token decides."""
+
+    def __init__(self, release, old, folder):
+        super().__init__(release, old, folder, "localhost", parties=4)
+
+    def settings_of(self, name):
+        return {}

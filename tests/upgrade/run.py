@@ -10,6 +10,7 @@ from tests.upgrade.checks import until
 from tests.upgrade.installation import Installation
 from tests.upgrade.operators import Operators
 from tests.upgrade.peers import Peers
+from tests.upgrade.quorum_changes import change_quorums
 from tests.upgrade.releases import RELEASES
 from tests.vertices.listener import Listener
 
@@ -36,6 +37,9 @@ class Program:
 
 def upgrade_from(release, old, folder, check, way_back=True):
     """Fill vertices of a release, upgrade them, and use them. Raise an exception if the run can't continue."""
+    if way_back and release.has_peers:
+        _heading(f"a key of four vertices of {release.commit} changes its quorum during their upgrades")
+        change_quorums(release, old, folder / "quorum-changes", check)
     with Listener() as listener, Installation(release, old, folder, listener.host) as installation:
         program = Program(installation, release, old.source, folder / "old-client")
         operators = Operators(installation, release, program.folder, check)

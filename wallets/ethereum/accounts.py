@@ -24,9 +24,9 @@ MAX_LISTED = 1_000  # keys in `addresses_of`, and as many registered paths; the 
 MAX_ADDED = 5_000  # rows that one call adds, which takes about a second
 BATCH = 1_000
 NEWEST = 20  # keys that are searched first, because an unknown address usually belongs to a new key
-_SIGNING = (State.ACTIVE, State.RETIRING)
 _GONE = (State.ERASED, State.DISCARDED)
-_CAN_SIGN = Q(state__in=_SIGNING, exported_at=None)
+# An account stays listed while a reshare replaces its share.
+_CAN_SIGN = Q(state__in=KeyShare.SIGNING, exported_at=None) | Q(state=State.QUARANTINED, predecessor__isnull=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,7 @@ def signer_of(user: ApiUser, address: str) -> Signer:
     user's keys have its public key. The share may be in a state in which it can't sign.
     """
     signer = _recorded_signer(user, address)
-    if signer is not None and signer.key.state in _SIGNING:
+    if signer is not None and (signer.key.state in KeyShare.SIGNING or signer.key.is_incoming):
         return signer
     is_complete = _add_own_accounts(user, wanted=address)
     if (signer := _recorded_signer(user, address)) is not None:

@@ -74,7 +74,7 @@ def _unknown() -> ApiError:
 
 def _can_sign(key: KeyShare) -> bool:
     try:
-        require(key, "sign")
+        require(key, "sign", or_soon=key.predecessor_id is not None)
     except ApiError:
         return False
     return True

@@ -3,14 +3,13 @@
 from datetime import datetime
 from typing import Any
 
-from keys.policies.claims import DAY, Approval, Claim, Count
+from keys.policies.claims import DAY, Approval, Claim, Count, Limit, asset_subject
 from keys.policies.request import GuardedCall
 from keys.policies.rule_kind import BuiltIn
 from keys.policies.transfers.allowed import Allowed, Asset
 from keys.policies.transfers.judging import Judgement
 from keys.policies.transfers.mistakes import mistakes
 from keys.policies.transfers.parameters import TransfersParameters
-from mpc.hashing import TH
 from transactions.addresses import ETHEREUM_FAMILY, FAMILY_NAMES
 from transactions.chains import BITCOIN, SOLANA
 from transactions.effects import Reading, Unreadable
@@ -43,17 +42,33 @@ class Transfers(BuiltIn):
         if call.action != "sign":
             return []
         judgement = Judgement(call, call.reading or call.read(), Allowed.of(parameters))
-        holder = call.subject if parameters["daily_limit_of"] == "key" else ""
+        # Under a common limit each key has its own count too, which a later rule of that key takes over.
+        holders = [call.subject] if parameters["daily_limit_of"] == "key" else ["", call.subject]
         slot = _slot(call, judgement.reading)
         claims: list[Claim] = [
             Count(DAY, amount, limit, limit_text=asset.text(limit), subject=_subject(holder, asset), slot=slot)
             for asset, amount in judgement.amounts(fees=True).items()
             if amount and (limit := asset.max_per_day) is not None
+            for holder in holders
         ]
         amounts = judgement.amounts(fees=False).items()
         if any(asset.approve_above is not None and amount > asset.approve_above for asset, amount in amounts):
             claims.append(Approval())
         return claims
+
+    def limits(self, parameters: dict[str, Any], holder: str) -> list[Limit]:
+        is_shared = parameters["daily_limit_of"] == "policy"
+        return [
+            Limit(
+                DAY,
+                asset.max_per_day,
+                _subject(holder, asset),
+                frozenset([(asset.chain, asset.contract)]),
+                _subject("", asset) if is_shared else "",
+            )
+            for asset in map(Asset.of, parameters["assets"])
+            if asset.max_per_day is not None
+        ]
 
     def judges_content(self, parameters: dict[str, Any]) -> bool:
         return True
@@ -73,8 +88,7 @@ def _unlisted(family: str, allowed: Allowed) -> str:
 
 
 def _subject(holder: str, asset: Asset) -> str:
-    """Return the name of an asset's count. `holder` is a key's subject, or empty for all keys that have the rule."""
-    return TH("asset", holder.encode(), str(asset.chain).encode(), asset.contract.encode()).hex()
+    return asset_subject(holder, asset.chain, asset.contract)
 
 
 def _slot(call: GuardedCall, reading: Reading) -> bytes:

@@ -104,14 +104,14 @@ def test_each_caller_has_its_own_number_of_open_decisions(held: KeyShare, monkey
 def test_simultaneous_calls_do_not_exceed_the_number_of_open_decisions(
     transactional_db: None, held: KeyShare, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    all_have_counted, request = Barrier(3, timeout=60), audit.request_decision
+    all_have_counted, request = Barrier(3, timeout=60), approvals._ask_operators
 
-    def request_together(**named: Any) -> Decision:
+    def request_together(*asked: Any) -> None:
         all_have_counted.wait()
-        return request(**named)
+        request(*asked)
 
     monkeypatch.setattr(approvals, "MAX_OPEN", 2)
-    monkeypatch.setattr(audit, "request_decision", request_together)
+    monkeypatch.setattr(approvals, "_ask_operators", request_together)
     in_parallel([partial(denial, held, "b", msg=bytes([number])) for number in range(3)])
     assert Decision.objects.count() == Event.objects.filter(action="decision.asked").count() == 2
 

@@ -11,7 +11,7 @@ from django.db.models import F
 
 from audit.models import Decision, Event
 from keys import retention
-from keys.models import ApiUser, CountedRequest, KeyShare, Rule, RuleCount
+from keys.models import ApiUser, CountedRequest, KeyShare, PartyIdentity, Rule, RuleCount
 from keys.policies import attaching, editing
 from keys.policies.check import Denied, explain, policy_check, use_permits
 from keys.sessions import worker
@@ -141,6 +141,7 @@ def test_rule_takes_a_request_as_new_that_only_another_rule_has_counted(key: Key
     assert passes(key, **BARE)
     assert passes(key, **PAYMENT)
     assert counted() == 1, "a message and its digest are one request"
+    RuleCount.objects.all().delete()  # as after the period, so that nothing is taken over
     editing.policy_rule_add(policy_id=key.policy_id, rule_id=rule(kind, **RULES[kind]).id, actor="admin")
     pay(key, **OTHER_PAYMENT)
     assert not passes(key, **PAYMENT)
@@ -184,7 +185,7 @@ def test_rules_that_refuse_judge_every_repetition(key: KeyShare) -> None:
 
 def test_rejection_refuses_a_repetition(key: KeyShare) -> None:
     bind(key, rule("operator_approval"))
-    other = sibling(key)
+    other = sibling(key, identity=PartyIdentity.objects.create(public=bytes(32)))  # a second import
     assert not passes(key, **PAYMENT)
     decide_waiting_call(approve=True)
     assert not passes(other, **PAYMENT)

@@ -112,7 +112,7 @@ def test_nonce_counts_whole_again_after_seven_days(wallet: KeyShare, amount: int
     assert (one_by_one(wallet, [coins(amount), coins(amount + 1)]), totals()) == ([True, True], [31 + amount])
 
 
-@pytest.mark.parametrize(("holder", "counts"), [("key", [60, 60]), ("policy", [60])])
+@pytest.mark.parametrize(("holder", "counts"), [("key", [60, 60]), ("policy", [60, 60])])
 def test_keys_share_a_count_only_if_the_limit_is_the_policys(wallet: KeyShare, holder: str, counts: list[int]) -> None:
     bind(wallet, rule("transfers", assets=LIMITED, daily_limit_of=holder))
     assert passes(wallet, **coins(60))

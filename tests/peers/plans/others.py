@@ -1,6 +1,6 @@
 """Made-up vertices that sign plans, seats and rules as real ones do, and keys of which they hold parties."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from secrets import token_bytes
@@ -10,10 +10,11 @@ from unittest.mock import patch
 from keys.models import KeyShare, PartyIdentity
 from keys.services import party_lists
 from mpc.identity import Identity
-from peers.letters.plan_kinds import Rules, Seat
+from peers.letters.plan_kinds import Callers, Rules, Seat
 from peers.models import Peer
 from peers.own_keys import OwnKeys
-from peers.plans import signatures
+from peers.plans import grants, signatures
+from peers.plans.access import Grant
 from peers.plans.content import Content, Key, digest_of
 from peers.plans.members import fingerprint
 from tests.peers.made import new_keys, new_peer
@@ -29,6 +30,11 @@ def digest(content: Content) -> bytes:
     return digest_of(content.encode())
 
 
+def numbers(content: Content, vertices: Collection[str]) -> list[int]:
+    """Return vertices as a statement names them."""
+    return [number for number, vertex in enumerate(content.members) if vertex in vertices]
+
+
 @dataclass
 class MadeKey:
     """A key without secret shares. `parties` has the party of each other vertex, and `share` is this vertex's."""
@@ -41,11 +47,28 @@ class MadeKey:
 
 @dataclass
 class Other:
-    """A peer, with its private keys. It passes `policies` on for each key."""
+    """A peer, with its private keys. It passes `policies` on for each key.
+
+    `states` returns its statement about each key of a plan. Without it, the peer runs 0.2.0.
+    """
 
     peer: Peer
     keys: OwnKeys
     policies: Policies = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.states: Callable[[Content], Grant] | None = self._signs_for_old_quorum
+
+    def _signs_for_old_quorum(self, content: Content) -> Grant:
+        callers = {*content.old} - {self.id} if self.id in content.old else ()
+        return Grant(numbers(content, callers), judges=any(each["rules"] for each in self.policies))
+
+    def callers(self, content: Content) -> Callers | None:
+        """Return this peer's signed statement."""
+        if self.states is None:
+            return None
+        with self._signing():
+            return signatures.sign_callers(digest(content), grants.encode([self.states(content)] * len(content.keys)))
 
     @classmethod
     def accepted(cls, name: str, keys: OwnKeys | None = None) -> "Other":
@@ -78,4 +101,4 @@ class Other:
     def rules(self, content: Content) -> Rules:
         """Return the signed policies that this peer passes on."""
         with self._signing():
-            return signatures.sign_rules(digest(content), [self.policies] * len(content.keys))
+            return signatures.sign_rules(digest(content), [self.policies] * len(content.keys), self.callers(content))

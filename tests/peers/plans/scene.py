@@ -31,11 +31,12 @@ from peers.letters.sending import channel_to
 from peers.models import PeerParty, Plan
 from peers.own_keys import ensure_card, own_keys
 from peers.plans import answering, attempts, requests, steps, waking
+from peers.plans.access import Grant
 from peers.plans.content import LIFE, Content, Key, Kind, parse
 from peers.plans.members import Members
 from peers.plans.state import PlanState, read
 from tests.peers.made import channel_between
-from tests.peers.plans.others import MadeKey, Other, Policies, new_party
+from tests.peers.plans.others import MadeKey, Other, Policies, new_party, numbers
 
 OWN = "a"
 Role = Literal["initiator", "staying", "leaving", "joining"]
@@ -77,6 +78,12 @@ class Scene:
     def names(self, vertices: Iterable[str]) -> list[str]:
         """Return the names of the peers among these vertices."""
         return [name for name in self.others if self.ids[name] in vertices]
+
+    def signs_for(self, **callers: str | None) -> None:
+        """Let these peers state these callers. None stands for a peer of 0.2.0."""
+        for name, own in callers.items():
+            stated = lambda content, own=own: Grant(numbers(content, self.vertices(own)), judges=True)  # noqa: E731
+            self.others[name].states = None if own is None else stated
 
     def cause(self, name: str, code: str) -> Cause:
         return Cause(self.ids[name], code)
@@ -143,7 +150,8 @@ class Scene:
         rules = {other.id: other.rules(content) for other in passing}
         stages: dict[str, Stage] = {self.ids[name]: "approval" for name in present}
         letter = Ask(content.id, 0, absent=self.vertices(absent), open=True, seats=seats, rules=rules, stages=stages)
-        return msgspec.structs.replace(letter, **changes)
+        callers = {self.ids[name]: stated for name in present if (stated := self.others[name].callers(content))}
+        return msgspec.structs.replace(letter, **{"callers": callers} | changes)
 
     def asked(self, content: Content, absent: str = "") -> Plan:
         """Let a peer's plan arrive, and let all vertices check it."""
@@ -160,7 +168,9 @@ class Scene:
             if stage == "ready" and other.id in content.joining:
                 seats = {index: other.seat(content, index, new_party()) for index in range(len(content.keys))}
             rules = other.rules(content) if content.passes_rules(other.id) else None
-            position = Position(plan.id, stage, driver=self.ids[OWN], seats=seats, rules=rules)
+            position = Position(
+                plan.id, stage, driver=self.ids[OWN], seats=seats, rules=rules, callers=other.callers(content)
+            )
             self.deliver(name, msgspec.structs.replace(position, **changes))
         plan.refresh_from_db()
 

@@ -10,7 +10,7 @@ from keys.models import ApiUser, KeyShare, Policy
 from keys.policies import editing
 from keys.policies.callers import effective_callers
 from peers.models import Peer, Plan
-from peers.plans import own_part
+from peers.plans import completion
 from peers.plans.decisions import PlannedMove
 from peers.plans.state import changing
 from tests.keys.policed import rule
@@ -39,7 +39,7 @@ def complete(plan: Plan, index: int = 0) -> KeyShare:
         share.id, share.gid, share.data_key, share.generation = uuid4(), token_bytes(32), uuid4().hex, 2
         share.save(force_insert=True)
         key.seen = key.seen._replace(new_share_id=share.id)
-        own_part._complete(state, key)
+        completion.complete(state, [key])
     return KeyShare.objects.get(id=share.id)
 
 

@@ -77,11 +77,12 @@ class Companies(Cluster):
         until(lambda: wallet.ask(wallet.body(signers=[other]), name).status, 200)
 
     def forget_failures(self) -> None:
-        """Let every vertex choose its peers in the order of their names again, and end all open decisions."""
+        """Let every vertex choose its peers in the order of their names again. End open decisions and counts."""
         for name in NAMES:
             self.sql(
                 name,
                 """UPDATE peers_activity SET failed_at = NULL, unfinished = 0; DELETE FROM peers_awaiteddecision;
+                   DELETE FROM keys_rulecount;
                    UPDATE audit_decision SET state = 'expired' WHERE state IN ('proposed', 'void')""",
             )
 

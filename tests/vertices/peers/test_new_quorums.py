@@ -50,7 +50,8 @@ def test_new_quorum_signs_after_one_decision_at_each_vertex(cluster: Companies, 
     key = users.make_key(old, name="Treasury")
     call = users.reshare(key, new, threshold, at=initiator)
     call.decide(old)
-    users.accept(call, joining)
+    for name in joining:
+        users.accept(call, name, callers=[each for each in new if each != name])
     result = call.result()
     assert (result["public_key"], result["move_id"]) == (key.public_key, call.accepted["move_id"])
 
@@ -198,5 +199,5 @@ def test_each_vertex_proves_the_move(users: Users, tmp_path: Path) -> None:
         [decided], [verdict] = verify(lines)
         assert (decided.state, verdict.moved, verdict.missing) == ("taken", True, ())
         with pytest.raises(BadProof, match="other parties than the operators were shown"):
-            verify(line.replace('"threshold": 2', '"threshold": 3') for line in lines)
+            verify([lines[0], lines[1].replace('"threshold": 2', '"threshold": 3')])
     assert "1 of 1 keys have moved, and all their old shares are erased" in verify_offline(tmp_path / "a").stdout

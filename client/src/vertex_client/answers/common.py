@@ -19,6 +19,7 @@ _OUTCOMES = {
     "clock": "refused, because the two clocks differ",
     "suspended": "is suspended",
     "unknown": "may not have got its letter",
+    "changing": "is completing a reshare",
     "not_asked": "was not asked",
     "paused": "has paused the move",
     "rejected": "has rejected the request",
@@ -40,8 +41,9 @@ class Page(Generic[T]):
 class PeerOutcome:
     """One peer's part in a call through one vertex. `decision_id` names a decision at that peer.
 
-    `outcome` is `ready`, `approval`, `refused`, `silent`, `failed`, `unreachable`, `clock`, `suspended`, `not_asked`
-    or `unknown`. For a new key or a move also `checked`, `paused`, `rejected`, `absent`, `cancelled` or `withdrawn`.
+    `outcome` is `ready`, `approval`, `refused`, `silent`, `failed`, `unreachable`, `clock`, `changing`, `suspended`,
+    `not_asked` or `unknown`. For a new key or a move also `checked`, `paused`, `rejected`, `absent`, `cancelled` or
+    `withdrawn`.
     """
 
     name: str

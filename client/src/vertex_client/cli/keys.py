@@ -11,6 +11,7 @@ from vertex_client.cli.session import (
     At,
     IdempotencyKey,
     KeyName,
+    ProposedCallers,
     PublicKey,
     Seconds,
     Session,
@@ -55,6 +56,7 @@ def keygen(
     scheme: Annotated[str, typer.Option(help=" | ".join(SCHEMES))] = "ecdsa",
     name: KeyName = None,
     *,
+    callers: ProposedCallers = None,
     through: Through = None,
     idempotency_key: IdempotencyKey = None,
     watch: Watch = True,
@@ -66,11 +68,16 @@ def keygen(
         chosen = cast("Scheme", one_of("scheme", scheme, SCHEMES))
         if goes_through_one(quorum, through):
             request = plans.Request(
-                session, chosen_vertex(quorum, "--through", through), idempotency_key, watch, timeout
+                session, chosen_vertex(quorum, "--through", through), idempotency_key, watch, timeout, callers
             )
             plans.keygen(request, chosen, at or (), threshold, name)
             return
-        options = {"--idempotency-key": idempotency_key, "--no-watch": None if watch else True, "--timeout": timeout}
+        options = {
+            "--idempotency-key": idempotency_key,
+            "--callers": callers,
+            "--no-watch": None if watch else True,
+            "--timeout": timeout,
+        }
         refuse_without_through("a key generation", options)
         print_key(session, quorum.keygen(chosen, threshold, split_names(quorum, at) if at else None, name=name))
 

@@ -38,6 +38,12 @@ class Request:
     idempotency_key: str | None
     watch: bool
     timeout: float | None
+    typed_callers: str | None = None
+
+    @property
+    def callers(self) -> list[str] | None:
+        """The vertices that are proposed as callers, or None for the default."""
+        return None if self.typed_callers is None else names("--callers", [self.typed_callers])
 
 
 def keygen(request: Request, scheme: Scheme, parties: Sequence[str], threshold: int, name: str | None) -> None:
@@ -45,7 +51,8 @@ def keygen(request: Request, scheme: Scheme, parties: Sequence[str], threshold: 
     if not parties:
         known = "".join(f"; {each}" for each in _known_names(request.chosen.vertex))
         raise ValueError(f"name the vertices that get a share, this one among them{known}")
-    _run(request, Vertex.generate_key(scheme, names("the list", parties), threshold, name=name), only_result=True)
+    call = Vertex.generate_key(scheme, names("the list", parties), threshold, name=name, callers=request.callers)
+    _run(request, call, only_result=True)
 
 
 def refresh(request: Request, key: ChosenKey) -> None:
@@ -56,13 +63,15 @@ def refresh(request: Request, key: ChosenKey) -> None:
 def reshare(request: Request, key: ChosenKey, to: str, threshold: int, absent: str | None) -> None:
     """Change the quorum of a key."""
     away = names("--absent", [absent]) if absent else None
-    _run(request, Vertex.change_quorum(key.scheme, key.key_id, names("--to", [to]), threshold, absent=away))
+    new = names("--to", [to])
+    _run(request, Vertex.change_quorum(key.scheme, key.key_id, new, threshold, absent=away, callers=request.callers))
 
 
 def move(request: Request, leaving: str, joining: str, key_ids: Sequence[str] | None, *, absent: bool) -> None:
     """Replace one vertex by another in these keys, or in all."""
     leaving, joining = _one_name("--from", leaving), _one_name("--to", joining)
-    _run(request, Vertex.move_keys(leaving, joining, key_ids=key_ids, absent=[leaving] if absent else None))
+    away = [leaving] if absent else None
+    _run(request, Vertex.move_keys(leaving, joining, key_ids=key_ids, absent=away, callers=request.callers))
 
 
 def names(option: str, words: Sequence[str]) -> list[str]:

@@ -13,6 +13,7 @@ from vertex_client.cli.session import (
     NAMES,
     AnyRid,
     IdempotencyKey,
+    ProposedCallers,
     PublicKey,
     Reason,
     Rid,
@@ -64,6 +65,7 @@ def reshare(
     deletions: Annotated[
         int | None, typer.Option(help="How many old shares must be erased, by default n − t + 1")
     ] = None,
+    callers: ProposedCallers = None,
     through: Through = None,
     idempotency_key: IdempotencyKey = None,
     watch: Watch = True,
@@ -75,9 +77,11 @@ def reshare(
         if one is not None:
             if deletions is not None:
                 raise ValueError("--deletions needs a room, but this reshare goes through one vertex: leave it out")
-            plans.reshare(plans.Request(session, one, idempotency_key, watch, timeout), one, to, threshold, absent)
+            plans.reshare(
+                plans.Request(session, one, idempotency_key, watch, timeout, callers), one, to, threshold, absent
+            )
             return
-        refuse_without_through("a reshare", {"--idempotency-key": idempotency_key})
+        refuse_without_through("a reshare", {"--idempotency-key": idempotency_key, "--callers": callers})
         key = quorum.find(public_key)
         moved = quorum.reshare(
             key,
@@ -98,6 +102,7 @@ def move(
     public_keys: Annotated[list[str] | None, typer.Argument(help="Public keys, by default all at --from")] = None,
     *,
     absent: Annotated[bool, typer.Option(help="The vertex --from is gone, or refuses to take part")] = False,
+    callers: ProposedCallers = None,
     through: Through = None,
     idempotency_key: IdempotencyKey = None,
     watch: Watch = True,
@@ -110,10 +115,13 @@ def move(
     session: Session = context.obj
     with session.quorum() as quorum, chosen_keys(session, quorum, public_keys or (), through) as found:
         if found is not None:
-            request = plans.Request(session, found, idempotency_key, watch, timeout)
+            request = plans.Request(session, found, idempotency_key, watch, timeout, callers)
             plans.move(request, leaving, joining, found.key_ids, absent=absent)
             return
-        refuse_without_through("a move", {"--idempotency-key": idempotency_key, "--no-watch": None if watch else True})
+        refuse_without_through(
+            "a move",
+            {"--idempotency-key": idempotency_key, "--callers": callers, "--no-watch": None if watch else True},
+        )
         leaving, joining = _one_name(quorum, "--from", leaving), _one_name(quorum, "--to", joining)
         keys = quorum.keys_at(leaving, public_keys or (), absent=absent)
         if not keys:

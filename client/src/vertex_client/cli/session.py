@@ -114,6 +114,9 @@ Threshold = Annotated[int, typer.Option("--threshold", "-t", help="How many vert
 KeyName = Annotated[str | None, typer.Option(help="A name for the key, shown in lists and consoles")]
 By = Annotated[str | None, typer.Option(help="The vertices that sign: a b, or a,b", metavar=NAMES)]
 AtOne = Annotated[str | None, typer.Option(help="The vertex to call, if there are several")]
+ProposedCallers = Annotated[
+    str | None, typer.Option(help="Propose the vertices that may ask for signatures: a b, or a,b", metavar=NAMES)
+]
 Through = Annotated[str | None, typer.Option(help="Call only this vertex, which asks its peers")]
 Signers = Annotated[
     list[str] | None, typer.Option(help="The peers that sign, by default any: b c, or b,c", metavar=NAMES)

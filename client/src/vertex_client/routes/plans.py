@@ -17,6 +17,10 @@ def _ask(route: str, answer: type[T], idempotency_key: str | None, **fields: Any
     return Call("POST", route, read(answer), without_none(**fields), creates=True, idempotency_key=key)
 
 
+def _callers(names: Sequence[str] | None) -> list[str] | None:
+    return None if names is None else arguments.listed("callers", names)
+
+
 def _absent(names: Sequence[str] | None) -> list[str] | None:
     return None if names is None else arguments.listed("absent", names) or None
 
@@ -36,14 +40,16 @@ class PlanRoutes:
         threshold: int,
         *,
         name: str | None = None,
+        callers: Sequence[str] | None = None,
         idempotency_key: str | None = None,
     ) -> Call[GeneratedKey]:
         """Generate a key with a share at each of `parties`, which must include this vertex.
 
         If operators don't decide within the vertex's time limit, the call fails, but the request goes on. So use
-        `wait_for` or `begin`, unless all peers have a standing approval."""
+        `wait_for` or `begin`, unless all peers have a standing approval. `callers` proposes the vertices that may ask
+        for signatures, by default all."""
         fields = {"parties": arguments.listed("parties", parties), "threshold": threshold, "name": name}
-        return _ask(path(scheme, "keygen"), GeneratedKey, idempotency_key, **fields)
+        return _ask(path(scheme, "keygen"), GeneratedKey, idempotency_key, **fields, callers=_callers(callers))
 
     @Route
     def refresh_key(self, scheme: Scheme, key_id: str, *, idempotency_key: str | None = None) -> Call[KeyId]:
@@ -61,13 +67,16 @@ class PlanRoutes:
         new_threshold: int,
         *,
         absent: Sequence[str] | None = None,
+        callers: Sequence[str] | None = None,
         idempotency_key: str | None = None,
     ) -> Call[QuorumChange]:
         """Ask for a reshare of a key to `parties`. Returns at once. The operation ends when the new quorum can sign.
 
-        `absent` names the leaving vertices that are not waited for. A party of no peer is named by its keygen id."""
+        `absent` names the leaving vertices that are not waited for. A party of no peer is named by its keygen id.
+        `callers` proposes the vertices that may ask for signatures, by default those that may now."""
         fields = {"key_id": key_id, "parties": arguments.listed("parties", parties), "new_threshold": new_threshold}
-        return _ask(path(scheme, "reshare"), QuorumChange, idempotency_key, **fields, absent=_absent(absent))
+        names = {"absent": _absent(absent), "callers": _callers(callers)}
+        return _ask(path(scheme, "reshare"), QuorumChange, idempotency_key, **fields, **names)
 
     @Route
     def move_keys(
@@ -77,6 +86,7 @@ class PlanRoutes:
         *,
         key_ids: Sequence[str] | None = None,
         absent: Sequence[str] | None = None,
+        callers: Sequence[str] | None = None,
         idempotency_key: str | None = None,
     ) -> Call[Replacement]:
         """Ask to replace the vertex `leaving` by `joining` in these keys, by default in all of the caller's keys.
@@ -86,7 +96,7 @@ class PlanRoutes:
         if named == []:
             raise InputError("key_ids names no key: name those that move, or pass None for all")
         fields = {"from": leaving, "to": joining, "key_ids": named, "absent": _absent(absent)}
-        return _ask("/moves", Replacement, idempotency_key, **fields)
+        return _ask("/moves", Replacement, idempotency_key, **fields, callers=_callers(callers))
 
     @Route
     def continue_move(self, move_id: str, *, absent: Sequence[str] | None = None) -> Call[Move]:

@@ -1,0 +1,160 @@
+"""The content of a key's page: its holders, its limits, its last signatures, and its generations."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from django.db.models import Q
+from django.http import HttpRequest
+from django.utils.safestring import SafeString
+
+from audit.names import TypedName, names_of
+from audit.peer_names import keygen_ids_in
+from audit.selectors import last_events
+from audit.services.people import PROPOSE
+from console.pages import attaching, callers, key_addresses, signatures, spending
+from console.pages.decisions import links
+from console.pages.plans import lines_of
+from console.toolkit import skipped
+from console.toolkit.drawings import ring
+from console.toolkit.labels import plain_name
+from console.toolkit.parties import quorum_text
+from console.toolkit.sentences import names_for, sentence, vocabularies_for
+from keys import selectors
+from keys.models import KeyShare, ShareExport
+from keys.names import verified_names
+from keys.selectors import public_key_hex
+from keys.services import reactivation
+from keys.shares import bans
+from keys.shares.generations import OTHER_GENERATION, generations_of, precedence, present_share, present_shares
+from mpc.identity import encode_keygen_id
+from peers.models import Plan
+from reshare.models import Reshare
+
+_MEANING = {
+    "created": "It exists here only by name. Its parties have not generated the key yet.",
+    "quarantined": "The share is stored, and can't sign yet: the other parties must store or erase theirs.",
+    "active": "",
+    "retiring": "The share is in use. A reshare is about to replace it.",
+    "superseded": "This vertex no longer holds the key. Its share is about to be erased.",
+    "erased": "This vertex no longer holds the key: its last share is erased. The quorum below is that share's.",
+    "parked": "The reshare that made this share was aborted. It is kept in case that other parties have completed it.",
+    "discarded": "The share was destroyed before it was ever used.",
+}
+_HISTORY = 200  # number of latest audit events that a key's page searches for events about the key
+_GENERATIONS, _WITH_EVENTS = 30, 5  # the newest shares that the page lists, and those whose events it reads
+
+
+@dataclass(frozen=True, slots=True)
+class PartyRow:
+    """A party of a key, as the key's page shows it in a picture and in a list."""
+
+    number: int
+    keygen_id: str
+    name: str
+    here: bool
+    banned: bool
+
+    @property
+    def verified(self) -> bool:
+        """True if the party is known to be a peer's or this vertex's. Operators can't type a name for it."""
+        return bool(self.name) and not isinstance(self.name, TypedName)
+
+    @property
+    def tone(self) -> str:
+        return "bad" if self.banned else "busy" if self.here else "gone"
+
+
+class Generation(NamedTuple):
+    """A share in a key's history, with its quorum in words and the reshare that has replaced it."""
+
+    share: KeyShare
+    quorum: SafeString | str
+    reshare_id: UUID | None
+
+
+def shown_share(named: KeyShare) -> KeyShare:
+    """Return the share that stands for a share's key. A suspended share has its own page, for its decision."""
+    if named.suspended and named.state not in KeyShare.ENDED:
+        return named
+    share = present_share(named.identity_id)
+    if share.state in KeyShare.ENDED and share.public_key is not None:  # this vertex may have joined again
+        same = KeyShare.objects.filter(public_key=share.public_key, scheme=share.scheme, user=share.user_id)
+        return max(present_shares(same).defer("sealed_share"), key=precedence)
+    return share
+
+
+def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
+    """Return the variables of the page of this share's key."""
+    shares = list(generations_of(share)[: _GENERATIONS + 1])
+    newest = list(dict.fromkeys(each.pk for each in (share, *shares)))[:_WITH_EVENTS]
+    reshares = Reshare.objects.filter(Q(old_share__in=newest) | Q(new_share__in=newest)).values_list("id", flat=True)
+    events = last_events(subjects=list(map(str, (*newest, *reshares))), limit=_HISTORY)
+    ended = (event for event in events if event.action in ("sign.done", "sign.failed"))
+    signed = [event for event in ended if event.data.get("error") not in OTHER_GENERATION][:8]
+    history = [event for event in events if not event.action.startswith("sign.")][:20]
+    banned = bans.describe_bans(share)
+    parties = parties_of(share, {each["keygen_id"] for each in banned["parties"] if each["lifted_by"] is None})
+    names = names_for(history) | {str(share.user_id): share.user.name}
+    names |= {party.keygen_id: party.name for party in parties if party.name}
+    known = vocabularies_for(history)
+    names |= names_of(keygen_ids_in([banned, share.received_policies]))
+    return {
+        "title": share.title,
+        "original": share,
+        "share": share,
+        "meaning": _MEANING[share.state],
+        "public_key": public_key_hex(share.scheme, share.public_key),
+        "parties": parties,
+        "unverified": [each for each in parties if not each.verified],
+        "names": names,
+        "ring": ring(share.threshold, [(x.number, x.tone, plain_name(x.keygen_id, names)) for x in parties]),
+        "generations": _generations(shares[:_GENERATIONS]),
+        "open_reshare": reshares.filter(state__in=Reshare.OPEN).order_by("created_at").last(),
+        "has_older": len(shares) > _GENERATIONS,
+        "has_left": share.state in KeyShare.ENDED,
+        "exports": ShareExport.objects.filter(share__in=generations_of(share))
+        .select_related("share")
+        .order_by("created_at"),
+        "signers": callers.signers_of(share) if share.state in KeyShare.SIGNING else None,
+        **attaching.policies_of_key(request, share),
+        "callers": callers.callers_of_key(share),
+        "waiver": callers.waiver_of_key(share),
+        "daily_limits": spending.daily_limits(share),
+        **key_addresses.address_context(share),
+        "signed": signatures.with_payments(share, signed),
+        "history": [(event.time, sentence(event, names, known)) for event in history],
+        "may_propose": request.user.has_perm(PROPOSE),
+        "requests": lines_of(
+            Plan.objects.filter(keys__share__identity=share.identity_id, ended_at=None).order_by("created_at")
+        ),
+        "outdated": skipped.warnings_of(share=share),
+        "bans": banned,
+        "restored": reactivation.pending_reactivation(share),
+        "choices": links({bans.KIND: str(share.id), reactivation.KIND: str(share.id)}),
+    }
+
+
+def parties_of(share: KeyShare, banned: Collection[str]) -> list[PartyRow]:
+    """Return the parties of a key, numbered from 1 in the order of their x coordinates.
+
+    Before the key generation, only this vertex's party is known.
+    """
+    here = selectors.keygen_id(share)
+    ids = [encode_keygen_id(bytes.fromhex(party)) for party in share.parties] or [here]
+    names = names_of(ids)
+    return [PartyRow(n, each, names.get(each, ""), each == here, each in banned) for n, each in enumerate(ids, 1)]
+
+
+def _generations(shares: Sequence[KeyShare]) -> list[Generation]:
+    ids = {party: encode_keygen_id(bytes.fromhex(party)) for share in shares for party in share.parties}
+    names = verified_names(ids.values())
+    replaced = dict(Reshare.objects.filter(old_share__in=shares).order_by("created_at").values_list("old_share", "id"))
+    return [
+        Generation(
+            share, quorum_text(share.threshold, [names.get(ids[x]) for x in share.parties]), replaced.get(share.id)
+        )
+        for share in shares
+        if share.threshold
+    ]

@@ -1,0 +1,97 @@
+"""The kinds of decisions about calls, with the facts that operators read."""
+
+from collections.abc import Mapping
+from typing import Any
+from uuid import UUID
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import AliasEvent, DecisionKind, Question
+from keys.models import ApiKey, KeyShare
+from keys.policies.as_approval import approval_event
+from keys.policies.statements import statement_of
+from keys.shares.generations import present_share
+from vertex.errors import ApiError
+
+
+class Futile(ApiError):
+    """The error for a decision about a call that can no longer succeed."""
+
+
+def is_futile(share: KeyShare, action: str) -> bool:
+    """Return whether a call about this share can no longer succeed. A signature goes on with the key's next share."""
+    if share.state in KeyShare.ENDED and action == "sign":
+        share = present_share(share.identity_id)
+    return share.state in KeyShare.ENDED
+
+
+class _Call(DecisionKind):
+    """The decision of operators about one call. After the approval, the API user repeats the call."""
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        keys = KeyShare.objects.select_for_update(of=("self",), no_key=True).select_related("user__owner")
+        key = keys.filter(id=UUID(arguments["key_id"])).first() if "key_id" in arguments else None
+        if key is None:
+            raise ApiError("already_voted", "no call waits for this decision")
+        if is_futile(key, arguments["action"]):
+            raise Futile("already_voted", "this call can no longer succeed, because this vertex's share was erased")
+        involved = audit.owner_actors(key.user.owner_name)
+        if self.people == 1:
+            # An operator who has seen an API key of this user can't approve the call, because the operator may have
+            # sent the call with that key. This also holds for a revoked API key, because the operator may have created
+            # another one with it.
+            involved |= set(ApiKey.objects.filter(user=key.user).values_list("issued_to", flat=True))
+        return Question(statement_of(key, arguments), user_id=key.user_id, involved=involved)
+
+    def alias_event(self, action: str, decision: Decision) -> AliasEvent | None:
+        return approval_event(action, decision)
+
+
+class PassCall(_Call):
+    """The decision of one operator that the rule `operator_approval` requires for a call."""
+
+    name = "call"
+    title = "Approve this call"
+    meaning = "Its caller can then repeat the call once. If you reject it, the same call is refused for a while."
+    meaning_while_open = (
+        "The call is signed as soon as enough have approved, and its caller need not repeat it. "
+        "If you reject it, the same call is refused for a while."
+    )
+    done = "The call is approved."
+    people = 1
+
+
+class ExportKey(_Call):
+    name = "export"
+    title = "Export the whole key"
+    meaning = "One party gets the private key. No quorum protects it any more, and this key never signs here again."
+    done = "The key may be exported."
+
+
+class BackUpShare(_Call):
+    name = "backup"
+    title = "Make a backup of this share"
+    meaning = (
+        "Erasing the share does not erase the copy. Copies from as many parties as must sign make up the whole key."
+    )
+    done = "The backup may be made."
+
+
+class ReshareKey(_Call):
+    name = "reshare"
+    title = "Reshare this key"
+    meaning = (
+        "The new parties get shares before any old one is deleted, and this vertex's rules about signatures don't bind "
+        "them. Approve only if you know each party."
+    )
+    done = "The reshare may begin."
+
+
+class DeleteActiveShare(_Call):
+    name = "delete"
+    title = "Delete this share"
+    meaning = "The share is in use, and no other share replaces it. If too many parties delete theirs, the key is lost."
+    done = "The share may be deleted."
+
+
+CALLS: tuple[DecisionKind, ...] = (PassCall(), ExportKey(), BackUpShare(), ReshareKey(), DeleteActiveShare())

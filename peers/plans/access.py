@@ -1,0 +1,109 @@
+"""The vertices that can get signatures with one key before and after a plan, by their statements. This does no I/O.
+
+A vertex gets a signature if t - 1 other holders sign for it. A holder without a statement may sign for anybody.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from peers.plans.content import Content
+
+
+class Grant(Struct, frozen=True, omit_defaults=True):
+    """One vertex's statement about one key. It names vertices by their positions in `Content.members`.
+
+    * `callers`: those for which it signs. A joining vertex states those that its default owner's policy or a
+      standing approval adds.
+    * `adds`: the joining ones for which it will sign too.
+    * `reports`: the `callers` that leaving vertices have last stated to it.
+    * `judges`: whether it passes on a rule that judges what is signed.
+    * `former`, `threshold`: the number of further parties that have held the key today, and today's smallest t.
+    * `refused`: those that are missing in the last statement of a holder that the plan doesn't name.
+    """
+
+    callers: list[int] = []
+    adds: list[int] = []
+    reports: dict[int, list[int]] = {}
+    judges: bool = False
+    former: Annotated[int, Meta(ge=0, le=1_000_000)] = 0
+    threshold: Annotated[int, Meta(ge=2, le=1_000_000)] | None = None
+    refused: list[int] = []
+
+
+@dataclass(frozen=True)
+class Access:
+    """A plan with the statements about one key, by vertex. `chosen` has the known terms of joining vertices."""
+
+    plan: Content
+    stated: Mapping[str, Grant]
+    chosen: Mapping[str, Collection[str]] = field(default_factory=dict)
+
+    @cached_property
+    def _number(self) -> dict[str, int]:
+        return {vertex: number for number, vertex in enumerate(self.plan.members)}
+
+    def signs_now(self, holder: str, caller: str) -> bool | None:
+        """Return whether an old holder signs for a vertex, or None without a statement. Its own word is ignored."""
+        if holder in self.stated:
+            return self._number[caller] in self.stated[holder].callers
+        witnesses = (self.stated[each] for each in self.plan.old if each in self.stated and each != caller)
+        reports = [each.reports[self._number[holder]] for each in witnesses if self._number[holder] in each.reports]
+        known = reports and holder in self.plan.leaving
+        return all(self._number[caller] in each for each in reports) if known else None
+
+    @cached_property
+    def default_callers(self) -> set[str]:
+        """The vertices for which a joining one signs by default, wherever a rule judges what is signed."""
+        if self.plan.callers is not None:
+            return set(self.plan.callers)
+        return {each for each in self.plan.new if self.plan.kind == "key" or self._all_sign_for(each)}
+
+    def _all_sign_for(self, caller: str) -> bool:
+        if any(self._number[caller] in self.stated[each].refused for each in self.plan.old if each in self.stated):
+            return False
+        answers = {self.signs_now(holder, caller) for holder in self.plan.old if holder != caller} - {None}
+        return answers == {True} if answers else caller == self.plan.initiator
+
+    def signs_afterwards(self, holder: str, caller: str) -> bool | None:
+        """Return whether a holder of the new quorum will sign for a vertex, or None without a statement."""
+        if holder in self.chosen:
+            return caller in self.chosen[holder]
+        if (grant := self.stated.get(holder)) is None:
+            return None if holder in self.plan.old else True  # the default of 0.2.0
+        is_default = holder not in self.plan.old and caller in self.default_callers
+        return is_default or self._number[caller] in (*grant.callers, *grant.adds)
+
+    def new_callers(self, *, without: str | None = None) -> list[str]:
+        """Return the vertices that may get signatures afterwards and not now, if the vertex `without` takes no part."""
+        return [each for each in self.plan.new if each != without and self._may_gain(each, without)]
+
+    def _may_gain(self, caller: str, without: str | None) -> bool:
+        now, afterwards = self._answers(caller, without)
+        # The fewest holders without a statement that must sign for it. They stay, so they do the same now.
+        unstated = max(0, self.plan.new_threshold - 1 - afterwards.count(True))
+        can_now = caller in self.plan.old and now.count(True) + unstated >= self.plan.old_threshold - 1
+        return unstated <= afterwards.count(None) and not can_now
+
+    def without_quorum(self) -> list[str]:
+        """Return the vertices of the new quorum for which too few others will sign."""
+        willing = {each: sum(x is not False for x in self._answers(each, None)[1]) for each in self.plan.new}
+        return [each for each, count in willing.items() if count < self.plan.new_threshold - 1]
+
+    def _answers(self, caller: str, without: str | None) -> tuple[list[bool | None], list[bool | None]]:
+        now = [self.signs_now(each, caller) for each in self.plan.old if each not in (caller, without)]
+        return now, [self.signs_afterwards(each, caller) for each in self.plan.new if each not in (caller, without)]
+
+    @property
+    def former(self) -> int:
+        """The number of today's holders that are in neither quorum. A false statement can only raise it."""
+        return max((each.former for each in self.stated.values()), default=0)
+
+    @property
+    def smallest_threshold(self) -> int:
+        """The smallest t of both quorums and of today's earlier ones. A false statement can only lower it."""
+        earlier = filter(None, (each.threshold for each in self.stated.values()))
+        return min(self.plan.old_threshold, self.plan.new_threshold, *earlier)

@@ -1,0 +1,162 @@
+"""The statements in a plan for whom each vertex signs: this vertex's own, those of the others, and their outlook."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import Meta, Struct, structs
+
+from keys.models import ApiUser, KeyShare, Rule
+from keys.policies.callers import callers_by_share, judges_content
+from keys.policies.received_rules import why_unusable
+from peers.day_holders import day_holders
+from peers.letters.plan_kinds import Callers
+from peers.parties.statements import last_statements
+from peers.plans import signatures
+from peers.plans.access import Access, Grant
+from peers.plans.causes import Refused
+from peers.plans.members import fingerprint
+from peers.plans.standing import covering
+from peers.plans.state import KeyState, PlanState
+from peers.plans.succession import Successions
+
+Policies = Sequence[Mapping[str, Any]]
+
+
+class _Stated(Struct, frozen=True):
+    """The text of `Callers`. `by_key` has a position in `grants` for each key."""
+
+    grants: list[Grant]
+    by_key: list[Annotated[int, Meta(ge=0)]]
+
+
+def encode(grants: Iterable[Grant]) -> str:
+    """Return the text of a statement about these keys. Equal grants stand once."""
+    positions: dict[bytes, int] = {}
+    by_key = [positions.setdefault(msgspec.json.encode(each), len(positions)) for each in grants]
+    return msgspec.json.encode({"grants": list(map(msgspec.Raw, positions)), "by_key": by_key}).decode()
+
+
+@lru_cache(maxsize=256)
+def _decode(text: str) -> list[Grant]:
+    stated = msgspec.json.decode(text, type=_Stated)
+    return [stated.grants[position] for position in stated.by_key]
+
+
+def state_own(state: PlanState, shares: Mapping[Any, KeyShare], passed_on: Sequence[Policies]) -> Callers:
+    """Sign and store this vertex's statement. `shares` are its old ones by id, and `passed_on` each key's policies."""
+    grants = _as_joiner(state) if state.joins else _as_holder(state, shares)
+    judged = (structs.replace(grant, judges=any_judges(each)) for grant, each in zip(grants, passed_on, strict=True))
+    signed = signatures.sign_callers(state.digest, encode(judged))
+    state.keep_callers(state.own, signed)
+    return signed
+
+
+def any_judges(policies: Policies) -> bool:
+    """Return whether one of these policies has a rule that judges what is signed, and that this vertex can use."""
+    usable = (rule for policy in policies for rule in policy["rules"] if not why_unusable(rule))
+    return any(judges_content(Rule(kind=rule["kind"], parameters=rule["parameters"])) for rule in usable)
+
+
+def _numbers(state: PlanState, vertices: Collection[str]) -> list[int]:
+    return [number for number, vertex in enumerate(state.content.members) if vertex in vertices]
+
+
+def _as_joiner(state: PlanState) -> list[Grant]:
+    owner = ApiUser.objects.filter(name=state.members.name(state.content.initiator)).first()
+    keys = [KeyShare(user=owner or ApiUser())]
+    keys += [KeyShare(user=each.user, policy_id=each.policy_id) for each in covering(state)]
+    names = set[str]().union(*callers_by_share(keys).values())
+    return [Grant(_numbers(state, state.members.vertices(names)))] * len(state.keys)
+
+
+def _as_holder(state: PlanState, shares: Mapping[Any, KeyShare]) -> Iterator[Grant]:
+    plan, members, successions = state.content, state.members, Successions(state)
+    callers, days = callers_by_share(shares.values()), day_holders(shares.values())
+    last = last_statements({party for share in shares.values() for party in share.parties})
+    for key in state.keys:
+        if key.stage != "idle":
+            yield Grant()
+            continue
+        share = shares[key.share_id]
+        held = {fingerprint(last[each].peer.identity_key): last[each].callers for each in share.parties if each in last}
+        leaving = members.names({*plan.leaving, *held} - {*plan.new})
+        stated = {each: {*vertices} for each, vertices in held.items() if vertices is not None}
+        omitted = [vertices for each, vertices in stated.items() if each not in plan.old]
+        yield Grant(
+            callers=_numbers(state, members.vertices(callers[share.id])),
+            adds=_numbers(state, members.vertices(successions.of(share, leaving)["joining"])),
+            reports={plan.members.index(x): _numbers(state, stated[x]) for x in plan.leaving if x in stated},
+            refused=_numbers(state, [each for each in plan.new if any(each not in x for x in omitted)]),
+            former=days[share.id].parties - len(share.parties),
+            threshold=days[share.id].threshold,
+        )
+
+
+def take(state: PlanState, vertex: str, callers: Callers | None) -> None:
+    """Verify and store another vertex's first statement, until operators are asked. Raise Refused if it is invalid."""
+    if callers is None or vertex in state.callers or vertex not in state.others or state.plan.opened_at is not None:
+        return
+    try:
+        is_signed = signatures.are_callers_of(state.members.pem(vertex), state.digest, callers)
+        is_valid = is_signed and len(_decode(callers.text)) == len(state.keys)
+    except (msgspec.MsgspecError, IndexError, RecursionError):
+        is_valid = False
+    if not is_valid:
+        raise Refused("invalid")
+    state.keep_callers(vertex, callers)
+
+
+def access_of(state: PlanState, key: KeyState, chosen: Mapping[str, Collection[str]] = {}) -> Access:
+    """Return the statements about one key. `Access` describes `chosen`."""
+    stated = {vertex: _decode(each.text)[key.index] for vertex, each in state.callers.items()}
+    return Access(state.content, stated, chosen)
+
+
+def withdrawn(state: PlanState) -> list[KeyState]:
+    """Return the idle keys that have lost a caller here since this vertex's statement. A joiner would sign for it."""
+    plan, idle = state.content, state.in_stage("idle")
+    if state.joins or not (idle and plan.joining and state.own in state.callers):
+        return []
+    shares = KeyShare.objects.filter(id__in=[key.share_id for key in idle]).select_related("user")
+    callers = callers_by_share(shares.only("policy", "user__default_policy"))
+    stated, names = _decode(state.callers[state.own].text), state.members.name
+    keeping = {number: names(vertex) for number, vertex in enumerate(plan.members) if vertex in plan.new}
+    return [
+        key
+        for key in idle
+        if not {keeping[each] for each in stated[key.index].callers if each in keeping} <= callers[key.share_id]
+    ]
+
+
+def outlook_of(state: PlanState, key: KeyState) -> dict[str, Any]:
+    """Return the names of the vertices whose signing a plan changes with default terms, and the holders of its day."""
+    plan, names, access = state.content, state.members.names, access_of(state, key)
+    joining = [each for each in plan.joining if each != state.own]
+    passing = [access.stated.get(each) for each in state.present if plan.passes_rules(each)]
+    is_judged = any(each is None or each.judges for each in passing)
+    stating = [each for each in joining if each in access.stated]
+    by_default = access.default_callers if is_judged else set()
+    idle = [each for each in stating if not (by_default - {each} or access.stated[each].callers)]
+    outlook: dict[str, Any] = {
+        "sign_for_all": names({*joining} - {*stating}),
+        "sign_for_none": names(each for each in idle if each != plan.initiator),
+    }
+    if plan.kind == "key":
+        unproposed = {*access.new_callers(without=state.own)} - access.default_callers
+        return outlook | {"new_without_this_vertex": names(unproposed)}
+    if not state.joins:  # otherwise they depend on the terms
+        outlook["new_callers"] = names(access.new_callers())
+        outlook["without_quorum"] = names(access_of(state, key, dict.fromkeys(idle, ())).without_quorum())
+    holders = len(plan.members) + plan.unnamed + access.former
+    return outlook | {
+        "new_without_this_vertex": names(access.new_callers(without=state.own)),
+        "day": {"holders": holders, "threshold": access.smallest_threshold, "former": access.former},
+    }
+
+
+def merged(outlooks: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """Return the outlook of several keys: each vertex that one of them names, and the day that allows the most."""
+    lists = {name: sorted({x for each in outlooks for x in each[name]}) for name in outlooks[0] if name != "day"}
+    return lists | {"day": max((each["day"] for each in outlooks), key=lambda day: day["holders"] / day["threshold"])}

@@ -1,0 +1,67 @@
+"""Tests of the statements by which a key's holders learn each other's callers."""
+
+from datetime import timedelta
+from unittest.mock import Mock
+from uuid import uuid4
+
+import pytest
+from django.utils import timezone
+
+from keys.policies import attaching, editing
+from keys.policies.callers import remove_caller
+from peers.letters.kinds import Parties, Stated
+from peers.letters.opening import Received
+from peers.models import Activity, CallersChange, PeerParty
+from peers.parties import exchange, queries, statements
+from tests.peers.plans.scene import scene
+from tests.peers.plans.test_succession import granting
+
+__all__ = ["scene"]
+CHANGES = {
+    "policy": (
+        lambda key: attaching.key_policy_set(key_id=key.id, policy_id=granting("c", name="q").id, actor="admin"),
+        "c",
+    ),
+    "default policy": (
+        lambda key: attaching.user_policy_set(user_id=key.user_id, policy_id=granting("c", name="q").id, actor="admin"),
+        "bc",
+    ),
+    "grants removed": (lambda key: editing.grants_remove(policy_id=key.policy_id, actor="admin"), ""),
+    "peer removed": (lambda key: remove_caller(name="b", actor="admin"), ""),
+}
+
+
+def answer(scene, peer, letter):
+    exchange.learn_answer(Received(scene.others[peer].peer, "", letter, 0, timezone.now()), letter)
+
+
+@pytest.mark.parametrize("case", CHANGES)
+def test_change_of_callers_is_stated_to_the_holders_until_they_answer(scene, monkeypatch, case):
+    monkeypatch.setattr(exchange, "send_if_possible", sent := Mock())
+    change, callers = CHANGES[case]
+    change(scene.key(policy=granting("b")).share)
+    queries.date_callers_changes()
+    CallersChange.objects.exclude(at=None).update(at=timezone.now() - timedelta(hours=1))
+    Activity.objects.update(named_until=timezone.now() + timedelta(days=1))  # the clock was set back
+    for peer in "cdc":
+        exchange.which_parties_task(peer)
+    peer, letter = sent.call_args.args
+    assert (peer, [each.callers for each in letter.statements]) == ("c", [scene.vertices(callers)])
+    answer(scene, "c", Parties(letter.topic, cursor=letter.cursor))
+    exchange.which_parties_task("c")
+    assert sent.call_count == 2
+
+
+def test_peer_outside_the_key_gets_no_statement(scene):
+    own = [bytes(scene.key().share.identity.public)]
+    assert [len(statements.statements_for(peer, own)) for peer in "bd"] == [1, 0]
+
+
+@pytest.mark.parametrize(
+    ("sender", "later", "counts"), [("b", 1, True), ("b", -1, False), ("b", 9_999, False), ("c", 1, False)]
+)
+def test_only_a_later_statement_of_the_partys_own_vertex_counts(scene, sender, later, counts):
+    party, now = scene.key().parties["b"].public, timezone.now()
+    for peer, callers, at in (("b", "a", now), (sender, "c", now + timedelta(seconds=later))):
+        answer(scene, peer, Parties(uuid4(), statements=[Stated([party.hex()], scene.vertices(callers), at)]))
+    assert PeerParty.objects.get(party=party).callers == scene.vertices("c" if counts else "a")
