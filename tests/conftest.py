@@ -14,6 +14,7 @@ from cluster.queries import end_connections
 from tests.api import admin, alice, anonymous, bob, new_operator, new_user  # noqa: F401
 from tests.audit.console import operators  # noqa: F401
 from tests.life import vertex  # noqa: F401
+from tests.locks.fixtures import lock_faults, locks_are_in_order  # noqa: F401
 from tests.shortcuts import shortcuts  # noqa: F401
 from tests.skips import (  # noqa: F401
     pytest_collectreport,
