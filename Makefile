@@ -75,6 +75,7 @@ cluster: $(INSTALLED)
 bench: $(INSTALLED)
 	@$(PY) -m cluster.bench
 	@$(PY) -m tests.bench.nonces
+	@$(PY) -m tests.bench.against_release
 	@exec $(PY) -m tests.bench.attacked
 
 # Coverage of mpc/ by its own tests. Fails below the limit in pyproject.toml.

@@ -15,6 +15,7 @@ from cluster.bench import (
     growth,
     metrics,
     move,
+    pause,
     peers,
     rest,
     schnorr,
@@ -32,6 +33,7 @@ IN_ORDER: dict[str, Any] = {
     "peers": peers,
     "wallet": wallet,
     "bitcoin": bitcoin,
+    "pause": pause,
 }
 ALONE: dict[str, Any] = {"delay": delay, "growth": growth, "company": company, "vault": vault_start}
 
@@ -56,7 +58,7 @@ def main() -> int:
             figure.show()
     if arguments.only != "cpu":
         alone = ALONE.get(arguments.only)
-        modules = ALONE | {"move": move, "peers": peers, "wallet": wallet, "bitcoin": bitcoin}
+        modules = ALONE | {"move": move, "peers": peers, "wallet": wallet, "bitcoin": bitcoin, "pause": pause}
         parties = modules.get(arguments.only, rest).PARTIES
         with (
             tempfile.TemporaryDirectory(prefix="vertex-bench-") as temporary,

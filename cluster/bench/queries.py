@@ -86,6 +86,20 @@ def activation_times(connection: Connection) -> list[tuple[bytes, datetime]]:
     return connection.execute(query).fetchall()
 
 
+def erasure_times(connection: Connection, since: datetime) -> list[datetime]:
+    """Return the times at which shares were erased since then."""
+    return [at for (at,) in connection.execute("SELECT erased_at FROM keys_keyshare WHERE erased_at > %s", [since])]
+
+
+def first_release(connection: Connection, since: datetime) -> datetime:
+    """Return the time of the first signature share from a share that has become active since then."""
+    query = """SELECT min(time) FROM audit_event JOIN keys_keyshare AS share ON subject = share.id::text
+                WHERE action = 'sign.released' AND activated_at > %s"""
+    at: datetime
+    [(at,)] = connection.execute(query, [since])
+    return at
+
+
 def journal_names(connection: Connection) -> list[str]:
     """Return the name of each share in the keystore's journal, without the kind of the record."""
     rows = connection.execute(
