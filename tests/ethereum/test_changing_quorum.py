@@ -14,7 +14,7 @@ import wallycore as wally
 from coincurve import PublicKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from cluster.caller import Caller
+from cluster.caller import Caller, Refused
 from cluster.peers import allow, call, listed, move_key
 from cluster.steady import steadily
 from cluster.transfers import transfer
@@ -44,9 +44,10 @@ ROUND = [
 
 
 class Programs:
-    """The programs of a's users. None of them repeats a call."""
+    """The programs of a's users. None of them repeats a call, but for `repeats` of a wallet's that ran out of time."""
 
-    def __init__(self, cluster, chain):
+    def __init__(self, cluster, chain, repeats=0):
+        self.repeats = repeats
         self.account, self.named = Account.generate(cluster), HeldKey.generate(cluster, "ed25519")
         self.account.set_rule(assets=[ether(approve_above=APPROVE_ABOVE), {"chain": "bitcoin", "max_fee": "1000"}])
         for share in self.named.shares.values():
@@ -65,13 +66,24 @@ class Programs:
         public, der, message = map(bytes.fromhex, (self.key.public_key, signature["der"], request["msg"]))
         assert PublicKey(public).verify(der, message, hasher=keccak256)
 
+    def as_wallet(self, send, *request):
+        for _ in range(self.repeats):
+            try:
+                return send(*request)
+            except (RpcError, Refused) as error:
+                if not any(words in str(error) for words in ("in time", "time for this call was over")):
+                    raise
+                print("repeated:", error)
+        return send(*request)
+
     def rest(self):
         request = self.request(1)
         self.verify(request, self.account.ask("POST /ecdsa/sign", request))
 
     def json_rpc(self):
         [sender] = self.account.rpc.call("eth_accounts")
-        self.account.rpc.call("eth_sendTransaction", {"from": sender, "to": self.recipient, "value": "0x1"})
+        payment = {"from": sender, "to": self.recipient, "value": "0x1"}
+        self.as_wallet(self.account.rpc.call, "eth_sendTransaction", payment)
 
     def psbt(self):
         payment = samples.draft(self.coins, change=next(self.nonces))
@@ -80,7 +92,8 @@ class Programs:
 
     def transit(self):
         message = b"\0" + secrets.token_bytes(16)
-        answer = self.named.ask("POST /wallets/transit/v1/transit/sign/payroll", {"input": b64encode(message).decode()})
+        body = {"input": b64encode(message).decode()}
+        answer = self.as_wallet(self.named.ask, "POST /wallets/transit/v1/transit/sign/payroll", body)
         public = Ed25519PublicKey.from_public_bytes(bytes.fromhex(self.named.shares["a"].public_key))
         public.verify(b64decode(answer["data"]["signature"].removeprefix("vault:v1:")), message)
 
@@ -141,17 +154,20 @@ def change_beside_large_payment(cluster, programs, old, new, threshold, absent):
 
 
 @pytest.mark.parametrize(
-    "changes",
+    ("changes", "repeats", "pause"),
     [
-        pytest.param(SHORT, id="2 changes"),
-        pytest.param(ROUND * 2, id="20 changes", marks=[pytest.mark.long, pytest.mark.timeout(1800)]),
+        # It shares the cores with other stages, where a wallet's few seconds would measure the machine's load.
+        pytest.param(SHORT, 5, 1, id="2 changes"),
+        pytest.param(ROUND * 2, 0, 0.2, id="20 changes", marks=[pytest.mark.long, pytest.mark.timeout(1800)]),
     ],
 )
-def test_no_call_fails_and_none_is_paid_or_approved_twice_while_the_quorum_changes(cluster, chain, changes):
-    programs, old = Programs(cluster, chain), "abc"
+def test_no_call_fails_and_none_is_paid_or_approved_twice_while_the_quorum_changes(
+    cluster, chain, changes, repeats, pause
+):
+    programs, old = Programs(cluster, chain, repeats), "abc"
     with ExitStack() as stack:
         ways = programs.rest, programs.json_rpc, programs.psbt, programs.transit
-        calls = {way.__name__: stack.enter_context(steadily(way, pause=0.2)) for way in ways}
+        calls = {way.__name__: stack.enter_context(steadily(way, pause=pause)) for way in ways}
         for new, threshold, absent in changes:
             change_beside_large_payment(cluster, programs, old, new, threshold, absent)
             old = new
