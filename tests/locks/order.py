@@ -9,7 +9,7 @@ ORDER = """
     account wallets_payment peers_owncard peers_plan reshare_move keys_partyidentity
     keys_keyshare keys_apikey peers_peer peers_standingapproval keys_apiuser keys_policy keys_rule
     keys_countedrequest keys_rulecount keys_pairstate keys_receipt keys_peerhead audit_deletion
-    keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey reshare_sharingorder
+    keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey reshare_sharingorder audit_holding
     requests_of_key peers_signingrequest keys_stop audit_decision peers_awaiteddecision keys_operator
     keys_passkey keys_operation peers_activity
     wallets_account keys_namedaddress keys_partyname keys_webhookdelivery keys_webhookendpoint

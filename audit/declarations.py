@@ -1,0 +1,95 @@
+"""Declarations: a party's signed statements about its copies and parked shares. This needs no Django.
+
+Any party can pass on a declaration, like a receipt. It is encoded as ``msgpack([payload, signature])``, and the Ed25519
+signature covers the tag ``declaration`` and the payload's exact bytes.
+"""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Annotated, Any, Literal
+
+import msgspec
+from msgspec import Meta
+
+from mpc.identity import Identity, verify
+
+TAG = "declaration"
+FIELD = "declarations"  # the field of a DELETED receipt with its signer's declarations about the erased share
+MAX_BYTES = 1_024
+MAX_CARRIED = 40
+WHOLE_KEY = ("export", "import")
+
+Kind = Literal["backup", "export", "import", "parked"]
+_Id = Annotated[bytes, Meta(min_length=32, max_length=32)]
+_Seconds = Annotated[int, Meta(ge=0, lt=1 << 36)]
+
+
+class BadDeclaration(ValueError):
+    """The error for a malformed declaration, or one without a valid signature."""
+
+
+class Declaration(msgspec.Struct, frozen=True, kw_only=True):
+    """The statement that `party` has made `count` copies of one kind from the generation `gid`, or has a parked share.
+
+    With `destroyed_at`, none of them exists any more. Times are Unix seconds. Of the declarations with the same party,
+    generation and kind, the one with the highest `serial` holds.
+
+    The party signs it, or a `witness` that took part in an export or import. A witness can't state a destruction, and
+    has serial 0, so each declaration of the party itself replaces that of a witness.
+    """
+
+    party: _Id
+    gid: _Id
+    kind: Kind
+    count: Annotated[int, Meta(ge=1, lt=1 << 31)] = 1
+    since: _Seconds
+    destroyed_at: _Seconds | None = None
+    serial: Annotated[int, Meta(ge=0, lt=1 << 62)]
+    witness: _Id | None = None
+
+    @property
+    def signer(self) -> bytes:
+        return self.witness or self.party
+
+
+def issue(identity: Identity, declaration: Declaration) -> bytes:
+    """Return a declaration, signed with the identity key of its signer."""
+    payload = msgspec.msgpack.encode(declaration)
+    return msgspec.msgpack.encode((payload, identity.sign(TAG, payload)))
+
+
+def parse(encoded: bytes) -> Declaration:
+    """Decode and verify a declaration. Raise BadDeclaration. The caller must check that its parties belong to `gid`."""
+    if len(encoded) > MAX_BYTES:
+        raise BadDeclaration(f"a declaration must have at most {MAX_BYTES} bytes")
+    try:
+        payload, signature = msgspec.msgpack.decode(encoded, type=tuple[bytes, bytes])
+        found = msgspec.msgpack.decode(payload, type=Declaration)
+    except (msgspec.MsgspecError, UnicodeError, RecursionError) as error:
+        raise BadDeclaration("these bytes are not a declaration") from error
+    if len(signature) != 64 or not verify(found.signer, TAG, (payload,), signature):
+        raise BadDeclaration("a declaration is not signed by the party that it names")
+    if found.witness is not None and (found.serial or found.destroyed_at is not None or found.kind not in WHOLE_KEY):
+        raise BadDeclaration("a witness may declare only that another party has the whole key")
+    return found
+
+
+def carried_by(body: Mapping[str, Any]) -> dict[bytes, Declaration]:
+    """Return the valid declarations in the body of a DELETED receipt, by their encodings."""
+    carried, found = body.get(FIELD), {}
+    for encoded in carried[:MAX_CARRIED] if isinstance(carried, list) else ():
+        if isinstance(encoded, bytes):
+            with suppress(BadDeclaration):
+                found[encoded] = parse(encoded)
+    return found
+
+
+def undeclared_copies(body: Mapping[str, Any]) -> int:
+    """Return the number of copies that a DELETED receipt without declarations admits. Release 0.2.0 signs such ones.
+
+    They count as backups, until the signer declares at least as many backups of that generation.
+    """
+    exports = body.get("exports")
+    if not isinstance(exports, int) or exports < 1 or body.get("exports_destroyed") is True or carried_by(body):
+        return 0
+    return min(int(exports), (1 << 31) - 1)

@@ -1,0 +1,68 @@
+"""The ledger's holdings: the shares and copies of a key that exist, or have existed, besides its present shares."""
+
+import uuid
+
+from django.db import models
+from django.db.models import Q
+
+from audit.declarations import WHOLE_KEY
+from mpc.identity import encode_keygen_id
+
+
+class Holding(models.Model):
+    """One party's old share, parked share, or copies of one kind, of the generation `gid`.
+
+    It counts until a signature of that party ends it: a receipt or a declaration. A holding that operators have
+    recorded as lost with its vertex still counts.
+    """
+
+    class Kind(models.TextChoices):
+        SHARE = "share", "old share"
+        PARKED = "parked", "parked share"
+        BACKUP = "backup", "backup of a share"
+        EXPORT = "export", "whole key, exported"
+        IMPORT = "import", "whole key, imported"
+
+    COPIES = (Kind.BACKUP, Kind.EXPORT, Kind.IMPORT)
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    key_id = models.UUIDField()  # of this vertex's `Key`
+    gid = models.BinaryField(max_length=32)
+    # The generation whose receipts explain this row: `gid`, or for a parked share the one that it was to replace.
+    origin = models.BinaryField(max_length=32)
+    threshold = models.PositiveSmallIntegerField()
+    is_old = models.BooleanField()  # false for a copy of the present generation
+    party = models.BinaryField(max_length=32)
+    holder = models.CharField(max_length=64, db_default="", blank=True)  # the name of the party's vertex, once verified
+    kind = models.CharField(max_length=6, choices=Kind.choices)
+    count = models.PositiveIntegerField(db_default=1)
+    declaration = models.BinaryField(null=True)
+    serial = models.BigIntegerField(db_default=-1)  # of the declaration
+    since = models.DateTimeField()
+    ended_at = models.DateTimeField(null=True)
+    lost_at = models.DateTimeField(null=True)
+    stated_at = models.DateTimeField(null=True)  # operators have stated a destruction, which a worker must still sign
+    changed_at = models.DateTimeField(null=True)  # the pause between two comparisons with peers grows from this time
+    due_at = models.DateTimeField(null=True)  # the next comparison with peers
+    compared = models.BooleanField(db_default=False)
+
+    class Meta:
+        default_permissions = ()
+        constraints = [models.UniqueConstraint(fields=["key_id", "gid", "party", "kind"], name="one_holding_per_kind")]
+        indexes = [
+            models.Index(fields=["origin"], name="holding_by_origin"),
+            models.Index(fields=["key_id"], name="holding_standing", condition=Q(ended_at=None)),
+            models.Index(fields=["due_at"], name="holding_due", condition=Q(due_at__isnull=False)),
+            models.Index(fields=["stated_at"], name="holding_stated", condition=Q(stated_at__isnull=False)),
+        ]
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+    @property
+    def keygen_id(self) -> str:
+        return encode_keygen_id(bytes(self.party))
+
+    @property
+    def is_whole_key(self) -> bool:
+        return self.kind in WHOLE_KEY
