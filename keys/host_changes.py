@@ -1,83 +1,85 @@
 """Detection of changes on the host that no operator decided: a restored database with older rules, or changed settings.
 
-The keystore's journal names the last event that changed rules. If the database lacks this event, it was restored, and
-revoked API keys may be valid again. Then the vertex stops itself.
+The keystore's journal holds a mark: the last event whose loss would undo a protection (`keys.lost_events`). If the
+database lacks this event, it was restored, and revoked API keys or used approvals may be valid again. Then the vertex
+stops itself.
 """
 
-from datetime import timedelta
+import time
+from typing import NoReturn
 
 import msgspec
 import structlog
 from celery import shared_task
 from django.conf import settings
-from django.db import transaction
-from django.utils import timezone
+from django.db import connections, transaction
 
 from audit import services as audit
 from audit.models import Event
 from audit.selectors import log_contains
 from keys import queries, stopping
+from keys.lost_events import STOPPING
 from keys.receipts.audit_heads import own_log_was_cut
 from keystore import JournalChanged, keystore
-from vertex.celery import app
 from vertex.liveness import set_reconciled
 
 log = structlog.get_logger()
 RECORD = "audit/rules"
-# Names of the audit events that record a change of the rules: which calls are allowed.
-CHANGES = (
-    "api_key.revoked",
-    "decision.taken",
-    "peer.accepted",
-    "peer.removed",
-    "peer.resumed",
-    "peer.suspended",
-    "policy.attached",
-    "policy.caller_removed",
-    "policy.callers_replaced",
-    "policy.detached",
-    "policy.grants_removed",
-    "policy.of_user",
-    "policy.rule_added",
-    "policy.rule_removed",
-    "standing_approval.ended",
-    "vertex.started",
-    "vertex.stopped",
-)
 SETTINGS = ("VERTEX_TWO_PERSON", "VERTEX_EXPORT", "VERTEX_BACKUP")
-_RECENT = timedelta(minutes=1)
 
 
-def schedule_rules_check() -> None:
-    """Have a worker run `check_rules` if rules changed within the last minute.
+class MarkKeeper:
+    """The part of each worker that keeps the journal's mark up to date. It needs neither `listen` nor Redis."""
 
-    The periodic sweep calls this, and can't open the keystore itself.
-    """
-    if queries.has_event_since(CHANGES, timezone.now() - _RECENT):
-        app.send_task("keys.check_rules", queue="life")
+    def __init__(self) -> None:
+        self._marked: tuple[int, bytes] | None = None
+
+    def update(self) -> None:
+        """Run `check_rules` unless the database's last stopping event is marked. Only then use the keystore."""
+        last = queries.last_event_of(STOPPING)
+        if last != self._marked and check_rules():
+            self._marked = last
+
+    def try_update(self) -> None:
+        """Run `update`, and log its errors. Try twice, because a kept connection may have ended unnoticed."""
+        for _ in range(2):
+            try:
+                self.update()
+                return
+            except Exception as error:
+                log.warning("rules_not_marked", error=str(error))
+            finally:
+                connections.close_all()
+
+    def run(self) -> NoReturn:
+        """Update the mark regularly."""
+        while True:
+            time.sleep(settings.VERTEX_SWEEP)
+            self.try_update()
 
 
-@shared_task(name="keys.check_rules")
-def check_rules() -> None:
-    """Stop the vertex if the database was restored to a state with older rules.
+@shared_task(name="keys.check_rules")  # `listen` of earlier releases queues this task
+def check_rules() -> bool:
+    """Stop the vertex if the database lacks the marked event. Then mark the last stopping event.
 
-    The keystore's journal names the latest event that changed rules. A restored database lacks this event.
+    Return False if another worker has changed the mark meanwhile, perhaps to an earlier event.
     """
     journal = keystore().journal
     before = journal.read(RECORD)
+    last = queries.last_event_of(STOPPING)  # before the comparison, so that a failover in between can't hide a loss
     if before is not None:
         seq, digest = msgspec.msgpack.decode(before, type=tuple[int, bytes])
         if not log_contains(seq, digest):
             log.error("rules_restored", lost_event=seq)
-            stopping.stop(actor="system", reason="the database was restored: it may have older rules")
-    last = Event.objects.filter(action__in=CHANGES).order_by("-seq").first()
-    now = msgspec.msgpack.encode((last.seq, bytes(last.hash))) if last is not None else None
-    if now is None or now == before:
-        return
-    try:
-        journal.swap(RECORD, before, now)
-    except JournalChanged:
-        log.info("rules_kept_by_another_worker")
+            stopping.stop(actor="system", reason="the database was restored: it may have older rules and decisions")
+            last = queries.last_event_of(STOPPING)
+    if last is not None and (now := msgspec.msgpack.encode(last)) != before:
+        try:
+            journal.swap(RECORD, before, now)
+        except JournalChanged:
+            log.info("rules_kept_by_another_worker")
+            return False
+    return True
 
 
 def check_restore() -> None:

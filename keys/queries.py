@@ -1,10 +1,8 @@
 """The SQL of the modules directly in `keys`: the clock, a user's key, the emergency stop and changes of rules."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from uuid import UUID
-
-from psycopg.sql import quote
 
 from keys.key_ids import PublicKey
 from keys.models import KeyShare, PartyIdentity
@@ -58,7 +56,12 @@ def is_stopped() -> bool:
     return bool(execute("SELECT FROM keys_stop"))
 
 
-def has_event_since(actions: Sequence[str], since: datetime) -> bool:
-    """Return whether the audit log has an event with one of these actions that is later than `since`."""
-    names = ", ".join(map(quote, actions))
-    return bool(execute(f"SELECT FROM audit_event WHERE action IN ({names}) AND time > %s LIMIT 1", [since]))
+def last_event_of(actions: Iterable[str]) -> tuple[int, bytes] | None:
+    """Return the number and hash of the last event with one of these actions. Read one index entry for each action."""
+    # With `action = kind`, PostgreSQL may walk back through the whole log. Only `event_by_action` has this order.
+    query = """
+        SELECT last.seq, last.hash FROM unnest(%s::text[]) AS kind, LATERAL (
+            SELECT seq, hash FROM audit_event WHERE action BETWEEN kind AND kind ORDER BY action DESC, seq DESC LIMIT 1
+        ) AS last ORDER BY last.seq DESC LIMIT 1
+    """
+    return next(iter(fetch(query, [list(actions)])), None)

@@ -2,7 +2,7 @@
 
 from audit import services as audit
 from audit.services.decisions import expire as decisions_expire
-from keys import host_changes, retention
+from keys import retention
 from keys.calls import sealed_secrets, worker_calls
 from keys.policies.external import delete_old_questions
 from keys.receipts.audit_heads import compare_heads
@@ -34,7 +34,6 @@ def sweep_once() -> None:
         if complete:
             worker_calls.requeue_lost_calls()
         sweep_sessions()
-    host_changes.schedule_rules_check()
     webhooks.schedule_due_deliveries()
     compare_heads()
     if complete:

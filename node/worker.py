@@ -1,13 +1,14 @@
 """The start of a worker. Celery imports this module, because `CELERY_IMPORTS` names it."""
 
+from threading import Thread
 from typing import Any
 
 import structlog
-from celery.signals import worker_init, worker_ready
+from celery.signals import worker_init, worker_ready, worker_shutdown
 from django.conf import settings
 
 from keys.calls.sealed_secrets import ensure_box
-from keys.host_changes import check_restore
+from keys.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
 from peers.own_keys import ensure_card
@@ -42,3 +43,6 @@ def _worker_init(**kwargs: Any) -> None:
 def _worker_ready(**kwargs: Any) -> None:
     start_heartbeat("worker")
     metrics.counts.start("worker")
+    keeper = MarkKeeper()
+    Thread(target=keeper.run, name="mark", daemon=True).start()
+    worker_shutdown.connect(lambda **_: keeper.try_update(), weak=False)  # a restore begins by stopping the workers

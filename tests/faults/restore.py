@@ -98,7 +98,7 @@ def put_back(
     for process in PROCESSES:
         supervisor.restarted_at(vertex, process, since - 1)
     world.until(lambda: cluster.vertex(vertex).ready, lambda: f"{vertex} ready after its restore")
-    # Start the vertex again, because it stops itself if the restored database has older policy rules.
+    # Start the vertex again, because it stops itself if the restored database lacks a decision or a rule.
     admin = Caller(cluster.vertex(vertex).url, cluster.vertex(vertex).admin_token)
     started = call(admin, "POST /admin/start", {}, patience=world.patience)
     if started.status != 200 and started.body.get("err_type") != "already_voted":

@@ -1,17 +1,24 @@
 """Tests of changes on the host: a vertex stops itself if its database was restored and lacks the last change of rules.
 It also records changed settings."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from unittest.mock import Mock, patch
 
 import pytest
-from django.utils import timezone
+from django.db import transaction
 from pytest_django import Settings
 
 from audit.models import Event
 from audit.services import record
 from keys import host_changes
 from keys.models import Stop
+from keystore import JournalChanged, KeystoreUnavailable, keystore
 from tests.audit.logged import as_owner
+from tests.reshare.test_events_fail import CALLS, isolated
+
+__all__ = ["isolated"]
 
 
 @pytest.fixture(autouse=True)
@@ -27,6 +34,16 @@ def revoke() -> Event:
 def restore_to_before(event: Event) -> None:
     """Delete this event and all later ones, as the restore of an older database does."""
     as_owner(f"DELETE FROM audit_event WHERE seq >= {event.seq}")
+
+
+@contextmanager
+def lost_in_a_restore() -> Iterator[None]:
+    """Undo the block's changes in the database but not in the keystore, and then start a worker."""
+    with transaction.atomic():
+        yield
+        host_changes.MarkKeeper().update()
+        transaction.set_rollback(True)
+    host_changes.check_rules()
 
 
 def test_vertex_runs_if_its_database_has_the_last_change_of_rules() -> None:
@@ -58,19 +75,46 @@ def test_lost_change_of_rules_is_noticed_if_another_event_has_its_number() -> No
     assert Stop.objects.exists()
 
 
-def test_sweep_queues_a_check_only_after_a_change_of_rules(monkeypatch: pytest.MonkeyPatch) -> None:
-    queued: list[str] = []
-    monkeypatch.setattr(host_changes.app, "send_task", lambda name, queue: queued.append(name))
-    record(action="sign.done", actor="system", subject="k", data={})
-    host_changes.schedule_rules_check()
-    assert queued == []
+@pytest.mark.parametrize(
+    ("action", "stops"),
+    [
+        ("move.paused", True),
+        ("plan.cancelled", True),
+        ("decision.rejected", True),
+        ("share.exported", True),
+        ("operator.disabled", True),
+        ("user.created", False),
+    ],
+)
+def test_restore_stops_the_vertex_if_it_undoes_a_protection(isolated: None, action: str, stops: bool) -> None:
+    call = CALLS[action]()
+    with lost_in_a_restore():
+        call()
+        assert Event.objects.filter(action=action).exists()
+    assert Stop.objects.exists() == stops
+
+
+@pytest.mark.parametrize("error", [KeystoreUnavailable("down"), JournalChanged("by a worker with an earlier event")])
+def test_mark_is_tried_again_until_it_is_written(monkeypatch: pytest.MonkeyPatch, error: Exception) -> None:
+    monkeypatch.setattr(host_changes, "connections", Mock())
+    keeper, revoked = host_changes.MarkKeeper(), revoke()
+    with patch.object(keystore().journal, "swap", side_effect=error):
+        keeper.try_update()
+    assert keystore().journal.read(host_changes.RECORD) is None
+    keeper.try_update()
+    restore_to_before(revoked)
+    keeper.try_update()
+    assert Stop.objects.exists()
+
+
+def test_harmless_events_cause_no_call_to_the_keystore() -> None:
+    keeper = host_changes.MarkKeeper()
     revoke()
-    host_changes.schedule_rules_check()
-    assert queued == ["keys.check_rules"]
-    later = timezone.now() + host_changes._RECENT
-    monkeypatch.setattr(timezone, "now", lambda: later)
-    host_changes.schedule_rules_check()
-    assert queued == ["keys.check_rules"]
+    keeper.update()
+    record(action="sign.done", actor="system", subject="k", data={})
+    with patch.object(host_changes, "keystore") as opened:
+        keeper.update()
+    opened.assert_not_called()
 
 
 def test_changed_settings_are_recorded_once(settings: Settings) -> None:

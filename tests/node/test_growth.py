@@ -13,7 +13,9 @@ from django.test import Client
 
 from cluster.bench.growth import REQUESTS
 from cluster.bench.queries import Size, examples, multiply
+from keys.lost_events import STOPPING
 from keys.models import Operation
+from keys.queries import last_event_of
 from keys.services.users import api_key_create
 from keys.sessions.worker import run_next_session
 from node import sweep
@@ -91,6 +93,7 @@ def test_periodic_work_reads_few_rows(
         rows = Rows()
         sweep.sweep_once()
         sweep.sweep_sessions()
+        last_event_of(STOPPING)
         sweep.clean_once()
         assert rows.read < 100
 

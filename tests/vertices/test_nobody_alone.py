@@ -4,7 +4,6 @@ import hashlib
 import itertools
 import re
 import secrets
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -280,10 +279,8 @@ def test_vertex_with_an_older_database_stops_itself(cluster: Cluster, people: di
     party = new_party(vertex.url, vertex.admin_token)
     stolen = party.user.ok("POST /api-keys", {})["api_key"]
     backup = cluster.databases.copy("d", "before")
-    revoked_at = time.time()
     party.admin.ok("DELETE /admin/revoke-api-key", {"api_key": stolen})
-    until(lambda: any(path.stat().st_mtime > revoked_at for path in vertex.keystore.rglob("*")), True)
-    vertex.stop()
+    vertex.stop()  # the worker marks the revocation before it ends
     cluster.databases.put_back("d", backup)
     vertex.start()
     until(lambda: vertex.ready, True)

@@ -1,5 +1,6 @@
 """Tests of what an operator's approval binds, with and without the field `payment`."""
 
+from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 from uuid import UUID
@@ -10,6 +11,7 @@ from audit import services as audit
 from audit.models import Decision
 from keys.models import KeyShare
 from keys.policies.check import Denied
+from keys.stopping import check_running
 from peers import delivery
 from peers.letters.kinds import Decided, Settled
 from peers.models import Peer
@@ -18,8 +20,10 @@ from tests.keys.policies.called import attach, denial, policy_for
 from tests.keys.policies.messages import COIN, FEE, THIEF, USDC, sent, tokens
 from tests.keys.policies.test_repetitions import sibling
 from tests.keys.policies.test_transfers_counts import in_one_batch, use
+from tests.keys.test_host_changes import lost_in_a_restore
 from tests.peers.made import new_peer
 from transactions.ethereum.unsigned import MAX_SIZE
+from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
 
@@ -61,6 +65,18 @@ def test_approval_of_a_payment_passes_one_nonce_with_any_prices(held: KeyShare) 
     assert passes(sibling(held), **payment(7, fee=8)), "under the id that a reshare gave the key"
     assert list(Decision.objects.values_list("id", "state")) == [(decision.id, "used")]
     assert [passes(held, **payment(nonce)) for nonce in (8, 7)] == [False, True]
+
+
+def test_vertex_stops_if_a_restore_revives_the_used_approval_of_a_payment(
+    held: KeyShare, settings: Any, tmp_path: Path
+) -> None:
+    settings.VERTEX_KEYSTORE = str(tmp_path / "keystore")
+    decide(held, payment())
+    with lost_in_a_restore():
+        assert passes(held, **payment(7))
+    assert Decision.objects.get().state == Decision.State.TAKEN
+    with pytest.raises(ApiError, match="this vertex is stopped"):
+        check_running()
 
 
 @pytest.mark.parametrize("is_used", [False, True])

@@ -136,6 +136,7 @@ def test_clocks_an_hour_apart_are_named(cluster: Companies, wallet: Wallet, set_
 def test_vertex_stops_itself_if_a_restore_has_lost_a_suspension(cluster: Companies, pair: Wallet) -> None:
     admin, vertex = cluster.admins["d"], cluster.vertex("d")
     journal = Vault.at("d", vertex.keystore, vertex.master_key).journal
+    vertex.kill("listen")  # workers write the mark without it
     copy = cluster.databases.copy("d", "before")
     until(lambda: admin.call("POST /peers/c/suspend", {}).status, 200)  # the copy has ended its connections
     [(suspension,)] = cluster.sql(
