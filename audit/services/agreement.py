@@ -64,7 +64,7 @@ class Agreement:
     def approval_error(self, actor: str) -> ApiError | None:
         """Return the reason why this actor can't be the decision's approver, or None if the actor can."""
         if actor in self.involved:
-            text = "this concerns your account, your API user, or a user whose API key you have seen"
+            text = "this concerns your request, your account, your API user, or a user whose API key you have seen"
             return ApiError("policy_validation_failed", f"{text}: another operator must approve it")
         return permission_error(actor, APPROVE)
 

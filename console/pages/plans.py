@@ -1,5 +1,8 @@
 """The progress of requests through one vertex, and the pages of those for a new key or a refresh."""
 
+from django.db.models.functions import Coalesce
+from reshare.erasure_progress import ERASING
+from django.db.models import Subquery
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -132,7 +135,12 @@ class PlanAdmin(GrowingAdmin):
     def get_queryset(self, request: HttpRequest) -> QuerySet[Plan]:
         done = PlannedKey.objects.filter(plan=OuterRef("pk"), done=True)
         plans = super().get_queryset(request).filter(kind__in=("key", "refresh"))
-        return plans.defer("rules").annotate(is_done=Exists(done))
+        attempts = Reshare.objects.filter(old_share=OuterRef("share"), session__room=OuterRef("room"))
+        # An attempt's session is deleted some time after its end. The share's last attempt then stands for it.
+        last = Reshare.objects.filter(old_share=OuterRef("share")).exclude(rid=None).order_by("-created_at")
+        states = Coalesce(*(Subquery(each.values("state")[:1]) for each in (attempts, last)))
+        outcome = Subquery(done.annotate(outcome=states).values("outcome")[:1])
+        return plans.defer("rules").annotate(is_done=Exists(done), reshare_state=outcome)
 
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         found = super().get_changelist_instance(request)
@@ -149,6 +157,8 @@ class PlanAdmin(GrowingAdmin):
 
     @display(description="state")
     def state_badge(self, plan: Any) -> SafeString:
+        if phase := _after_refresh(plan):
+            return plan_words.phase_badge(phase)
         return badge("waits" if plan.ended_at is None else "done" if plan.is_done else plan_words.end_of(plan.stop))
 
     @display(description="asked by")
@@ -172,8 +182,17 @@ class PlanAdmin(GrowingAdmin):
         return HttpResponseRedirect(request.path)
 
 
+def _after_refresh(plan: Any) -> str:
+    """Return the phase of a refresh whose new shares are stored, or else empty text. `plan` is a row of `PlanAdmin`."""
+    if plan.kind != "refresh" or not plan.is_done:
+        return ""
+    if plan.reshare_state == Reshare.State.CLEAN:
+        return "done"
+    return plan_words.UNERASED if plan.reshare_state in (*ERASING, None) else "aborted"
+
+
 def _live(state: PlanState) -> dict[str, Any]:
-    """Return the progress of a new key or a refresh. A refresh is done before its old shares are erased."""
+    """Return the progress of a new key or a refresh. A refresh's plan ends before its old shares are erased."""
     plan, key, about = state.plan, state.keys[0], state.content.keys[0]
     share_id = key.seen.new_share_id or key.row.share_id
     share = KeyShare.objects.defer("sealed_share").filter(id=share_id).first() if share_id else None
@@ -190,8 +209,12 @@ def _live(state: PlanState) -> dict[str, Any]:
         "reshare_url": page_url(reshare) if reshare is not None else "",
         "reason": key.row.error if key.stage == "idle" else "",
     }
+    shown = progress_of(state)
+    if phase := _after_refresh(plan) or (plan.kind == "refresh" and key.stage == "complete" and "running"):
+        shown |= {"phase": phase, "state": plan_words.phase_badge(phase), "missing": missing}
+        line |= {"stage": shown["state"], "missing": ""}
     return (
-        progress_of(state)
+        shown
         | _decision(plan)
         | {
             "label": "New key" if plan.kind == "key" else "Refresh",

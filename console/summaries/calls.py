@@ -60,8 +60,8 @@ def call_summary(case: Case) -> Summary:
         summary,
         facts=[*summary.facts, *held, ("owner", statement["user"]), *facts(request, "request: ", case.names)],
         ids=[*summary.ids, *caller],
-        replaces=[*summary.replaces, "action", "request", "rule", "user", "api_key", "peer"],
-        asked_by=f"peer:{statement['peer']}" if "peer" in statement else "",
+        replaces=[*summary.replaces, "action", "request", "rule", "user", "api_key", "peer", "asked_by"],
+        asked_by=f"peer:{statement['peer']}" if "peer" in statement else statement.get("asked_by", ""),
         until=_open_until(statement),
     )
 

@@ -151,7 +151,7 @@ SENTENCES: dict[str, str] = {
     "peer.suspended": "{actor} suspended the peer {subject}",
     "plan.asked": "{actor} made a request to all vertices: {subject}",
     "plan.cancelled": "{actor} cancelled {subject}",
-    "plan.ended": "This vertex ended {subject}: {done} done, {left_out} left out",
+    "plan.ended": "This vertex ended {subject}: {done} with new shares, {left_out} left out",
     "plan.refused": "This vertex refused {refused} letters of {actor} about keys to make or move ({cause})",
     "policy.callers_replaced": "{actor} approved a move, which changed the callers of {subject}",
     "policy.attached": "{actor} gave {subject} the policy {policy}",

@@ -118,10 +118,10 @@ def _check_open(call: GuardedCall, *, at_most: int) -> None:
     A peer's withdrawn decisions count for a while. Otherwise it could ask and withdraw without end.
     """
     counted = Q(state=State.PROPOSED)
-    if call.peer:
+    if peer := call.origin.get("peer"):
         counted |= Q(state=State.VOID, created_at__gt=timezone.now() - WITHDRAWN_COUNT)
     if Decision.objects.filter(counted, asked_by=call.actor).count() > at_most:
-        caller = f"the peer {call.peer}" if call.peer else "this user"
+        caller = f"the peer {peer}" if peer else call.asker or "this user"
         raise NotApproved(f"{MAX_OPEN} calls of {caller} await approval; repeat this one later")
 
 
@@ -142,9 +142,8 @@ def arguments_of(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule
         "request": call.without_room,
         "rule": rule.name if rule is not None else None,
         "api_key": call.api_key if rule is None else "",
+        **call.origin,
     }
-    if call.peer:
-        arguments["peer"] = call.peer
     if call.not_after is not None:  # no call keeps an approval valid for longer than a proposal stays open
         arguments["not_after"] = max(0, min(call.not_after, int((clock.now() + audit.PROPOSAL_LIFE).timestamp())))
     holding = rule or next(iter(instead_of), None)
@@ -158,7 +157,7 @@ def subject_of(call: GuardedCall, rule: Rule | None, share_id: UUID | None = Non
     """
     digest = call.digest if share_id is None else call.digest_about(share_id)
     by = rule.id.bytes if rule is not None else call.api_key.encode()
-    return TH("asked", by, digest, *([call.peer.encode()] if call.peer else [])).hex()
+    return TH("asked", by, digest, *(name.encode() for name in call.origin.values())).hex()
 
 
 def _kind(call: GuardedCall, rule: Rule | None) -> str:

@@ -36,6 +36,8 @@ class _Call(DecisionKind):
         if is_futile(key, arguments["action"]):
             raise Futile("already_voted", "this call can no longer succeed, because this vertex's share was erased")
         involved = audit.owner_actors(key.user.owner_name)
+        if "asked_by" in arguments:
+            involved |= {arguments["asked_by"]}
         if self.people == 1:
             # An operator who has seen an API key of this user can't approve the call, because the operator may have
             # sent the call with that key. This also holds for a revoked API key, because the operator may have created

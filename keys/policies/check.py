@@ -5,6 +5,7 @@ transaction in which the call takes effect. A repeated signature uses up nothing
 A peer's call also needs the grant `callers`, which is checked first.
 """
 
+from django.db import transaction
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -54,13 +55,15 @@ class Permit:
         # Only if they are set, so that a worker of the previous release can read the permits of other calls.
         call |= {name: value for name in ("peer", "not_after") if (value := getattr(self.call, name)) not in ("", None)}
         checks = {"operators": self.operators, "decided": self.decided, "servers": self.servers}
-        return {"asked": call, "heard": self.approved_until, **checks}
+        asker = {"asker": self.call.asker} if self.call.asker else {}
+        return {"asked": call, "heard": self.approved_until, **checks, **asker}
 
     @classmethod
     def from_data(cls, key: KeyShare, data: Mapping[str, Any]) -> "Permit":
         # A session that an older release stored may lack `servers` and `decided`.
         decided, servers = data.get("decided", False), data.get("servers", True)
-        return cls(GuardedCall(key, **data["asked"]), data["operators"], decided, data["heard"], servers)
+        call = GuardedCall(key, **data["asked"], asker=data.get("asker", ""))
+        return cls(call, data["operators"], decided, data["heard"], servers)
 
 
 class Denied(ApiError):
@@ -121,6 +124,7 @@ def policy_check(
     planned: Planned | None = None,
     peer: str = "",
     not_after: int | None = None,
+    asker: str = "",
 ) -> Permit:
     """Check a new call against its policies. Raise Denied if it can't pass now, and record the refusal.
 
@@ -129,10 +133,10 @@ def policy_check(
     ``operators``: whether two operators must approve the call even if no rule requires it. ``decided``: whether
     operators have approved this call in a decision about many keys. ``api_key``: the public part of the only API key
     that may repeat the approved call, or empty for any key of the user. ``planned``: the parts of limits that earlier
-    requests of the same batch will use up. This call's parts are added to it. ``peer`` and ``not_after``: see
-    `GuardedCall`.
+    requests of the same batch will use up. This call's parts are added to it. ``peer``, ``not_after`` and
+    ``asker``: see `GuardedCall`.
     """
-    call = GuardedCall.from_fields(key, action, fields, api_key, peer=peer, not_after=not_after)
+    call = GuardedCall.from_fields(key, action, fields, api_key, peer=peer, not_after=not_after, asker=asker)
     bindings = _bindings(key)
     with denials_recorded():
         _check_peers([call], bindings)
@@ -188,6 +192,7 @@ def use_permits(permits: Sequence[Permit]) -> None:
     """Check calls about one key for the last time, and use up the counts and approvals that they need.
 
     Call this in the transaction in which the calls take effect. If this raises Denied, roll the transaction back.
+    `check_dealing` counts the calls that have an `asker`.
     """
     bindings = _bindings(permits[0].call.key, lock=True)
     _check_peers((permit.call for permit in permits), bindings)
@@ -204,7 +209,7 @@ def use_permits(permits: Sequence[Permit]) -> None:
         ]
         for_two += [permit.call] if operators and not permit.decided else []
     with _limits_deny():
-        new = counts.use_up(usages)
+        new = counts.use_up([each for each in usages if not _counts_when_dealing(each)])
     # Use up approvals last, because this locks the event log until the commit.
     for usage in usages:
         if isinstance(usage.claim, Approval):
@@ -214,6 +219,21 @@ def use_permits(permits: Sequence[Permit]) -> None:
     for call in for_two:
         with _operators_deny(call, None):
             approvals.use_approval(call)
+
+
+def check_dealing(permit: Permit, session_id: UUID) -> None:
+    """Check a reshare again before its session deals. Raise Denied if it is refused. Must not run inside a transaction.
+
+    A call with an `asker` counts only now, so that a room to which a party never comes costs nothing.
+    """
+    usages = filter(_counts_when_dealing, _usages(permit.call, check_again(permit)))
+    if counted := [replace(each, session=session_id) for each in usages]:
+        with denials_recorded(), _limits_deny(), transaction.atomic():
+            counts.use_up(counted)
+
+
+def _counts_when_dealing(usage: Usage) -> bool:
+    return bool(usage.call.asker) and not isinstance(usage.claim, Approval)
 
 
 def explain(*, key: KeyShare, action: Action, fields: Mapping[str, Any]) -> list[tuple[Policy, Rule, str | None]]:

@@ -25,20 +25,23 @@ CountId = tuple[UUID, str, int]  # a count's rule, subject and period
 class Usage:
     """The part of a limit, or the approval, that one call needs under one rule.
 
-    ``now`` is the database's time in Unix seconds.
+    ``now`` is the database's time in Unix seconds. ``session`` deals a share, and counts once if it is run again.
     """
 
     call: GuardedCall
     rule: Rule
     claim: Claim
     now: int
+    session: UUID | None = None
 
     @cached_property
     def mark(self) -> bytes:
-        """The hash (32 bytes) by which this rule recognises a repeated signature. Empty for other actions.
+        """The hash (32 bytes) by which this rule recognises a repeated signature or session. Empty for other calls.
 
         For an approval it names the user and any peer, because the operator has approved only that caller's call.
         """
+        if self.session is not None:
+            return TH("counted session", self.rule.id.bytes, self.session.bytes)
         return self.mark_under(self.rule.id) if self.call.action == "sign" else b""
 
     def mark_under(self, rule_id: UUID) -> bytes:
@@ -56,7 +59,10 @@ class Usage:
         return self.claim.amount if isinstance(self.claim, Count) and self.claim.slot else 0
 
     def count_id(self, claim: Count) -> CountId:
-        return self.rule.id, claim.subject or self.call.subject, self.now // claim.seconds * claim.seconds
+        subject = claim.subject or self.call.subject
+        if self.call.asker:  # or a peer could use up the limit that the owner's signatures need
+            subject = TH("counted asker", subject.encode(), self.call.asker.encode()).hex()
+        return self.rule.id, subject, self.now // claim.seconds * claim.seconds
 
 
 @dataclass

@@ -132,7 +132,7 @@ def _claims(question: RuleRequest, call: GuardedCall, *, dry_run: bool, ahead: i
         "key_id": str(call.key.id),
         "user_id": str(call.key.user_id),
         "dry_run": dry_run,
-        **({"peer": call.peer} if call.peer else {}),
+        **call.origin,
     }
 
 

@@ -40,8 +40,9 @@ class GuardedCall:
 
     ``request``: the call's fields as JSON, without secrets. ``extra_data`` (hex) is for rule servers. ``api_key``: the
     public part of the only API key that may repeat the approved call, or empty for any key of the user. ``peer``: the
-    name of the peer that asks, or empty if the key's user asks. ``not_after``: the time until which the call stays open
-    for approvals, in Unix seconds by the database's clock.
+    name of the peer that asks for a signature, or empty. ``not_after``: the time until which the call stays open
+    for approvals, in Unix seconds by the database's clock. ``asker``: the actor that has asked all vertices for a
+    refresh or a move, or empty if that is the key's user. It needs no grant, and has counts and approvals of its own.
     """
 
     key: KeyShare
@@ -51,6 +52,7 @@ class GuardedCall:
     api_key: str = ""
     peer: str = ""
     not_after: int | None = None
+    asker: str = ""
 
     @classmethod
     def from_fields(
@@ -62,15 +64,23 @@ class GuardedCall:
         *,
         peer: str = "",
         not_after: int | None = None,
+        asker: str = "",
     ) -> "GuardedCall":
         """Return the call that has these validated fields."""
         request = plain({name: value for name, value in fields.items() if name != "room_size"})
-        return cls(key, action, request, request.pop("extra_data", None), api_key, peer, not_after)
+        asker = "" if asker == f"user:{key.user_id}" else asker
+        return cls(key, action, request, request.pop("extra_data", None), api_key, peer, not_after, asker)
 
     @property
     def actor(self) -> str:
-        """The caller's name in the event log: `peer:<name>` or `user:<id>`."""
-        return f"peer:{self.peer}" if self.peer else f"user:{self.key.user_id}"
+        """The caller's name in the event log, such as `peer:<name>` or `user:<id>`."""
+        return self.asker or (f"peer:{self.peer}" if self.peer else f"user:{self.key.user_id}")
+
+    @property
+    def origin(self) -> dict[str, str]:
+        """The fields that name the caller to operators and rule servers. Empty if the key's user asks."""
+        role, _, name = self.actor.partition(":")
+        return ({"peer": name} if role == "peer" else {}) | ({"asked_by": self.asker} if self.asker else {})
 
     @property
     def subject(self) -> str:

@@ -43,15 +43,16 @@ def shown_arguments(call: GuardedCall) -> dict[str, Any]:
 def statement_of(key: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any]:
     """Return the facts that operators see about a call. `arguments` are those of its decision."""
     call = GuardedCall(key, arguments["action"], arguments["request"])
-    peer, not_after = arguments.get("peer"), arguments.get("not_after")
+    origin = {name: arguments[name] for name in ("peer", "asked_by") if arguments.get(name)}
+    not_after = arguments.get("not_after")
     return {
-        **({"peer": peer} if peer else {}),
+        **origin,
         "action": call.action,
         "user": key.user.name,
         "key_id": str(key.id),
         "public_key": public_key_hex(key.scheme, key.public_key),
         "rule": arguments["rule"],
-        **({} if peer else {"api_key": arguments["api_key"] or "any of this user"}),
+        **({} if origin else {"api_key": arguments["api_key"] or "any of this user"}),
         **({} if not_after is None else {"open_until": f"{datetime.fromtimestamp(not_after, UTC):%F %T} UTC"}),
         **arguments.get("shown", {}),
         **describe_call(call),

@@ -30,9 +30,21 @@ class DecisionDetailAnswer(Described):
     created_at = serializers.DateTimeField()
 
 
+class WaitingDeletionAnswer(serializers.Serializer[Any]):
+    rid = Hex(32)
+    key_id = serializers.UUIDField(help_text="The old share.")
+    statement = serializers.DictField()
+    statement_hash = Hex(32)
+    asked_by = serializers.CharField()
+    ready_at = serializers.DateTimeField()
+
+
 class DecisionListAnswer(serializers.Serializer[Any]):
     results = DecisionDetailAnswer(many=True)
     next = serializers.CharField(allow_null=True)
+    waiting_deletions = WaitingDeletionAnswer(
+        many=True, help_text="The oldest 100 old shares that wait for `POST /reshares/{rid}/confirm-deletion`."
+    )
 
 
 class StopAnswer(serializers.Serializer[Any]):

@@ -8,13 +8,13 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit import services as audit
-from audit.models import Decision
+from audit.models import Decision, Deletion
 from audit.peer_names import keygen_ids_in
 from keys import stopping
 from keys.address_book.vocabulary import vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_in
-from keys.models import Stop
+from keys.models import KeyShare, Stop
 from keys.names import add_party_names
 from keys.policies.as_approval import approval_of, approvals
 from keys.request_fields import PageSerializer
@@ -26,6 +26,8 @@ from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, ReaderView, operator_answer, paged, valid
 from vertex.errors import ApiError
 from vertex.openapi import refuses
+
+MAX_DELETIONS = 100
 
 
 def _shown(request: Request, decision: Decision) -> dict[str, Any]:
@@ -57,6 +59,23 @@ def _without_names(decision: Decision) -> dict[str, Any]:
     }
 
 
+def _waiting_deletions(request: Request) -> list[dict[str, Any]]:
+    """Return this vertex's oldest deletions that wait for a confirmation. Only a proposal makes one a `Decision`."""
+    shares = seen_by(principal_in(request), KeyShare.objects.all())
+    rows = Deletion.objects.filter(own=True, state=Deletion.State.PENDING, ready_at__isnull=False, key_id__in=shares)
+    return [
+        {
+            "rid": row.attempt,
+            "key_id": str(row.key_id),
+            "statement": row.statement,
+            "statement_hash": audit.statement_hash(row.statement).hex(),
+            "asked_by": row.requested_by,
+            **fields_of(row, "ready_at"),
+        }
+        for row in rows.order_by("created_at")[:MAX_DELETIONS]
+    ]
+
+
 def _found(request: Request, decision_id: str) -> Decision:
     return get_object_or_404(seen_by(principal_in(request), Decision.objects.all()), id=decision_id)
 
@@ -77,6 +96,7 @@ class Decisions(ApiView):
         """List decisions, in order of creation. Users see those about their keys and calls, admins see all."""
         page = paged(request, seen_by(principal_in(request), Decision.objects.all()), _without_names)
         _add_words(request, page.data["results"])
+        page.data["waiting_deletions"] = _waiting_deletions(request)
         return page
 
 

@@ -49,7 +49,13 @@ class Operations(ApiView):
     def get(self, request: Request) -> Response:
         """List calls, in order of creation. These are calls that ran a protocol or had an Idempotency-Key. Admins see
         all users' calls, without results."""
-        return paged(request, _seen(request), lambda operation: self.shown(operation, principal_in(request).actor))
+        page = paged(request, _seen(request), lambda operation: self.shown(operation, principal_in(request).actor))
+        page.data["results"] = self.updated(page.data["results"])
+        return page
+
+    def updated(self, answers: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Return a page's operations, with what has happened since their ends."""
+        return answers
 
 
 class OperationView(ApiView):

@@ -1,5 +1,6 @@
 """The end of a plan at this vertex, and the answer to the call that has asked for it."""
 
+from reshare.erasure_progress import erasures_of
 from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
@@ -97,7 +98,7 @@ def _made(state: PlanState) -> dict[str, Any]:
     key = state.keys[0]
     share = KeyShare.objects.only("scheme", "public_key").get(id=key.seen.new_share_id or key.share_id)
     if state.plan.kind == "refresh":
-        return {"key_id": str(share.id)}
+        return {"key_id": str(share.id)} | erasures_of([str(share.id)]).get(str(share.id), {})
     result = {"key_id": str(share.id), "public_key": public_key_hex(share.scheme, share.public_key)}
     return result | ({"move_id": str(state.plan.id), "rid": key.seen.rid} if state.plan.kind == "move" else {})
 

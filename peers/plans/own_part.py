@@ -172,7 +172,7 @@ def withdraw_decision(state: PlanState) -> None:
         audit.withdraw([waiting.id], asked_by=waiting.asked_by)
 
 
-def ask_policies(plan_id: UUID) -> bool:
+def ask_policies(plan_id: UUID, asked_by: str) -> bool:
     """Check a refresh against the key's policies, which may hold it for an operator. Return whether that was due.
 
     Call this outside of transactions.
@@ -184,7 +184,7 @@ def ask_policies(plan_id: UUID) -> bool:
         return False
     denied = None
     try:
-        policy_check(key=share, action="refresh", fields={"key_id": share.id})
+        policy_check(key=share, action="refresh", fields={"key_id": share.id}, asker=asked_by)
     except Denied as error:
         denied = error
     with changing(plan_id) as state:

@@ -41,7 +41,8 @@ def step(plan_id: UUID, news: Callable[[PlanState], None] = lambda state: None) 
         _deliver(state)
         for work in state.afterwards:
             work()
-        if state.plan.kind == "refresh" and state.plan.ended_at is None and own_part.ask_policies(plan_id):
+        refreshes = state.plan.kind == "refresh" and state.plan.ended_at is None
+        if refreshes and own_part.ask_policies(plan_id, state.plan.asked_by):
             waking.wake(plan_id)
         elif pause is not None:
             waking.wake_later(state.plan, pause)

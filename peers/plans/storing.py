@@ -24,7 +24,7 @@ from vertex.errors import ApiError
 from vertex.requests import request_id
 
 log = structlog.get_logger()
-MAX_REFRESHES = 100  # of one key within a day, through one vertex
+MAX_REFRESHES = 100  # of one key within a day, for each asker
 _HELD = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING, KeyShare.State.QUARANTINED)
 
 
@@ -70,7 +70,7 @@ def plan_store(
     The keys with the indexes `unproven` count as unknown.
     """
     now, deadline = clock.now(), datetime.fromtimestamp(content.not_after, UTC)
-    shares, codes = _own_shares(content, members, unproven)
+    shares, codes = _own_shares(content, members, unproven, fields["asked_by"])
     move = _move_with(content, shares) if content.kind == "move" else None
     times = {"heard_at": now, "changed_at": now, "due_at": now, "deadline": deadline}
     fields["request_id"] = request_id()
@@ -93,7 +93,7 @@ def plan_store(
 
 
 def _own_shares(
-    content: Content, members: Members, unproven: Collection[int]
+    content: Content, members: Members, unproven: Collection[int], asked_by: str
 ) -> tuple[list[KeyShare | None], dict[int, str]]:
     """Return this vertex's old share of each key, and the cause for each key with which it can't take part."""
     held: dict[str | None, list[KeyShare]] = {}
@@ -111,7 +111,7 @@ def _own_shares(
     causes = dict.fromkeys(conflicts_of(found), "conflict")
     if content.kind == "refresh":
         causes |= dict.fromkeys(open_moves_of(found), "moving")
-        causes |= {share.id: "busy" for share in found if _refreshes_today(share) >= MAX_REFRESHES}
+        causes |= {share.id: "busy" for share in found if _refreshes_today(share, asked_by) >= MAX_REFRESHES}
     codes = {n: "no_key" if share is None else causes.get(share.id, "") for n, share in enumerate(shares)}
     return shares, {index: code for index, code in codes.items() if code}
 
@@ -131,8 +131,8 @@ def _same_share(content: Content, key: Key, candidates: list[KeyShare]) -> KeySh
     return candidates[0] if same else None
 
 
-def _refreshes_today(share: KeyShare) -> int:
-    plans = PlannedKey.objects.filter(share__identity=share.identity_id, plan__kind="refresh")
+def _refreshes_today(share: KeyShare, asked_by: str) -> int:
+    plans = PlannedKey.objects.filter(share__identity=share.identity_id, plan__kind="refresh", plan__asked_by=asked_by)
     return plans.filter(plan__created_at__gt=clock.now() - timedelta(days=1)).count()
 
 

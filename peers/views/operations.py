@@ -1,5 +1,6 @@
 """/operations: calls, the peers for which they wait, and their cancellation."""
 
+from reshare.erasure_progress import erasures_of
 from typing import Any
 
 from drf_spectacular.utils import extend_schema
@@ -26,10 +27,19 @@ def _listed(operation: Operation, caller: str) -> dict[str, Any]:
     return operations.shown(operation, caller) | {"deadline": min(operation.deadline, latest)}
 
 
+def _with_erasures(answers: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Bring the results of refreshes up to date, and return the answers."""
+    results = [each["result"] for each in answers if each["action"].endswith(".refresh") and each["result"]]
+    erasures = erasures_of([each["key_id"] for each in results]) if results else {}
+    for result in results:
+        result.update(erasures.get(result["key_id"], {}))
+    return answers
+
+
 def _shown(operation: Operation, caller: str) -> dict[str, Any]:
     waits = operation.with_peers and operation.state == Operation.State.PENDING
     if not waits:
-        return _listed(operation, caller)
+        return _with_erasures([_listed(operation, caller)])[0]
     return _listed(operation, caller) | (plans.progress_of if operation.plans.exists() else progress_of)(operation.id)
 
 
@@ -44,6 +54,9 @@ class Operations(operations.Operations):
     """GET /operations"""
 
     shown = staticmethod(_listed)
+
+    def updated(self, answers: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        return _with_erasures(answers)
 
 
 class OperationView(operations.OperationView):

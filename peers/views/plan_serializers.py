@@ -1,5 +1,8 @@
 """Requests and answers about new keys, moves and refreshes through one vertex."""
 
+from keys.serializers.answers import KeyIdAnswer
+from reshare.models import Reshare
+from keys.serializers.answer_fields import Hex
 from typing import Any, ClassVar
 
 from django.conf import settings
@@ -253,3 +256,17 @@ class StandingApprovalAnswer(serializers.Serializer[Any]):
 
 class StandingApprovalListAnswer(serializers.Serializer[Any]):
     results = StandingApprovalAnswer(many=True)
+
+
+class RefreshedAnswer(KeyIdAnswer):
+    """The new share, and the old ones at the call's end. `GET /operations/{id}` has their present state."""
+
+    # The stored answers of 0.2.0 and earlier lack these fields.
+    rid = Hex(32, required=False)
+    reshare_state = serializers.ChoiceField(choices=Reshare.State.choices, required=False)
+    old_shares_erased = serializers.BooleanField(required=False, help_text="Whether every party has erased its own.")
+    awaited = serializers.ListField(
+        child=serializers.CharField(),
+        required=False,
+        help_text="The vertices that have yet to erase, by name or else by keygen id. Empty after an abort.",
+    )

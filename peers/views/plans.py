@@ -10,7 +10,6 @@ from rest_framework.response import Response
 
 from keys.models import KeyShare, Operation
 from keys.selectors import key_of, with_share_ids
-from keys.serializers.answers import KeyIdAnswer
 from keys.services.expected_key import after_comparison
 from keys.services.keygen import keygen_request
 from keys.shares.permissions import possible_errors
@@ -88,10 +87,10 @@ class Keygen(ProtocolCall):
 class Refresh(ProtocolCall):
     """POST /{s}/refresh"""
 
-    @protocol_call(named.RefreshSerializer, KeyIdAnswer, *_OF_OLD_KEYS)
+    @protocol_call(named.RefreshSerializer, named.RefreshedAnswer, *_OF_OLD_KEYS)
     def post(self, request: Request) -> Response:
         """Refresh the shares of a key. The quorum and the public key stay the same. Without a room, this vertex asks
-        its peers. With one, all parties call at once."""
+        its peers. With one, all parties call at once. The answer comes before the old shares are erased."""
         fields = valid(named.RefreshSerializer, request.data)
         if "room_uuid" in fields:
             return self.perform(request, "refresh", after_comparison(start_reshare.refresh_request), fields)

@@ -1,5 +1,6 @@
 """The protocol session of a reshare: the data stored between its rounds, and the exchange of receipts after them."""
 
+from reshare.erasure_progress import erasures_of
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -14,7 +15,7 @@ from audit import services as audit
 from keys.caller import check_caller
 from keys.calls import operations
 from keys.models import KeyShare, ProtocolSession
-from keys.policies.check import Permit, check_again
+from keys.policies.check import Permit, check_dealing
 from keys.policies.content import encode_rules
 from keys.receipts import receipts
 from keys.sessions.crews import commit_all, together
@@ -168,10 +169,12 @@ class ReshareHandler(SessionHandler):
         snapshot = advance(bytes(row.identity.public), bytes(row.gid or b""), results={result.rid: result})
         row = snapshot.rows[result.rid]
         answer = row.old_share_id if row.role == Role.DEPARTING else row.new_share_id
+        is_refresh = session.operation_id is not None and session.params.get("refresh")
+        erasure = erasures_of([str(answer)]).get(str(answer), {}) if is_refresh else {}
         with transaction.atomic():
             lease.update(later=session.operation_id is not None, state=ProtocolSession.State.SETTLING)
             if session.operation_id:
-                operations.finish(operation_id=session.operation_id, result={"key_id": str(answer)})
+                operations.finish(operation_id=session.operation_id, result={"key_id": str(answer), **erasure})
 
     def handle_failure(self, session: ProtocolSession) -> bool:
         row = Reshare.objects.filter(session=session).first()
@@ -285,7 +288,7 @@ def _check_may_deal(session: ProtocolSession) -> None:
         row = session.reshare
         approved_key(session.share, row.new_parties, row.new_threshold, refresh=bool(session.params.get("refresh")))
     if (permit := session.params.get("permit")) is not None:  # policies are not asked if this party joins
-        check_again(Permit.from_data(session.share, permit))
+        check_dealing(Permit.from_data(session.share, permit), session.id)
 
 
 def _check_bans(row: Reshare) -> None:

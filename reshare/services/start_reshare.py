@@ -157,6 +157,7 @@ def _ask_policies(
     refresh: bool,
     decided: bool,
     api_key: str,
+    asker: str,
 ) -> Permit:
     fields: dict[str, Any] = {"key_id": key.id, **room.fields}
     if not refresh:
@@ -167,7 +168,8 @@ def _ask_policies(
             "deletions_required": deletions,
         }
     action: Action = "refresh" if refresh else "reshare"
-    return ask_rule_servers(policy_check(key=key, action=action, fields=fields, decided=decided, api_key=api_key))
+    permit = policy_check(key=key, action=action, fields=fields, decided=decided, api_key=api_key, asker=asker)
+    return ask_rule_servers(permit)
 
 
 def _open(
@@ -195,7 +197,7 @@ def _open(
     permit = None
     if old:
         token = operation.token if operation is not None else ""
-        asked: dict[str, Any] = {"refresh": refresh, "decided": moved is not None, "api_key": token}
+        asked: dict[str, Any] = {"refresh": refresh, "decided": moved is not None, "api_key": token, "asker": actor}
         permit = _ask_policies(key, role, parties, threshold, deletions, room, **asked)
     max_size = len({*new, *key.parties}) if old else 2 * settings.VERTEX_MAX_PARTIES
     row = Reshare(

@@ -75,7 +75,7 @@ def test_owner_of_the_user_is_not_named_as_the_source_of_a_peers_call(key: KeySh
     key.user.save()
     denial(key, "bank")
     page = visible(client_of("approver").get(page_of(Decision.objects.get()), follow=True))
-    assert "This concerns your account, your API user, or a user whose API key you have seen" in page
+    assert "This concerns your request, your account, your API user, or a user whose API key you have seen" in page
     assert "Its caller can then repeat the call once" in page
 
 

@@ -1,5 +1,6 @@
 """Answers about keys."""
 
+from dataclasses import field
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
@@ -24,9 +25,16 @@ class NewKey:
 
 @dataclass(frozen=True)
 class KeyId:
-    """A share's id at this vertex."""
+    """A share's id at this vertex.
+
+    Only a refresh has the other fields, and only at a vertex after 0.2.0. `awaited` names the vertices that had not
+    erased their old shares when it was answered. `reshare(rid)` has the present state."""
 
     key_id: str
+    rid: str | None = field(default=None, compare=False)
+    reshare_state: str | None = field(default=None, compare=False)
+    old_shares_erased: bool | None = field(default=None, compare=False)
+    awaited: tuple[str, ...] | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)

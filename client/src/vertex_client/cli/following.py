@@ -2,13 +2,13 @@
 
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NoReturn
 
 import typer
 
 from vertex_client import waiting
-from vertex_client.answers import Move, PeerOutcome
+from vertex_client.answers import Move, Operation, PeerOutcome
 from vertex_client.arguments import printable
 from vertex_client.calls import without_none
 from vertex_client.cli.failures import ENDED, FAILED, PEER_STEPS, REJECTED, TIMEOUT, error_console, print_failure
@@ -54,7 +54,7 @@ class Follower:
                     self._show(_operation_data(last))
             if last is not None and last.operation.action.endswith(".refresh") and last.operation.result:
                 advice = advice[:1]  # it can't be cancelled any more
-                self._wait_for_new_share(last.operation.result["key_id"], started)
+                last = replace(last, operation=self._wait_for_new_share(last.operation, started))
         except VertexError as error:
             steps = ["check the id and the vertex"] if last is None else _steps(error)
             self._fail(error, steps, FAILED if last is None else _code(error.peers, last.moves), operation_id)
@@ -63,12 +63,14 @@ class Follower:
         if last is not None:
             self.print_result(last.operation.result, _operation_data(last))
 
-    def _wait_for_new_share(self, key_id: str, started: float) -> None:
-        """Wait until a refreshed share can sign. Its operation ends earlier, when the new shares are stored."""
+    def _wait_for_new_share(self, operation: Operation, started: float) -> Operation:
+        """Wait until a refreshed share can sign, and return its operation as it is then. That has ended earlier."""
         pause, state = waiting.FIRST_POLL, "quarantined"
         while True:
             try:
-                state = self.chosen.vertex.key(key_id).state
+                state = self.chosen.vertex.key(operation.result["key_id"]).state
+                if operation.result.get("awaited"):
+                    operation = self.chosen.vertex.operation(operation.operation_id)
             except VertexError as error:
                 if not waiting.is_passing(error):
                     raise StillPending(f"the new shares are stored, but their state can't be read ({error})") from error
@@ -76,12 +78,14 @@ class Follower:
                 aborted = VertexError("failed", "the refresh was aborted, and the old shares stay in use")
                 self._fail(aborted, [], ENDED, None)
             if state != "quarantined":
-                return
+                return operation
+            names = ", ".join(operation.result.get("awaited", ()))
+            waits = f"waits for the deletion of the old shares at {names}" if names else ERASING
             if self.timeout is not None and time.monotonic() - started >= self.timeout:
-                raise StillPending(f"the refresh {ERASING}")
-            if not self.session.json and self._shown != ERASING:
-                self._shown = ERASING
-                self._say(ERASING)
+                raise StillPending(f"the refresh {waits}")
+            if not self.session.json and self._shown != waits:
+                self._shown = waits
+                self._say(waits)
             time.sleep(pause)
             pause = min(waiting.LONGEST_POLL, pause * 2)
 
@@ -93,6 +97,9 @@ class Follower:
         else:
             for line in _result_lines(fields) if fields else ["the operation is done"]:
                 self.session.line(printable(line))
+        if "old_shares_erased" in fields and not self.session.json:
+            remain = f"old shares remain at {', '.join(fields['awaited']) or 'some vertices'}"
+            self._say("all old shares are erased" if fields["old_shares_erased"] else remain)
         for name in fields.get("without_grant", ()) if not self.session.json else ():
             warning = f"{name} won't sign if you ask, until its operators name this vertex in the key's callers"
             typer.echo(printable(f"warning: {warning}"), err=True)
@@ -220,6 +227,9 @@ def _progress_text(data: Mapping[str, Any]) -> str:
 
 
 def _result_lines(result: Mapping[str, Any]) -> Iterator[str]:
+    if "old_shares_erased" in result:  # scripts read this line alone, so the old shares go to standard error
+        yield f"key_id {result['key_id']}"
+        return
     if "moved" not in result:
         yield from (f"{name} {value}" for name, value in result.items() if isinstance(value, str))
         return
