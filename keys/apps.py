@@ -18,6 +18,7 @@ class KeysConfig(AppConfig):
         from keys.policies.attaching import PolicyOfKey, PolicyOfUser
         from keys.policies.call_decisions import CALLS
         from keys.policies.editing import RemoveRule
+        from keys.policies.schedules import ChangeSchedule
         from keys.services.key_export import ExportHandler
         from keys.services.key_import import ImportHandler
         from keys.services.keygen import KeygenHandler
@@ -44,6 +45,7 @@ class KeysConfig(AppConfig):
             PolicyOfKey(),
             PolicyOfUser(),
             RemoveRule(),
+            ChangeSchedule(),
         ):
             services.register(decision_kind)
         pre_migrate.connect(check_way_back, sender=self)

@@ -65,6 +65,7 @@ urlpatterns = [
     path("admin/policies/add-rule-to-policy", policies.AddRule.as_view()),
     path("admin/policies/remove-rule-from-policy", policies.RemoveRule.as_view()),
     path("admin/policies/remove-grants-from-policy", policies.RemoveGrants.as_view()),
+    path("admin/policies/set-refresh-schedule", policies.SetSchedule.as_view()),
     path("admin/policies/attach-policy-to-key", policies.AttachPolicy.as_view()),
     path("admin/policies/attach-received-policy", policies.AttachReceived.as_view()),
     path("admin/policies/detach-policy-from-key", policies.DetachPolicy.as_view()),

@@ -1,5 +1,6 @@
 """The peers' part of `listen`'s sweep, and the work that follows a change of a peer."""
 
+from peers.schedule import starting
 from typing import Any
 
 from keys.policies.changes import keys_under
@@ -19,6 +20,7 @@ def sweep() -> None:
     """Continue the open requests, and write the letters that are due."""
     replies.sweep()  # also without peers, because the last one may just have been removed
     waking.sweep()
+    starting.sweep()
     letterboxes = list(Peer.objects.values_list("letterbox", flat=True))
     if None in letterboxes:
         request_letterboxes()

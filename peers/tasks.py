@@ -1,5 +1,6 @@
 """Tasks of the workers. Every task may run twice, or be lost."""
 
+from peers.schedule.starting import scheduled_refreshes_task
 from peers.delivery import deliver
 from peers.generations import generation_changed_task
 from peers.letters.letterboxes import letterboxes_task
@@ -14,6 +15,7 @@ __all__ = [
     "deliver",
     "generation_changed_task",
     "letterboxes_task",
+    "scheduled_refreshes_task",
     "settle_task",
     "step_task",
     "which_parties_task",

@@ -99,6 +99,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /admin/policies/detach-policy-from-key": "policy_of_key",
         "POST /admin/policies/set-default-user-policy": "policy_of_user",
         "POST /admin/policies/remove-rule-from-policy": "remove_rule",
+        "POST /admin/policies/set-refresh-schedule": "refresh_schedule",
         "POST /peers": "peer",
         "POST /peers/{name}/resume": "resume_peer",
         "POST /keys/{key_id}/agree": "let_act",

@@ -1,5 +1,6 @@
 """The content of a key's page: its holders, its limits, its last signatures, and its generations."""
 
+from peers.schedule.status import status_of
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -121,6 +122,7 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         **attaching.policies_of_key(request, share),
         "callers": callers.callers_of_key(share),
         "waiver": callers.waiver_of_key(share),
+        "schedule": status_of(share),
         "daily_limits": spending.daily_limits(share),
         **key_addresses.address_context(share),
         "signed": signatures.with_payments(share, signed),

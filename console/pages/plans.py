@@ -1,5 +1,6 @@
 """The progress of requests through one vertex, and the pages of those for a new key or a refresh."""
 
+from peers.plans.requests import SCHEDULE
 from django.db.models.functions import Coalesce
 from reshare.erasure_progress import ERASING
 from django.db.models import Subquery
@@ -56,6 +57,8 @@ def progress_url(plan: Plan) -> str:
 
 def _asker(actor: str, names: Mapping[str, str]) -> Text:
     """Return an actor with its role, so that no name can pass for another role."""
+    if actor == SCHEDULE:
+        return "this vertex's schedule"
     role = {"operator": "the operator ", "user": "the API user "}.get(actor.partition(":")[0], "")
     return format_html("{}{}", role, actor_name(actor, names))
 

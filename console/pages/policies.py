@@ -1,5 +1,7 @@
 """The console's pages of policies: the list, a policy as sentences with its keys, and the forms that change it."""
 
+from keys.policies.schedules import ChangeSchedule, schedule_set
+from peers.schedule.status import overdue_under
 from functools import partial
 from typing import Any
 from uuid import UUID
@@ -21,11 +23,11 @@ from console.pages.policy_pages import SHOWN, change, check_may_write, may_write
 from console.pages.rules import RuleAdmin
 from console.toolkit.admins import FirstRows, ReadOnlyAdmin
 from console.toolkit.decision_form import actor_of
-from console.toolkit.policy_form import PolicyForm
+from console.toolkit.policy_form import PolicyForm, ScheduleForm
 from console.toolkit.rule_sentences import policy_sentences, rule_sentences, sentences_html
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies import editing
-from keys.policies.content import content_of
+from keys.policies.content import content_of, schedule_of
 from vertex.errors import ApiError
 
 
@@ -56,7 +58,8 @@ class PolicyAdmin(ReadOnlyAdmin):
     def grants(self, policy: Policy) -> str:
         """Return the actions that this policy permits, and that would otherwise be refused or need an operator."""
         deletion = ["deletion of old shares without an operator"] if policy.confirms_deletion else []
-        return ", ".join([*deletion, *policy.allows]) or "nothing"
+        refresh = ["deletion without an operator in a refresh"] if policy.confirms_refresh else []
+        return ", ".join([*deletion, *refresh, *policy.allows]) or "nothing"
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         return may_write(request)
@@ -67,6 +70,7 @@ class PolicyAdmin(ReadOnlyAdmin):
             path("of-key/<uuid:key_id>/", view(self.of_key_view), name="keys_policy_of_key"),
             path("of-user/<uuid:user_id>/", view(self.of_user_view), name="keys_policy_of_user"),
             path("<str:object_id>/add-rule/", view(self.add_rule_view), name="keys_policy_add_rule"),
+            path("<str:object_id>/schedule/", view(self.schedule_view), name="keys_policy_schedule"),
             *super().get_urls(),
         ]
 
@@ -100,7 +104,8 @@ class PolicyAdmin(ReadOnlyAdmin):
         context = {
             "rules": [(rules[name], sentences_html(sentences)) for name, sentences in of_rules],
             "overall": sentences_html(overall),
-            "has_grants": bool(policy.allows or policy.confirms_deletion or policy.callers),
+            "has_grants": policy.has_grants,
+            "overdue": overdue_under(policy)[:SHOWN],
             "may_write": may_write(request),
             **_holders(policy),
         }
@@ -111,6 +116,18 @@ class PolicyAdmin(ReadOnlyAdmin):
 
     def of_user_view(self, request: HttpRequest, user_id: UUID) -> HttpResponse:
         return attaching.of_user(self, request, user_id)
+
+    def schedule_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
+        """Show the form of a policy's refreshes. A POST changes them, or proposes that."""
+        check_may_write(request)
+        policy = row_or_404(Policy.objects.all(), object_id)
+        form = ScheduleForm(request.POST if request.method == "POST" else None, initial=schedule_of(policy))
+        if form.is_valid():
+            store = partial(schedule_set, policy_id=policy.pk, **form.cleaned_data, actor=actor_of(request))
+            about = ChangeSchedule.name, str(policy.pk)
+            if changed := change(request, store, done=ChangeSchedule.done, then=page_url(policy), about=about):
+                return changed
+        return render(request, self, "policy_schedule", title="Refreshes", original=policy, policy=policy, form=form)
 
     def add_rule_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Offer the rules that a policy lacks. Show the query's `rule` as sentences, with the button that adds it."""

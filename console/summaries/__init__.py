@@ -18,6 +18,7 @@ def register_summarisers() -> None:
     register("new_key", plans.new_key_summary, load=plans.load_plans)
     register("policy_of_key", policies.policy_of_key_summary, load=policies.load_open_moves)
     register("policy_of_user", policies.policy_of_user_summary, load=policies.load_open_moves)
+    register("refresh_schedule", policies.schedule_summary)
     register("remove_rule", policies.remove_rule_summary)
     register("let_act", shares.let_act_summary)
     register("lift_bans", shares.lift_bans_summary)

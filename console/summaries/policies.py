@@ -1,5 +1,6 @@
 """Summaries of the decisions about policies."""
 
+from console.toolkit.rule_sentences import how_often
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 from uuid import UUID
@@ -73,3 +74,15 @@ def remove_rule_summary(case: Case) -> Summary:
 def _rule_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:
     yield "rule to remove", sentences_html(rule_sentences(statement["kind"], statement["parameters"]))
     yield "policy now", policies_text([statement["policy"]])
+
+
+def schedule_summary(case: Case) -> Summary:
+    """Return the summary of the decision to loosen the schedule of a policy in use."""
+    statement, now = case.statement, case.statement["policy"]
+    changed = {name: statement[name] for name in ("refresh_every_days", "confirms_refresh")}
+    words = quoted(now["name"]), counted(statement["keys"], "key"), how_often(changed["refresh_every_days"])
+    wish = format_html("have the keys of the policy {} ({}) refreshed {}", *words)
+    final = "The schedule can be changed again, but an erased share stays erased."
+    warnings = list(change_warnings(now, now | changed, of_key=True, moving=0))
+    facts = _change_facts({"policy_now": now, "policy_then": now | changed})
+    return Summary(wish, final, warnings, facts, replaces=[*changed, "policy"])

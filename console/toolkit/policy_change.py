@@ -1,5 +1,7 @@
 """Warnings about what a key or an API user loses if another policy replaces its present one."""
 
+from keys.policies.schedules import shortest
+from console.toolkit.rule_sentences import how_often
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
@@ -47,6 +49,11 @@ def change_warnings(now: Content | None, then: Content | None, *, of_key: bool, 
         yield f"Newly granted: {actions_text(granted)} may bypass the rules about signatures."
     if of_key and then["confirms_deletion"] and not now["confirms_deletion"]:
         yield "Newly granted: old shares are deleted without an operator."
+    elif of_key and then.get("confirms_refresh") and not (now.get("confirms_refresh") or now["confirms_deletion"]):
+        yield "Newly granted: in a refresh, old shares are deleted without an operator."
+    days_now, days = now.get("refresh_every_days"), then.get("refresh_every_days")
+    if shortest(days_now, days) != days:
+        yield f"Fewer refreshes: {how_often(days)} instead of {how_often(days_now)}."
     before, after = (set(each.get("callers", ())) for each in (now, then))
     for peers, change in ((sorted(before - after), "no longer"), (sorted(after - before), "newly")):
         if peers:

@@ -1,4 +1,4 @@
-"""The form of a new policy: its rules, its grants and its callers."""
+"""The form of a new policy: its rules, its grants and its callers. The form of a policy's schedule."""
 
 from collections.abc import Collection
 from typing import Any
@@ -9,13 +9,39 @@ from django import forms
 from audit.names import uuids_in
 from console.toolkit.kind_sentences import NOUNS
 from console.toolkit.rule_forms import kind_title
-from console.toolkit.typed_fields import Name, ServiceForm, Several, Tick
+from console.toolkit.typed_fields import Name, ServiceForm, Several, Text, Tick, whole_number
 from keys.models import Policy, Rule
 from keys.policies import editing
 from keys.serializers.policies import MAX_RULES
 from peers.models import Peer
 
 OFFERED = 50  # number of the newest rules that the form offers
+
+
+class _Days(Text):
+    """The days between two refreshes. Its value is None if the field is empty."""
+
+    def __init__(self) -> None:
+        super().__init__(label="Days between refreshes", required=False, help_text="Leave it empty for no schedule.")
+
+    def clean(self, value: Any) -> int | None:
+        if not (text := super().clean(value)):
+            return None
+        if not 1 <= (days := whole_number(text)) <= Policy.MAX_REFRESH_DAYS:
+            raise forms.ValidationError(f"Type 1 to {Policy.MAX_REFRESH_DAYS} days, or nothing for no schedule.")
+        return days
+
+
+def _confirms_refresh() -> Tick:
+    hint = "Otherwise each refresh waits for operators. This grant counts only in a key's own policy."
+    return Tick("Delete old shares without an operator, but only in a refresh", hint)
+
+
+class ScheduleForm(ServiceForm):
+    """The schedule of an existing policy."""
+
+    refresh_every_days = _Days()
+    confirms_refresh = _confirms_refresh()
 
 
 class PolicyForm(ServiceForm):
@@ -32,8 +58,10 @@ class PolicyForm(ServiceForm):
     )
     confirms_deletion = Tick(
         "Delete old shares without an operator",
-        "Scheduled refreshes need this grant. It counts only in a key's own policy.",
+        "This also covers reshares that change the quorum. It counts only in a key's own policy.",
     )
+    confirms_refresh = _confirms_refresh()
+    refresh_every_days = _Days()
     callers = Several(
         "Peers that may ask for signatures",
         {},

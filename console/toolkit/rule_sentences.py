@@ -140,14 +140,23 @@ def _without_rules(content: Mapping[str, Any]) -> Iterator[str]:
         yield "It has no rules, so it refuses nothing." if "allows" in content else "Its rules have not arrived."
 
 
+def how_often(days: int | None) -> str:
+    """Return a schedule as the words after "refreshed"."""
+    return "only on request" if days is None else "every day" if days == 1 else f"every {days} days"
+
+
 def _grant_sentences(content: Mapping[str, Any], *, judged: bool) -> Iterator[str]:
     if allows := content.get("allows"):
         granted = actions_text(allows).capitalize()
         yield f"{granted} may bypass its rules about signatures: the key's next holder can sign without them."
     if content.get("confirms_deletion"):
         yield "As a key's own policy, it lets old shares be deleted without an operator."
+    elif content.get("confirms_refresh"):
+        yield "As a key's own policy, it makes operators confirm the deletion of an old share, except in a refresh."
     elif "confirms_deletion" in content:
         yield "As a key's own policy, it makes operators confirm each deletion of an old share."
+    if days := content.get("refresh_every_days"):
+        yield f"Its keys are refreshed {how_often(days)}."
     if callers := content.get("callers"):
         peers = f"The peer{'s' * (len(callers) > 1)} {joined(callers)} may ask for signatures"
         if content.get("callers_sign_anything"):

@@ -164,6 +164,8 @@ SENTENCES: dict[str, str] = {
     "policy.of_user": "{actor} changed the default policy of {subject} to {policy}",
     "policy.rule_added": "{actor} added the rule {rule} to the policy {subject}",
     "policy.rule_removed": "{actor} removed the rule {rule} from the policy {subject}",
+    "policy.schedule_set": "{actor} changed the refreshes of the policy {subject} (days: {refresh_every_days})",
+    "refresh.skipped": "This vertex skipped the scheduled refresh of {subject}: {reason}",
     "receipts.conflict": "A party signed receipts that contradict each other, in {subject}",
     "receipts.received": "{actor} brought {new} new receipts of other parties for {subject}",
     "receipts.refused": "{actor} brought receipts for {subject} that are not valid: {error}",

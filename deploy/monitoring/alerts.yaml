@@ -194,6 +194,13 @@ groups:
         annotations:
           summary: "Old shares still exist after a committed reshare of {{ $labels.vertex }}."
           description: The reshare's page names them. Have their vertices started, or copy the receipts to them.
+      - alert: VertexRefreshOverdue
+        expr: max by (vertex, cause) (vertex_overdue_refreshes) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Keys of {{ $labels.vertex }} have missed their scheduled refresh ({{ $labels.cause }})."
+          description: The page of each policy with a schedule lists its overdue keys, and a key's page has the reason.
       - alert: VertexReshareHung
         expr: max by (vertex) (vertex_alarms{alarm="hung"}) > 0
         for: 5m

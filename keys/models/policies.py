@@ -8,16 +8,19 @@ from django.db import models
 class Policy(models.Model):
     """A named set of rules and grants for calls about a key.
 
-    Rules refuse calls. The grants `confirms_deletion` and `allows` permit actions that would otherwise be refused or
-    need an operator.
+    Rules refuse calls. The grants `confirms_deletion`, `confirms_refresh` and `allows` permit actions that would
+    otherwise be refused or need an operator.
     """
 
     GRANTED = ("export", "backup", "reshare")
+    MAX_REFRESH_DAYS = 3650
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     name = models.CharField(max_length=200, unique=True)
-    # If true, old shares are deleted without an operator's confirmation. Scheduled refreshes need this.
+    # If true, old shares are deleted without an operator's confirmation.
     confirms_deletion = models.BooleanField(default=False)
+    confirms_refresh = models.BooleanField(default=False, db_default=False)  # the same, but only in a refresh
+    refresh_every_days = models.PositiveSmallIntegerField(null=True, blank=True)  # null without a schedule
     # The actions in `GRANTED` give the key or a share to another holder, who may then sign without the policy's rules.
     # `allows` lists the actions that this policy allows nevertheless.
     allows = models.JSONField(default=list, blank=True)
@@ -30,9 +33,16 @@ class Policy(models.Model):
 
     class Meta:
         verbose_name_plural = "policies"
+        indexes = [
+            models.Index(fields=["id"], name="policy_scheduled", condition=models.Q(refresh_every_days__isnull=False))
+        ]
 
     def __str__(self) -> str:
         return self.name
+
+    @property
+    def has_grants(self) -> bool:
+        return bool(self.confirms_deletion or self.confirms_refresh or self.allows or self.callers)
 
 
 class Rule(models.Model):

@@ -16,6 +16,7 @@ from keys.models.people import ApiUser
 from keys.models.policies import Policy
 
 NAME_WORDS = SearchVector("name", config="simple")  # the words of a key's name, in lower case
+_IN_USE = Q(state__in=["active", "retiring"])
 
 
 class Scheme(models.TextChoices):
@@ -117,6 +118,8 @@ class KeyShare(models.Model):
             models.Index(fields=["scheme", "created_at"], name="share_by_scheme"),
             models.Index(fields=["public_key"], name="share_by_public_key"),
             models.Index(Coalesce("activated_at", "quarantined_at"), "id", name="share_by_change"),
+            models.Index(fields=["policy", "created_at"], name="share_in_use_by_policy", condition=_IN_USE),
+            models.Index(fields=["user", "created_at"], name="share_in_use_by_user", condition=_IN_USE),
             GinIndex(NAME_WORDS, name="share_by_name"),
             models.Index(
                 fields=["created_at"], name="share_undecided", condition=~Q(suspended="") | ~Q(received_policies=[])

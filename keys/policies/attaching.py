@@ -136,7 +136,7 @@ def _check_waiver_confirmed(policy: Policy | None, keys: str, *, confirmed: bool
 
 
 def _only_protects(before: UUID | None, policy: Policy | None) -> bool:
-    return before is None and policy is not None and not (policy.confirms_deletion or policy.allows or policy.callers)
+    return before is None and policy is not None and not policy.has_grants
 
 
 def attach_to_keys(keys: Sequence[KeyShare], policy: Policy | None, actor: str) -> None:

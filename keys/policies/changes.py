@@ -41,6 +41,16 @@ def keys_under(policy: Policy) -> QuerySet[KeyShare]:
     return KeyShare.objects.filter(Q(policy=policy) | Q(user__default_policy=policy))
 
 
+def count_keys(shares: QuerySet[KeyShare]) -> int:
+    """Return the number of these shares' keys, for a statement. That of the shares would change with each refresh."""
+    return shares.values("identity").distinct().count()
+
+
+def is_used(policy: Policy) -> bool:
+    """Return whether a key or a user has this policy."""
+    return keys_under(policy).exists() or ApiUser.objects.filter(default_policy=policy).exists()
+
+
 def lock_key(key_id: UUID) -> KeyShare:
     """Return a key, locked as in `lock_keys`."""
     return lock_keys([key_id])[0]

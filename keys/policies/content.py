@@ -11,7 +11,7 @@ from mpc.wire import MAX_RULES_BYTES
 
 LIMIT = f"the limit of {MAX_RULES_BYTES:,} bytes"
 TOO_LARGE = f"its rules were too large to travel with the key, because they exceed {LIMIT}"
-_LOCAL = ("callers", "callers_sign_anything")
+_LOCAL = ("callers", "callers_sign_anything", "refresh_every_days", "confirms_refresh")
 _UNREADABLE = "a policy that can't be read"
 
 
@@ -23,6 +23,7 @@ def content_of(policy: Policy) -> dict[str, Any]:
         "confirms_deletion": policy.confirms_deletion,
         "allows": sorted(policy.allows),
         **callers_of(policy),
+        **schedule_of(policy),
         "rules": sorted(map(content_of_rule, policy.rules.all()), key=lambda rule: str(rule["name"])),
     }
 
@@ -33,13 +34,19 @@ def callers_of(policy: Policy) -> dict[str, Any]:
     return {name: value for name, value in grants.items() if value}
 
 
+def schedule_of(policy: Policy) -> dict[str, Any]:
+    """Return a policy's schedule and its grant for refreshes. Like callers, each is left out unless it is set."""
+    fields = {"refresh_every_days": policy.refresh_every_days, "confirms_refresh": policy.confirms_refresh}
+    return {name: value for name, value in fields.items() if value}
+
+
 def content_of_rule(rule: Rule) -> dict[str, Any]:
     """Return a rule's name, kind and parameters."""
     return {"name": rule.name, "kind": rule.kind, "parameters": rule.parameters}
 
 
 def policies_with_rules(key: KeyShare) -> list[dict[str, Any]]:
-    """Return the content of those of a share's policies that have a rule, without the names of this vertex's peers."""
+    """Return the content of those of a share's policies that have a rule, without callers and schedules."""
     contents = (
         {name: value for name, value in content_of(each).items() if name not in _LOCAL} for each in _policies(key)
     )

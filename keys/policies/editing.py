@@ -14,6 +14,7 @@ from keys.policies.builtin import KINDS
 from keys.policies.callers import check_removable, lock_callers
 from keys.policies.changes import (
     change_or_propose,
+    is_used,
     keys_under,
     lock_policy,
     lock_rule,
@@ -90,6 +91,8 @@ def policy_create(
     allows: Collection[str] = (),
     callers: Collection[str] = (),
     callers_sign_anything: bool = False,
+    refresh_every_days: int | None = None,
+    confirms_refresh: bool = False,
     actor: str,
 ) -> Policy:
     """Create a policy with these rules and grants. A policy without rules refuses nothing."""
@@ -102,6 +105,8 @@ def policy_create(
         allows=sorted(set(allows)),
         callers=peers,
         callers_sign_anything=callers_sign_anything,
+        refresh_every_days=refresh_every_days,
+        confirms_refresh=confirms_refresh,
     )
     return policy_store(policy, found, actor)
 
@@ -145,11 +150,12 @@ def policy_rule_add(*, policy_id: UUID, rule_id: UUID, actor: str) -> None:
 
 @transaction.atomic
 def grants_remove(*, policy_id: UUID, actor: str) -> None:
-    """Remove all grants of a policy: `confirms_deletion`, `allows`, `callers` and the waiver."""
+    """Remove all grants of a policy: `confirms_deletion`, `confirms_refresh`, `allows`, `callers` and the waiver."""
     policy = lock_policy(policy_id)
     removed = callers_of(policy)
     policy.confirms_deletion, policy.allows, policy.callers, policy.callers_sign_anything = False, [], [], False
-    policy.save(update_fields=["confirms_deletion", "allows", "callers", "callers_sign_anything"])
+    policy.confirms_refresh = False
+    policy.save(update_fields=["confirms_deletion", "confirms_refresh", "allows", "callers", "callers_sign_anything"])
     callers_changed.send(sender=Policy, shares=keys_under(policy))
     record_change("policy.grants_removed", actor, str(policy.id), **removed)
     end_refused_sessions(keys_under(policy))
@@ -164,7 +170,7 @@ def policy_rule_remove(*, policy_id: UUID, rule_id: UUID, actor: str) -> Decisio
     with transaction.atomic():
         policy, rule = lock_policy(policy_id), lock_rule(rule_id)
         _check_held(policy, rule)
-        if not _is_used(policy):
+        if not is_used(policy):
             _remove(policy, rule, actor)
             return None
     return change_or_propose(RemoveRule.name, f"{policy_id}:{rule_id}", actor)
@@ -181,7 +187,7 @@ class RemoveRule(DecisionKind):
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         policy, rule = self._named(subject)
         _check_held(policy, rule)
-        if _is_used(policy):
+        if is_used(policy):
             check_removable(policy, rule)
         statement = {"removed": rule.name, "kind": rule.kind, "parameters": rule.parameters}
         return Question(statement | {"keys": keys_under(policy).count(), "policy": content_of(policy)})
@@ -203,7 +209,3 @@ def _remove(policy: Policy, rule: Rule, actor: str) -> None:
 def _check_held(policy: Policy, rule: Rule) -> None:
     if not policy.rules.contains(rule):
         raise ApiError("rule_not_in_policy", "this policy does not have this rule")
-
-
-def _is_used(policy: Policy) -> bool:
-    return keys_under(policy).exists() or ApiUser.objects.filter(default_policy=policy).exists()

@@ -58,6 +58,7 @@ def _received_policy(
     """Create a policy with the rules of a key's policy and those that other parties sent."""
     held, default = (list(each.rules.all()) if each else [] for each in (key.policy, key.user.default_policy))
     policy, known = Policy(name=f"received with {about}"), [*shared_rules(key.user), *default]
+    policy.refresh_every_days = key.policy.refresh_every_days if key.policy else None
     return policy_with_rules(policy, about=about, held=held, known=known, received=received, made=made, actor=actor)
 
 

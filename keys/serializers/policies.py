@@ -22,6 +22,7 @@ from keys.request_fields import (
     StrictCharField,
     StrictChoiceField,
     StrictDictField,
+    StrictIntegerField,
     StrictListField,
     StrictUUIDField,
     TweakField,
@@ -37,10 +38,17 @@ _OF_RULE = Unsupported("It belongs to a rule. Make one with add-built-in-rule, a
 _OF_POLICY = Unsupported("It belongs to a policy, and only create-policy sets it.", harmless=(False,))
 _PARAMETERS = dict.fromkeys(KINDS_WITH, _OF_RULE)
 _GRANTS = dict.fromkeys(("allows", "confirms_deletion", "callers", "callers_sign_anything"), _OF_POLICY)
+_SCHEDULE = dict.fromkeys(
+    ("refresh_every_days", "confirms_refresh"),
+    Unsupported("It belongs to a policy. Use create-policy or set-refresh-schedule.", harmless=(False,)),
+)
+_DAYS: dict[str, Any] = {"min_value": 1, "max_value": Policy.MAX_REFRESH_DAYS, "allow_null": True}
+_CONFIRMS_REFRESH = "The grant by which a refresh, but no other reshare, deletes old shares without an operator."
 _CONFIRMS_WAIVER = "Confirms the policy's waiver. Required if the policy has one and two operators must decide."
 _CONTENT = {
     **_PARAMETERS,
     **_GRANTS,
+    **_SCHEDULE,
     "parameters": _OF_RULE,
     "rules": Unsupported("Only create-policy takes a list of rules. add-rule-to-policy adds one `rule_id`."),
 }
@@ -70,7 +78,7 @@ class ExternalRuleSerializer(ChangeSerializer):
 
 class BuiltInRuleSerializer(ChangeSerializer):
     inside = {"parameters": KINDS_WITH}
-    unsupported = _GRANTS | _HOLDERS | _IN_POLICY
+    unsupported = _GRANTS | _SCHEDULE | _HOLDERS | _IN_POLICY
 
     name = NameField(max_length=MAX_NAME)
     kind = StrictChoiceField(sorted(KINDS))
@@ -86,7 +94,7 @@ class PolicyIdSerializer(RequestSerializer):
 
 
 class GrantsOfPolicySerializer(PolicyIdSerializer):
-    unsupported = dict.fromkeys(_GRANTS, Unsupported("This call removes all grants. Send only `policy_id`.", (False,)))
+    unsupported = dict.fromkeys(_GRANTS | _SCHEDULE, Unsupported("This call removes all grants. Send only `policy_id`.", (False,)))
 
 
 class PolicySerializer(ChangeSerializer):
@@ -110,6 +118,15 @@ class PolicySerializer(ChangeSerializer):
     callers_sign_anything = StrictBooleanField(
         required=False, default=False, help_text="The waiver: `callers` needs no rule that judges what is signed."
     )
+    refresh_every_days = StrictIntegerField(required=False, help_text="Refresh its keys on this schedule.", **_DAYS)
+    confirms_refresh = StrictBooleanField(required=False, default=False, help_text=_CONFIRMS_REFRESH)
+
+
+class ScheduleSerializer(ChangeSerializer, PolicyIdSerializer):
+    unsupported = _CONTENT | _HOLDERS
+
+    refresh_every_days = StrictIntegerField(help_text="Null ends the schedule.", **_DAYS)
+    confirms_refresh = StrictBooleanField(required=False, help_text=f"{_CONFIRMS_REFRESH} By default it is unchanged.")
 
 
 class RuleOfPolicySerializer(ChangeSerializer, RuleIdSerializer, PolicyIdSerializer):
@@ -220,6 +237,8 @@ class PolicyAnswer(serializers.Serializer[Any]):
     allows = serializers.ListField(child=serializers.ChoiceField(choices=Policy.GRANTED))
     callers = serializers.ListField(child=serializers.CharField())
     callers_sign_anything = serializers.BooleanField()
+    refresh_every_days = serializers.IntegerField(allow_null=True)
+    confirms_refresh = serializers.BooleanField()
 
 
 class PoliciesAnswer(serializers.Serializer[Any]):

@@ -16,7 +16,7 @@ from keys.calls import performing
 from keys.effects import stored_effects
 from keys.key_ids import parse_public_key
 from keys.models import KeyShare, Policy, Rule, Scheme
-from keys.policies import attaching, editing, received_rules
+from keys.policies import attaching, editing, received_rules, schedules
 from keys.policies.check import explain
 from keys.reading import read_request
 from keys.selectors import fields_of
@@ -40,6 +40,7 @@ from keys.serializers.policies import (
     RuleIdSerializer,
     RuleOfPolicySerializer,
     RulesAnswer,
+    ScheduleSerializer,
 )
 from keys.views.authentication import principal_in
 from keys.views.base import AdminView, ApiView, ReaderView, body_or_query, run_call_now, valid
@@ -144,6 +145,7 @@ class ListPolicies(ReaderView):
                 "policy_id": str(policy.id),
                 "rules": sorted(str(rule.id) for rule in policy.rules.all()),
                 **fields_of(policy, "name", "confirms_deletion", "allows", "callers", "callers_sign_anything"),
+                **fields_of(policy, "refresh_every_days", "confirms_refresh"),
             }
             for policy in policies
         ]
@@ -186,9 +188,20 @@ class RemoveGrants(PolicyChange):
     @refuses("policy_not_found")
     @extend_schema(request=GrantsOfPolicySerializer, responses={200: Empty})
     def post(self, request: Request) -> Response:
-        """Remove the grants of a policy. The grants `confirms_deletion`, `allows`, `callers` and
+        """Remove the grants of a policy. The grants `confirms_deletion`, `confirms_refresh`, `allows`, `callers` and
         `callers_sign_anything` permit actions that would otherwise be refused or need an operator."""
         return self.change(request, editing.grants_remove, GrantsOfPolicySerializer)
+
+
+class SetSchedule(PolicyChange):
+    """POST /admin/policies/set-refresh-schedule"""
+
+    @refuses("policy_not_found", "policy_validation_failed")
+    @extend_schema(request=ScheduleSerializer, responses={200: Empty, 202: Waiting()})
+    def post(self, request: Request) -> Response:
+        """Set how often a policy's keys are refreshed. Two operators decide if a policy in use gets the grant
+        `confirms_refresh`, or asks for fewer refreshes."""
+        return self.change(request, schedules.schedule_set, ScheduleSerializer)
 
 
 class AttachPolicy(PolicyChange):

@@ -34,6 +34,7 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("database", REGISTRY.collect),
     ("database", work.calls),
     ("database", work.reshares),
+    ("database", work.refreshes),
     ("database", work.decisions),
     ("database", ages.backup),
     ("database", _add_peers),

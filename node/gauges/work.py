@@ -1,5 +1,7 @@
 """The gauges of work that waits: for workers, for other parties, or for operators."""
 
+from peers.schedule.queries import overdue_by_cause
+from peers.schedule.status import GRACE, Cause
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -38,6 +40,12 @@ def reshares() -> Iterator[Metric]:
     found = unerased.filter(due).aggregate(count=Count("pk"), oldest=Min(Coalesce("ready_at", "confirmed_at")))
     yield gauge("vertex_pending_deletions", "Old shares of this vertex that wait for their deletion", found["count"])
     yield gauge("vertex_oldest_deletion_seconds", "Longest wait of such a share, or 0", age(found["oldest"]))
+
+
+def refreshes() -> Iterator[Metric]:
+    """Yield the gauge of the keys that have missed their schedule."""
+    overdue = dict.fromkeys(Cause.values, 0) | overdue_by_cause(GRACE)
+    yield gauges("vertex_overdue_refreshes", "Keys whose scheduled refresh is over a day late", "cause", overdue)
 
 
 def decisions() -> Iterator[Metric]:

@@ -1,5 +1,6 @@
 """The models of the app `peers`."""
 
+from peers.models.schedule import RefreshTry
 from peers.models.peers import Activity, CallersChange, OwnCard, Peer, PeerParty
 from peers.models.plans import Plan, PlannedKey, StandingApproval
 from peers.models.requests import AwaitedDecision, SigningRequest
@@ -13,6 +14,7 @@ __all__ = [
     "PeerParty",
     "Plan",
     "PlannedKey",
+    "RefreshTry",
     "SigningRequest",
     "StandingApproval",
 ]

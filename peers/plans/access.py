@@ -3,6 +3,8 @@
 A vertex gets a signature if t - 1 other holders sign for it. A holder without a statement may sign for anybody.
 """
 
+from keys.models import Policy
+from keys.policies.schedules import shortest
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -23,6 +25,7 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     * `judges`: whether it passes on a rule that judges what is signed.
     * `former`, `threshold`: the number of further parties that have held the key today, and today's smallest t.
     * `refused`: those that are missing in the last statement of a holder that the plan doesn't name.
+    * `refresh_days`, `confirms_refresh`: its schedule, and whether a refresh deletes its share without an operator.
     """
 
     callers: list[int] = []
@@ -32,6 +35,8 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     former: Annotated[int, Meta(ge=0, le=1_000_000)] = 0
     threshold: Annotated[int, Meta(ge=2, le=1_000_000)] | None = None
     refused: list[int] = []
+    refresh_days: Annotated[int, Meta(ge=1, le=Policy.MAX_REFRESH_DAYS)] | None = None
+    confirms_refresh: bool = False
 
 
 @dataclass(frozen=True)
@@ -45,6 +50,12 @@ class Access:
     @cached_property
     def _number(self) -> dict[str, int]:
         return {vertex: number for number, vertex in enumerate(self.plan.members)}
+
+    def schedule(self, present: Collection[str]) -> tuple[int | None, bool]:
+        """Return the old holders' shortest schedule, and whether all present ones follow it without operators."""
+        stated = [self.stated.get(each, Grant()) for each in self.plan.old if each in present]
+        days = shortest(*(each.refresh_days for each in stated))
+        return days, days is not None and all(each.confirms_refresh for each in stated)
 
     def signs_now(self, holder: str, caller: str) -> bool | None:
         """Return whether an old holder signs for a vertex, or None without a statement. Its own word is ignored."""

@@ -29,7 +29,7 @@ log = structlog.get_logger()
 MAX_OPEN = 100  # plans of one peer that are open, or have just ended without an approval
 MAX_IN_VAIN = 10_000  # keys in the plans of one peer that have ended without an approval within a day
 MAX_TEXT = 400_000  # characters of a plan
-_ENDED_COUNT = timedelta(minutes=10)
+ENDED_COUNT = timedelta(minutes=10)
 
 
 def handle(received: Received, letter: Ask | Position | Start | End) -> None:
@@ -110,7 +110,7 @@ def _store(received: Received, sender: str, letter: Ask) -> bool:
 
 def _counted(asked_by: str, received: Received) -> int:
     recent = Plan.objects.filter(asked_by=asked_by, created_at__gt=received.now - 2 * LIFE)
-    in_vain = Q(ended_at__gt=received.now - _ENDED_COUNT, approved_at=None, move__approved_at=None)
+    in_vain = Q(ended_at__gt=received.now - ENDED_COUNT, approved_at=None, move__approved_at=None)
     return recent.filter(Q(ended_at=None) | in_vain).count()
 
 

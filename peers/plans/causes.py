@@ -23,6 +23,7 @@ _CODES = {
     "too_large": (_BAD, "the keys' rules at {vertex} are too large for a letter: move fewer keys at once"),
     "conflict": (_CONFLICT, "the share at {vertex} is in a reshare, is suspended, or waits for its policies"),
     "moving": (_CONFLICT, "a move of this key is open at {vertex}"),
+    "backup": (_CONFLICT, "{vertex} knows a backup of a share, which a scheduled refresh would outdate"),
     "changed": (_CONFLICT, "{vertex} has left the key out, because it has changed there: ask again"),
     "busy": ("too_many_requests", "{vertex} has too many requests: try again later"),
     "clock": (_FAILED, f"the clock of {{vertex}} differs by more than {MAX_SKEW // 60} minutes"),

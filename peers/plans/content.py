@@ -36,7 +36,8 @@ class Content(Struct, frozen=True, omit_defaults=True):
     """The initiator's request. All keys go from the vertices `old` to the vertices `new`.
 
     `old` lacks the vertices that the initiator doesn't know. These take no part. `callers` are the vertices of the new
-    quorum that the initiator proposes as callers. A vertex of 0.2.0 ignores them.
+    quorum that the initiator proposes as callers. A vertex of 0.2.0 ignores them, and `scheduled`, which is true if
+    the initiator's schedule asks for a refresh.
     """
 
     id: UUID
@@ -49,6 +50,7 @@ class Content(Struct, frozen=True, omit_defaults=True):
     keys: Annotated[list[Key], Meta(min_length=1, max_length=MAX_KEYS)]
     not_after: Time
     callers: Vertices | None = None
+    scheduled: bool = False
 
     @property
     def members(self) -> list[str]:

@@ -1,5 +1,7 @@
 """The statements in a plan for whom each vertex signs: this vertex's own, those of the others, and their outlook."""
 
+from keys.policies.schedules import refresh_days
+from reshare.orders.attempt_orders import policy_confirms
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Annotated, Any
@@ -91,6 +93,8 @@ def _as_holder(state: PlanState, shares: Mapping[Any, KeyShare]) -> Iterator[Gra
             refused=_numbers(state, [each for each in plan.new if any(each not in x for x in omitted)]),
             former=days[share.id].parties - len(share.parties),
             threshold=days[share.id].threshold,
+            refresh_days=refresh_days(share),
+            confirms_refresh=policy_confirms(share, refresh=True),
         )
 
 

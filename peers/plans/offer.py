@@ -1,5 +1,7 @@
 """The effect of a plan's terms: what operators read about them, and the owner and policies that they create."""
 
+from collections import Counter
+from keys.policies.schedules import shortest
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -23,11 +25,13 @@ from vertex.errors import ApiError, get_or_refuse
 
 
 class _Group(NamedTuple):
-    """Keys that get the same passed-on policies and the same callers."""
+    """Keys that get the same passed-on policies, callers and schedule."""
 
     received: Policies
     callers: list[str]
     keys: list[KeyState]
+    refresh_days: int | None
+    confirms_refresh: bool
 
 
 @dataclass
@@ -72,6 +76,13 @@ class Offer:
             return sorted(self.policy.callers)
         return self.state.members.names(access_of(self.state, key).default_callers - {self.state.own})
 
+    def _schedule(self, key: KeyState) -> tuple[int | None, bool]:
+        """Return the schedule and the grant that come with a key's rules. A policy of this vertex keeps its grants."""
+        if not self.takes_rules:
+            return None, False
+        days, confirms = access_of(self.state, key).schedule(self.state.present)
+        return days, confirms and self.policy is None
+
     @cached_property
     def _default(self) -> Policy | None:
         return self.owner.default_policy if self.owner is not None else None
@@ -101,9 +112,10 @@ class Offer:
         received, groups = passed_on(self.state), dict[tuple[object, ...], _Group]()
         for key in self.state.in_stage("idle"):
             policies, wanted = received[key.index] if self.takes_rules else [], self._wanted(key)
-            if (same := (*map(id, policies), *wanted)) not in groups:
+            schedule = self._schedule(key)
+            if (same := (*map(id, policies), *wanted, schedule)) not in groups:
                 counts = self.waiver or any(map(judges_content, self._own_rules)) or any_judges(policies)
-                groups[same] = _Group(policies, wanted if counts else [], [])
+                groups[same] = _Group(policies, wanted if counts else [], [], *schedule)
             groups[same].keys.append(key)
         return list(groups.values())
 
@@ -170,11 +182,17 @@ class Offer:
             titles.setdefault(", ".join(names), []).extend(title_of(state.content.keys[key.index]) for key in keys)
             for key in keys if state.plan.kind == "move" else ():
                 new.update(access_of(state, key, {state.own: state.members.vertices(names)}).new_callers())
+        schedules = Counter((each.refresh_days, each.confirms_refresh) for each in self._groups for _ in each.keys)
         return {
             "api_keys_of_owner": owner and api_keys_issued(owner),
             "operator_of_owner": owner and owner.owner_name,
             "new_callers": state.members.names(new),
             "keys_by_callers": len(titles.keys() - {""}) > 1 and titles,
+            "schedules": [
+                {"refresh_every_days": days, "confirms_refresh": confirms, "keys": keys}
+                for (days, confirms), keys in schedules.items()
+                if days
+            ],
         }
 
     @property
@@ -201,13 +219,15 @@ class Offer:
         """Return the chosen policy if it is all that the keys need. Otherwise create one with its rules and grants."""
         own, callers, waiver = self.policy or Policy(), sorted(group.callers), self.waiver and bool(group.callers)
         has_callers = sorted(effective_callers(own, self._own_rules)) == sorted(own.callers) == callers
-        if has_callers and own.callers_sign_anything == waiver and not group.received:
+        if has_callers and own.callers_sign_anything == waiver and not (group.received or group.refresh_days):
             return self.policy
         plan = self.state.content
         what = plan.keys[0].name[:100] or "key" if len(plan.keys) == 1 else "keys"
         about = f"{what} from {self._initiator} ({self.state.digest.hex()[:12]}.{number})"
         grants = {"confirms_deletion": own.confirms_deletion, "allows": own.allows}
         policy = Policy(name=about, callers=callers, callers_sign_anything=waiver, **grants)
+        policy.refresh_every_days = shortest(own.refresh_every_days, group.refresh_days)
+        policy.confirms_refresh = own.confirms_refresh or group.confirms_refresh
         held, known = self._own_rules, shared_rules(owner, self.state.rules)
         return policy_with_rules(
             policy, about=about, held=held, known=known, received=group.received, made=made, actor=actor

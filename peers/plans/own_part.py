@@ -1,5 +1,6 @@
 """This vertex's own part in a plan: its operators' decision, the outcomes of its attempts, and its position."""
 
+from peers.plans.storing import backups_of, open_refreshes_of
 from contextlib import suppress
 from uuid import UUID
 
@@ -144,6 +145,20 @@ def _check_may_go_on(state: PlanState) -> None:
         state.halt(state.own_refusal("stranger", about=barred[0]))
     elif plan.token and find_valid_token(plan.token) is None:
         state.halt(state.own_refusal("revoked"))
+    elif content.scheduled and plan.kind == "refresh":
+        _check_scheduled(state)
+
+
+def _check_scheduled(state: PlanState) -> None:
+    """End a scheduled refresh that would outdate a backup, or that another vertex has asked for at the same time.
+
+    Each driver has stored the other's plan before either can begin, so both agree that the lower id goes on.
+    """
+    share = KeyShare.objects.only("identity", "gid").get(id=state.keys[0].share_id)
+    if backups_of(share).exists():
+        state.halt(state.own_refusal("backup"))
+    elif state.drives and state.in_stage("idle") and open_refreshes_of(share).filter(id__lt=state.plan.id).exists():
+        state.halt(state.own_refusal("cancelled", "another request refreshes this key"))
 
 
 def _ask_operators(state: PlanState) -> None:

@@ -3,6 +3,7 @@
 A request that can't work is refused here, before any operator is asked.
 """
 
+from msgspec.structs import replace
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
@@ -32,6 +33,7 @@ from peers.plans.waking import wake
 from vertex.errors import ApiError
 
 IN_USE = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
+SCHEDULE = "system"  # the actor that asks for scheduled refreshes
 MAX_OPEN = 100  # open plans of one user or operator
 
 
@@ -191,6 +193,7 @@ def _store(
         old, new = (list(change.old), change.old_threshold), (list(change.new), change.new_threshold)
         own = proposed and [each for each in proposed if each in change.new]
         content = Content(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1, own)
+        content = replace(content, scheduled=caller.actor == SCHEDULE)
         states.append(plan_store(content, content.encode(), members, absent=list(change.absent), **fields))
         wake(content.id)
     return states

@@ -83,7 +83,7 @@ def remember_holders(state: PlanState, key: KeyState) -> None:
 def sign_own_part(state: PlanState) -> None:
     """Sign the seats of this vertex's old shares, its callers, and the rules that it passes on. This happens once."""
     held = KeyShare.objects.filter(planned__plan=state.plan)
-    shares = held.select_related("identity", "user").defer("sealed_share").in_bulk()
+    shares = held.select_related("identity", "policy", "user__default_policy").defer("sealed_share").in_bulk()
     for key in state.in_stage("idle") if not state.joins else ():
         seat = signatures.sign_seat(state.digest, key.index, shares[key.row.share_id].identity)
         state.seat(key, {state.own: seat})

@@ -1,5 +1,7 @@
 """The storing of a new plan, with its keys and its move. The initiator and its peers check their shares alike."""
 
+from audit.models import Holding
+from django.db.models import QuerySet
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -60,6 +62,16 @@ def open_moves_of(shares: Sequence[KeyShare], *, every: bool = True) -> dict[UUI
     keys = MovedKey.objects.filter(waits | approved, share__in=shares, refused="")
     keys = keys.exclude(attempts__state__in=(Reshare.State.COMPLETE, Reshare.State.CLEAN))
     return dict(keys.values_list("share_id", "move_id"))
+
+
+def open_refreshes_of(share: KeyShare) -> QuerySet[Plan]:
+    """Return the plans that can still refresh a share, whichever vertex has asked."""
+    return Plan.objects.filter(kind="refresh", keys__share=share, ended_at=None, stop__isnull=True)
+
+
+def backups_of(share: KeyShare) -> QuerySet[Holding]:
+    """Return the backups of a share's generation that any party has, as far as the ledger knows."""
+    return Holding.objects.filter(key_id=share.identity_id, gid=share.gid or b"", kind="backup", ended_at=None)
 
 
 def plan_store(

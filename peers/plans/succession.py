@@ -1,5 +1,6 @@
 """The change of a moved key's `callers` at a vertex that stays: leaving peers go, and joining ones may come."""
 
+from keys.policies.content import schedule_of
 from collections.abc import Collection, Mapping
 from typing import Any
 from uuid import UUID, uuid4
@@ -123,6 +124,8 @@ def _copy(
     kept = effective_callers(own, own.rules.all()) if own else []
     copy = Policy(
         confirms_deletion=base.confirms_deletion,
+        confirms_refresh=own is None or own.confirms_refresh,  # a key without a policy confirms its refreshes
+        refresh_every_days=base.refresh_every_days,
         allows=[action for action in granting.allows if own is None or action in own.allows],
         callers=sorted({*kept, *joining} - set(leaving)),
         callers_sign_anything=granting.callers_sign_anything or base.callers_sign_anything,
@@ -137,4 +140,4 @@ def _copy(
 
 
 def _grants(policy: Policy) -> tuple[object, ...]:
-    return policy.confirms_deletion, policy.allows, policy.callers, policy.callers_sign_anything
+    return policy.confirms_deletion, policy.allows, policy.callers, policy.callers_sign_anything, schedule_of(policy)

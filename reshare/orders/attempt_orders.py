@@ -106,7 +106,9 @@ def policy_confirms(key: KeyShare, *, refresh: bool) -> bool:
 
     The share's policy decides this. If the share has no policy, an operator must confirm, except in a refresh.
     """
-    return key.policy.confirms_deletion if key.policy is not None else refresh
+    if key.policy is None:
+        return refresh
+    return key.policy.confirms_deletion or (refresh and key.policy.confirms_refresh)
 
 
 def confirms_itself(row: Reshare) -> bool:

@@ -248,6 +248,11 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
         f"POST {POLICIES}/attach-received-policy",
         {"key_id": "K"},
     ),
+    "set_refresh_schedule": (
+        Vertex.set_refresh_schedule("P", None, confirms_refresh=True),
+        f"POST {POLICIES}/set-refresh-schedule",
+        {"policy_id": "P", "refresh_every_days": None, "confirms_refresh": True},
+    ),
     "remove_grants_from_policy": (
         Vertex.remove_grants_from_policy("P"),
         f"POST {POLICIES}/remove-grants-from-policy",

@@ -106,6 +106,11 @@ def changed(key: KeyShare, **fields: Any) -> KeyShare:
     return KeyShare.objects.get(id=key.id)
 
 
+def _schedule(key: KeyShare) -> Decision:
+    changed(key, policy=(limits := policy("Limits")))
+    return asked("refresh_schedule", str(limits.id), refresh_every_days=30, confirms_refresh=True)
+
+
 def _remove_rule(key: KeyShare) -> Decision:
     changed(key, policy=(limits := policy("Limits")))
     return asked("remove_rule", f"{limits.id}:{limits.rules.get().id}")
@@ -160,6 +165,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     ),
     "policy_of_user": lambda key: asked("policy_of_user", key.user_id, policy_id=str(policy("Limits").id)),
     "remove_rule": _remove_rule,
+    "refresh_schedule": _schedule,
     "let_act": lambda key: asked("let_act", changed(key, suspended=KeyShare.RESTORED, policy=policy("Limits")).id),
     "lift_bans": _lift_bans,
     "api_key": lambda key: asked("api_key", key.user_id),

@@ -64,6 +64,11 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         "stays signed",
         [LIMIT],
     ),
+    "refresh_schedule": (
+        f"{OPERATOR} have the keys of the policy “Limits” (1 key) refreshed every 30 days.",
+        "stays erased",
+        ["except in a refresh"],
+    ),
     "remove_rule": (
         f"{OPERATOR} remove the rule “Limits rule” from the policy “Limits”, which covers 1 key.",
         "stays signed",

@@ -11,7 +11,7 @@ ORDER = """
     keys_countedrequest keys_rulecount keys_pairstate keys_receipt keys_peerhead audit_deletion
     keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey reshare_sharingorder audit_holding
     requests_of_key peers_signingrequest keys_stop audit_decision peers_awaiteddecision keys_operator
-    keys_passkey keys_operation peers_activity
+    keys_passkey keys_operation peers_activity peers_refreshtry
     wallets_account keys_namedaddress keys_partyname keys_webhookdelivery keys_webhookendpoint
     auth_group keys_consolesession audit_siemcursor audit_refusal audit_event audit_audithead event_log
 """.split()  # noqa: SIM905

@@ -109,6 +109,8 @@ CASES = [
     *counter("VertexRelayCallsFail", "vertex_relay_errors_total", good=8, bad=11),
     *gauge("VertexDecisionWaits", "vertex_oldest_decision_seconds", good=3 * HOUR, bad=5 * HOUR),
     *gauge("VertexDeletionWaits", "vertex_oldest_deletion_seconds", good=23 * HOUR, bad=25 * HOUR),
+    *gauge("VertexRefreshOverdue", 'vertex_overdue_refreshes{cause="backup"}', good=0, bad=1, cause="backup"),
+    quiet("VertexRefreshOverdue", "while a new schedule catches up", {"vertex_overdue_refreshes": "0x20 100x9"}),
     *gauge("VertexDeletionOverdue", 'vertex_alarms{alarm="deletions_overdue"}', good=0, bad=1),
     *gauge("VertexReshareHung", 'vertex_alarms{alarm="hung"}', good=0, bad=1),
     *gauge("VertexEquivocation", 'vertex_alarms{alarm="two_faces"}', good=0, bad=1),

@@ -66,6 +66,7 @@ PROPOSING = {
         "detach-policy-from-key",
         "remove-rule-from-policy",
         "set-default-user-policy",
+        "set-refresh-schedule",
     )
 }
 CHECKED_IN = Path(__file__).resolve().parent.parent.parent / "docs" / "openapi.json"

@@ -17,7 +17,7 @@ from audit.models import Decision
 from audit.services import OperatorAnswer
 from keys.address_book.services import address_add, address_remove
 from keys.models import ApiUser, KeyShare, NamedAddress, Policy, Rule, WebhookDelivery, WebhookEndpoint
-from keys.policies import approvals, attaching, callers, editing
+from keys.policies import approvals, attaching, callers, editing, schedules
 from keys.policies.check import policy_check
 from keys.policies.request import GuardedCall
 from keys.webhooks import endpoints, sending
@@ -153,6 +153,11 @@ def grants_removed() -> Act:
     return lambda: editing.grants_remove(policy_id=policy.id, actor="admin")
 
 
+def schedule_set() -> Act:
+    policy = new_policy()
+    return lambda: schedules.schedule_set(policy_id=policy.id, refresh_every_days=7, actor="admin")
+
+
 def caller_removed() -> Act:
     Policy.objects.create(name="p", callers=["b"])
     return lambda: callers.remove_caller(name="b", actor="admin")
@@ -181,6 +186,7 @@ POLICY_CALLS: dict[str, Callable[[], Act]] = {
     "policy.of_user": policy_of_user,
     "policy.denied": lambda: deletion_checked(share_with_rule(new_rule("allowed_actions", actions=["sign"]))),
     "policy.grants_removed": grants_removed,
+    "policy.schedule_set": schedule_set,
     "policy.caller_removed": caller_removed,
     "policy.callers_replaced": callers_replaced,
     "decision.asked": call_asked,

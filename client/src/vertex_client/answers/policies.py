@@ -49,6 +49,8 @@ class Policy(PolicyId):
     allows: tuple[str, ...] = ()
     callers: tuple[str, ...] | None = None
     callers_sign_anything: bool | None = None
+    refresh_every_days: int | None = None
+    confirms_refresh: bool | None = None
 
 
 @dataclass(frozen=True)

@@ -107,6 +107,8 @@ class PolicyRoutes:
         allows: Sequence[str] | None = None,
         callers: Sequence[str] | None = None,
         callers_sign_anything: bool | None = None,
+        refresh_every_days: int | None = None,
+        confirms_refresh: bool | None = None,
     ) -> Call[PolicyId]:
         """Create a policy from the ids of its `rules`. Calls must pass all of them.
 
@@ -115,6 +117,8 @@ class PolicyRoutes:
         * `confirms_deletion`: after a reshare, the old share is deleted without an operator's confirmation.
         * `callers`: the peers that may ask for signatures. The policy then needs a rule that judges what is signed.
         * `callers_sign_anything`: waive that rule. Use it only if one company runs all vertices.
+        * `refresh_every_days`: the vertex refreshes the policy's keys on this schedule.
+        * `confirms_refresh`: like `confirms_deletion`, but only after a refresh.
         """
         return _post(
             "create-policy",
@@ -125,7 +129,20 @@ class PolicyRoutes:
             allows=_listed("allows", allows),
             callers=_listed("callers", callers),
             callers_sign_anything=callers_sign_anything,
+            refresh_every_days=refresh_every_days,
+            confirms_refresh=confirms_refresh,
         )
+
+    @Route
+    def set_refresh_schedule(
+        self, policy_id: str, refresh_every_days: int | None, *, confirms_refresh: bool | None = None
+    ) -> Call[PolicyChange]:
+        """Set how often a policy's keys are refreshed. None ends the schedule.
+
+        Two operators decide if a policy in use gets the grant `confirms_refresh`, or asks for fewer refreshes."""
+        body = without_none(policy_id=policy_id, confirms_refresh=confirms_refresh)
+        body["refresh_every_days"] = refresh_every_days
+        return Call("POST", "/admin/policies/set-refresh-schedule", read(PolicyChange), body, as_admin=True)
 
     @Route
     def list_policies(self) -> Call[Policies]:
@@ -149,7 +166,7 @@ class PolicyRoutes:
 
     @Route
     def remove_grants_from_policy(self, policy_id: str) -> Call[None]:
-        """Remove the permissions `allows`, `callers` and `confirms_deletion` from a policy."""
+        """Remove the permissions `allows`, `callers`, `confirms_deletion` and `confirms_refresh` from a policy."""
         return _post("remove-grants-from-policy", read_nothing, policy_id=policy_id)
 
     @Route

@@ -1,0 +1,68 @@
+"""The schedule of refreshes that a policy asks for, and its changes. `peers.schedule` starts the refreshes."""
+
+from collections.abc import Mapping
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+
+from audit.models import Decision
+from audit.services import DecisionKind, OperatorAnswer, Question, decide
+from keys.models import KeyShare, Policy
+from keys.policies.changes import count_keys, is_used, keys_under, lock_policy, record_change
+from keys.policies.content import content_of
+from vertex.errors import ApiError
+
+
+def shortest(*days: int | None) -> int | None:
+    """Return the shortest of these schedules. None stands for no schedule."""
+    return min(filter(None, days), default=None)
+
+
+def refresh_days(share: KeyShare) -> int | None:
+    """Return the days between a key's refreshes, by its own policy and its user's default policy."""
+    return shortest(*(each.refresh_every_days for each in (share.policy, share.user.default_policy) if each))
+
+
+def schedule_set(
+    *, policy_id: UUID, refresh_every_days: int | None, confirms_refresh: bool | None = None, actor: str
+) -> Decision | None:
+    """Set or end a policy's schedule. With `confirms_refresh`, also give or take that grant.
+
+    Two people must decide if a policy in use gets the grant, or asks for fewer refreshes. Return the decision if it
+    still waits for the second person, else None.
+    """
+    with transaction.atomic():
+        policy = lock_policy(policy_id)
+        confirms = policy.confirms_refresh if confirms_refresh is None else confirms_refresh
+        wanted = {"refresh_every_days": refresh_every_days, "confirms_refresh": confirms}
+        is_rarer = shortest(policy.refresh_every_days, refresh_every_days) != refresh_every_days
+        if not ((is_rarer or confirms > policy.confirms_refresh) and is_used(policy)):
+            _store(policy, wanted, actor)
+            return None
+    decision = decide(kind=ChangeSchedule.name, subject=str(policy_id), answer=OperatorAnswer(actor), arguments=wanted)
+    return decision if decision.state == Decision.State.PROPOSED else None
+
+
+class ChangeSchedule(DecisionKind):
+    """The decision to loosen the schedule of a policy in use."""
+
+    name = "refresh_schedule"
+    title = "Change this policy's refreshes"
+    meaning = "Its keys are then refreshed less often, or a refresh deletes their old shares without an operator."
+    done = "The policy has the new schedule."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        if "refresh_every_days" not in arguments:
+            raise ApiError("policy_not_found", "nobody has proposed a change of this schedule")
+        policy = lock_policy(UUID(subject))
+        return Question({**arguments, "keys": count_keys(keys_under(policy)), "policy": content_of(policy)})
+
+    def carry_out(self, decision: Decision) -> None:
+        _store(lock_policy(UUID(decision.subject)), decision.arguments, decision.decided_by or "")
+
+
+def _store(policy: Policy, fields: Mapping[str, Any], actor: str) -> None:
+    if any(getattr(policy, name) != value for name, value in fields.items()):
+        Policy.objects.filter(id=policy.id).update(**fields)
+        record_change("policy.schedule_set", actor, str(policy.id), **fields)
