@@ -154,10 +154,11 @@ def approve_plan(vertex: Vertex, plan_id: str, **terms: Any) -> bool:
     return False
 
 
-def wait_until(holds: Callable[[], bool], what: str, *, every: float = 0.05) -> None:
-    """Wait until a condition holds. After `PATIENCE` seconds, raise a StartError that names `what` was waited for."""
-    deadline = time.monotonic() + PATIENCE
+def wait_until(holds: Callable[[], bool], what: str, *, every: float = 0.05, patience: float = 0) -> None:
+    """Wait until a condition holds. After `patience` seconds (default: `PATIENCE`), raise a StartError."""
+    patience = patience or PATIENCE
+    deadline = time.monotonic() + patience
     while not holds():
         if time.monotonic() > deadline:
-            raise StartError(f"waited {PATIENCE:.0f} s in vain for {what}")
+            raise StartError(f"waited {patience:.0f} s in vain for {what}")
         time.sleep(every)

@@ -17,7 +17,8 @@ STOPPING = _by_kind(
             operator.password_changed operator.session_ended passkey.registered passkey.removed""",
         "Older rules or callers apply again.": """
             policy.attached policy.caller_removed policy.callers_replaced policy.deleted policy.detached
-            policy.grants_removed policy.of_user policy.rule_added policy.rule_removed rule.deleted""",
+            policy.grants_removed policy.of_user policy.rule_added policy.rule_removed policy.schedule_set
+            rule.deleted""",
         "A peer has its earlier card, standing or approval again.": """
             peer.accepted peer.removed peer.resumed peer.suspended standing_approval.ended""",
         "A decision is open again, and its effect is undone.": """
@@ -47,7 +48,7 @@ HARMLESS = _by_kind(
             keygen.requested sign.requested export.requested reshare.requested""",
         "The refusal has changed no rule, so the same request is refused again.": """
             authority.refused decision.passkey_refused decision.password_refused deletion.password_refused
-            letter.refused operator.login_failed plan.refused policy.denied receipts.refused""",
+            letter.refused operator.login_failed plan.refused policy.denied receipts.refused refresh.skipped""",
         "The session was allowed, and ends again by its deadline. A ban is another event.": """
             keygen.failed import.failed sign.failed export.failed""",
         "The loss is bounded: a limit allows the lost amounts once more, while the other signers keep their counts. "

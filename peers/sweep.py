@@ -1,6 +1,5 @@
 """The peers' part of `listen`'s sweep, and the work that follows a change of a peer."""
 
-from peers.schedule import starting
 from typing import Any
 
 from keys.policies.changes import keys_under
@@ -10,6 +9,7 @@ from peers.models import Peer
 from peers.parties import exchange as parties
 from peers.parties.statements import on_callers_changed
 from peers.plans import waking
+from peers.schedule import starting
 from peers.selectors import policies_naming
 from peers.signing import awaited, replies, unfinished
 from peers.signing.barring import end_requests_of

@@ -1,11 +1,11 @@
 """Tasks of the workers. Every task may run twice, or be lost."""
 
-from peers.schedule.starting import scheduled_refreshes_task
 from peers.delivery import deliver
 from peers.generations import generation_changed_task
 from peers.letters.letterboxes import letterboxes_task
 from peers.parties.exchange import which_parties_task
 from peers.plans.steps import step_task
+from peers.schedule.starting import scheduled_refreshes_task
 from peers.signing.awaited import decided_task
 from peers.signing.inviting import ask_task, settle_task
 

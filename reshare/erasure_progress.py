@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from typing import Any
+from uuid import UUID
 
 from audit.models import Deletion
 from keys.names import verified_names
@@ -13,7 +14,9 @@ ERASING = (*Reshare.OPEN, Reshare.State.COMPLETE)  # the states in which an atte
 
 def erasures_of(key_ids: Collection[str]) -> dict[str, dict[str, Any]]:
     """Return the further fields of a refresh's answer, by the id of its new share. Make at most three queries."""
-    rows = Reshare.objects.filter(new_share__in=key_ids).only("new_share", "rid", "state", "old_parties")
+    rows = Reshare.objects.filter(new_share__in=list(map(UUID, key_ids))).only(
+        "new_share", "rid", "state", "old_parties"
+    )
     awaited = {row.attempt: set(row.old_parties) for row in rows if row.state in ERASING}
     erased = Deletion.objects.filter(attempt__in=list(awaited), state=Deletion.State.ERASED)
     for attempt, party in erased.values_list("attempt", "party"):

@@ -17,6 +17,7 @@ from cluster.bench import (
     move,
     pause,
     peers,
+    refresh,
     rest,
     schnorr,
     service,
@@ -34,6 +35,7 @@ IN_ORDER: dict[str, Any] = {
     "wallet": wallet,
     "bitcoin": bitcoin,
     "pause": pause,
+    "refresh": refresh,
 }
 ALONE: dict[str, Any] = {"delay": delay, "growth": growth, "company": company, "vault": vault_start}
 
@@ -58,7 +60,14 @@ def main() -> int:
             figure.show()
     if arguments.only != "cpu":
         alone = ALONE.get(arguments.only)
-        modules = ALONE | {"move": move, "peers": peers, "wallet": wallet, "bitcoin": bitcoin, "pause": pause}
+        modules = ALONE | {
+            "move": move,
+            "peers": peers,
+            "wallet": wallet,
+            "bitcoin": bitcoin,
+            "pause": pause,
+            "refresh": refresh,
+        }
         parties = modules.get(arguments.only, rest).PARTIES
         with (
             tempfile.TemporaryDirectory(prefix="vertex-bench-") as temporary,

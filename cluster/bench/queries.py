@@ -4,7 +4,7 @@ A database is filled with copies of the rows that a real key and its last signat
 original in their ids and times. They belong to many keys and two users.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
@@ -84,6 +84,18 @@ def activation_times(connection: Connection) -> list[tuple[bytes, datetime]]:
     """Return the public key of each share of the second generation, and the time from which it could sign."""
     query = "SELECT public_key, activated_at FROM keys_keyshare WHERE generation = 2 AND activated_at IS NOT NULL"
     return connection.execute(query).fetchall()
+
+
+def age_shares(connection: Connection, public_keys: list[bytes], days: int) -> None:
+    """Make the shares of these keys older."""
+    query = "UPDATE keys_keyshare SET created_at = created_at - %s * interval '24 hours' WHERE public_key = ANY(%s)"
+    connection.execute(query, [days, public_keys])
+
+
+def reshared_keys(connection: Connection, public_keys: list[bytes], states: Sequence[str]) -> list[bytes]:
+    """Return the public key of each reshare of these keys that is in one of these states. The oldest comes first."""
+    query = "SELECT public_key FROM reshare_reshare WHERE public_key = ANY(%s) AND state = ANY(%s) ORDER BY created_at"
+    return [key for (key,) in connection.execute(query, [public_keys, list(states)])]
 
 
 def erasure_times(connection: Connection, since: datetime) -> list[datetime]:

@@ -1,6 +1,5 @@
 """The content of a key's page: its holders, its limits, its last signatures, and its generations."""
 
-from peers.schedule.status import status_of
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -31,6 +30,7 @@ from keys.shares import bans
 from keys.shares.generations import OTHER_GENERATION, generations_of, precedence, present_share, present_shares
 from mpc.identity import encode_keygen_id
 from peers.models import Plan
+from peers.schedule.status import status_of
 from reshare.models import Reshare
 
 _MEANING = {

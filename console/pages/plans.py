@@ -1,16 +1,13 @@
 """The progress of requests through one vertex, and the pages of those for a new key or a refresh."""
 
-from peers.plans.requests import SCHEDULE
-from django.db.models.functions import Coalesce
-from reshare.erasure_progress import ERASING
-from django.db.models import Subquery
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from django.contrib import admin, messages
 from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import PermissionDenied
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import Exists, OuterRef, QuerySet, Subquery
+from django.db.models.functions import Coalesce
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import reverse
@@ -38,7 +35,9 @@ from peers.plans import facts, progress
 from peers.plans.decisions import NewKey
 from peers.plans.members import Members
 from peers.plans.orders import plan_cancel
+from peers.plans.requests import SCHEDULE
 from peers.plans.state import PlanState, read
+from reshare.erasure_progress import ERASING
 from reshare.models import Reshare
 
 _STAGES = {

@@ -1,7 +1,5 @@
 """The console's pages of policies: the list, a policy as sentences with its keys, and the forms that change it."""
 
-from keys.policies.schedules import ChangeSchedule, schedule_set
-from peers.schedule.status import overdue_under
 from functools import partial
 from typing import Any
 from uuid import UUID
@@ -28,6 +26,8 @@ from console.toolkit.rule_sentences import policy_sentences, rule_sentences, sen
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies import editing
 from keys.policies.content import content_of, schedule_of
+from keys.policies.schedules import ChangeSchedule, schedule_set
+from peers.schedule.status import overdue_under
 from vertex.errors import ApiError
 
 

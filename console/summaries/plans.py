@@ -1,6 +1,5 @@
 """The summaries of the decisions about a new key and about a move through one vertex."""
 
-from console.toolkit.rule_sentences import how_often
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any
@@ -23,6 +22,7 @@ from console.toolkit.plan_words import (
     old_quorum,
     only_asks_itself,
 )
+from console.toolkit.rule_sentences import how_often
 from console.toolkit.summaries import Case, Summary
 from console.toolkit.terms_form import in_console_words
 from peers.models import Plan
@@ -213,7 +213,10 @@ def _terms(statement: Statement) -> Iterator[Fact]:
         yield "standing approval", format_html("{} a day for {}, {}", counted(terms["keys_a_day"], "key"), asker, same)
     for each in terms.get("schedules", ()):
         grant = ". A refresh deletes old shares without an operator" if each["confirms_refresh"] else ""
-        yield "schedule passed on", f"{counted(each['keys'], 'key')}, refreshed {how_often(each['refresh_every_days'])}{grant}."
+        yield (
+            "schedule passed on",
+            f"{counted(each['keys'], 'key')}, refreshed {how_often(each['refresh_every_days'])}{grant}.",
+        )
     yield "policy of this vertex", policies_text([terms["policy"]])
     if terms["default_policy"] is not None:
         yield "default policy of the owner", policies_text([terms["default_policy"]])

@@ -1,6 +1,5 @@
 """Summaries of the decisions about policies."""
 
-from console.toolkit.rule_sentences import how_often
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 from uuid import UUID
@@ -11,7 +10,7 @@ from audit.names import uuids_in
 from console.summaries.words import key_text, policies_text
 from console.toolkit.labels import Fact, Text, bold, counted, quoted
 from console.toolkit.policy_change import change_warnings, keys_in_open_moves
-from console.toolkit.rule_sentences import rule_sentences, sentences_html
+from console.toolkit.rule_sentences import how_often, rule_sentences, sentences_html
 from console.toolkit.summaries import Case, Summary
 
 _FINAL = "A policy can be changed again, but what is signed under it stays signed."

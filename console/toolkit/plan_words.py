@@ -38,7 +38,16 @@ _OUTCOMES = {
 SKIPPED = "moved without this vertex"
 _ENDS = {"cancelled": "cancelled", "went_on": SKIPPED}  # the causes of an end that is no failure
 UNERASED = "old shares remain"
-_PHASES = {"checking": "busy", "deciding": "warn", "running": "busy", "done": "good", "failed": "bad", SKIPPED: "warn", UNERASED: "warn", "aborted": "bad"}
+_PHASES = {
+    "checking": "busy",
+    "deciding": "warn",
+    "running": "busy",
+    "done": "good",
+    "failed": "bad",
+    SKIPPED: "warn",
+    UNERASED: "warn",
+    "aborted": "bad",
+}
 
 
 def known(names: Iterable[str]) -> list[str | None]:

@@ -1,7 +1,5 @@
 """Warnings about what a key or an API user loses if another policy replaces its present one."""
 
-from keys.policies.schedules import shortest
-from console.toolkit.rule_sentences import how_often
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
@@ -14,8 +12,9 @@ from django.utils.html import format_html
 from audit.services import PROPOSAL_LIFE
 from console.toolkit.kind_sentences import Listing, actions_text, joined
 from console.toolkit.labels import Text, counted, quoted
-from console.toolkit.rule_sentences import policy_sentences, printable
+from console.toolkit.rule_sentences import how_often, policy_sentences, printable
 from keys.models import KeyShare
+from keys.policies.schedules import shortest
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.moves import LIFE
 

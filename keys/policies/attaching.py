@@ -13,7 +13,7 @@ from audit.services import DecisionKind, Question, owner_actors
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.admission import check_default_policy, check_policy_of_key
 from keys.policies.callers import waiver_sentence
-from keys.policies.changes import change_or_propose, lock_key, lock_policy, lock_user, record_change
+from keys.policies.changes import change_or_propose, count_keys, lock_key, lock_policy, lock_user, record_change
 from keys.policies.content import content_of
 from keys.policies.spent import take_over_counts
 from keys.policies.waiting import end_refused_sessions
@@ -102,7 +102,7 @@ class PolicyOfUser(DecisionKind):
         check_default_policy(user, policy)
         statement = {
             "user": user.name,
-            "keys": user.shares.count(),
+            "keys": count_keys(user.shares.all(), self.name, subject),
             "policy_now": content_of(user.default_policy) if user.default_policy is not None else None,
             "policy_then": content_of(policy) if policy is not None else None,
         }

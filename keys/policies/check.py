@@ -5,13 +5,14 @@ transaction in which the call takes effect. A repeated signature uses up nothing
 A peer's call also needs the grant `callers`, which is checked first.
 """
 
-from django.db import transaction
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
+
+from django.db import transaction
 
 from audit import services as audit
 from keys.effects import refused_effects

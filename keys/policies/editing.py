@@ -14,6 +14,7 @@ from keys.policies.builtin import KINDS
 from keys.policies.callers import check_removable, lock_callers
 from keys.policies.changes import (
     change_or_propose,
+    count_keys,
     is_used,
     keys_under,
     lock_policy,
@@ -190,7 +191,8 @@ class RemoveRule(DecisionKind):
         if is_used(policy):
             check_removable(policy, rule)
         statement = {"removed": rule.name, "kind": rule.kind, "parameters": rule.parameters}
-        return Question(statement | {"keys": keys_under(policy).count(), "policy": content_of(policy)})
+        keys = count_keys(keys_under(policy), self.name, subject)
+        return Question(statement | {"keys": keys, "policy": content_of(policy)})
 
     def carry_out(self, decision: Decision) -> None:
         _remove(*self._named(decision.subject), decision.decided_by or "")

@@ -56,7 +56,9 @@ class ChangeSchedule(DecisionKind):
         if "refresh_every_days" not in arguments:
             raise ApiError("policy_not_found", "nobody has proposed a change of this schedule")
         policy = lock_policy(UUID(subject))
-        return Question({**arguments, "keys": count_keys(keys_under(policy)), "policy": content_of(policy)})
+        return Question(
+            {**arguments, "keys": count_keys(keys_under(policy), self.name, subject), "policy": content_of(policy)}
+        )
 
     def carry_out(self, decision: Decision) -> None:
         _store(lock_policy(UUID(decision.subject)), decision.arguments, decision.decided_by or "")

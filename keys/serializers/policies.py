@@ -94,7 +94,9 @@ class PolicyIdSerializer(RequestSerializer):
 
 
 class GrantsOfPolicySerializer(PolicyIdSerializer):
-    unsupported = dict.fromkeys(_GRANTS | _SCHEDULE, Unsupported("This call removes all grants. Send only `policy_id`.", (False,)))
+    unsupported = dict.fromkeys(
+        _GRANTS | _SCHEDULE, Unsupported("This call removes all grants. Send only `policy_id`.", (False,))
+    )
 
 
 class PolicySerializer(ChangeSerializer):

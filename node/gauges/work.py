@@ -1,7 +1,5 @@
 """The gauges of work that waits: for workers, for other parties, or for operators."""
 
-from peers.schedule.queries import overdue_by_cause
-from peers.schedule.status import GRACE, Cause
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -14,6 +12,8 @@ from audit.models import Decision, Deletion
 from keys.models import Operation, ProtocolSession, Stop
 from keys.sessions import signature_queue
 from node.gauges.families import age, gauge, gauges
+from peers.schedule.queries import overdue_by_cause
+from peers.schedule.status import GRACE, Cause
 from reshare.models import Reshare
 from vertex import redis_commands
 

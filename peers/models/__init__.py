@@ -1,9 +1,9 @@
 """The models of the app `peers`."""
 
-from peers.models.schedule import RefreshTry
 from peers.models.peers import Activity, CallersChange, OwnCard, Peer, PeerParty
 from peers.models.plans import Plan, PlannedKey, StandingApproval
 from peers.models.requests import AwaitedDecision, SigningRequest
+from peers.models.schedule import RefreshTry
 
 __all__ = [
     "Activity",

@@ -3,8 +3,6 @@
 A vertex gets a signature if t - 1 other holders sign for it. A holder without a statement may sign for anybody.
 """
 
-from keys.models import Policy
-from keys.policies.schedules import shortest
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -12,6 +10,8 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from keys.models import Policy
+from keys.policies.schedules import shortest
 from peers.plans.content import Content
 
 

@@ -1,6 +1,5 @@
 """The end of a plan at this vertex, and the answer to the call that has asked for it."""
 
-from reshare.erasure_progress import erasures_of
 from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
@@ -17,6 +16,7 @@ from peers.letters.plan_kinds import Cause, End
 from peers.models import Plan
 from peers.plans import own_part, progress
 from peers.plans.state import PlanState, read
+from reshare.erasure_progress import erasures_of
 from reshare.models import Move
 from vertex.errors import ApiError
 

@@ -1,7 +1,5 @@
 """The statements in a plan for whom each vertex signs: this vertex's own, those of the others, and their outlook."""
 
-from keys.policies.schedules import refresh_days
-from reshare.orders.attempt_orders import policy_confirms
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Annotated, Any
@@ -12,6 +10,7 @@ from msgspec import Meta, Struct, structs
 from keys.models import ApiUser, KeyShare, Rule
 from keys.policies.callers import callers_by_share, judges_content
 from keys.policies.received_rules import why_unusable
+from keys.policies.schedules import refresh_days
 from peers.day_holders import day_holders
 from peers.letters.plan_kinds import Callers
 from peers.parties.statements import last_statements
@@ -22,6 +21,7 @@ from peers.plans.members import fingerprint
 from peers.plans.standing import covering
 from peers.plans.state import KeyState, PlanState
 from peers.plans.succession import Successions
+from reshare.orders.attempt_orders import policy_confirms
 
 Policies = Sequence[Mapping[str, Any]]
 

@@ -1,7 +1,6 @@
 """The effect of a plan's terms: what operators read about them, and the owner and policies that they create."""
 
 from collections import Counter
-from keys.policies.schedules import shortest
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -15,6 +14,7 @@ from keys.policies.callers import effective_callers, judges_content, lock_caller
 from keys.policies.changes import lock_policy
 from keys.policies.content import content_of
 from keys.policies.received_rules import policy_with_rules, shared_rules, why_unusable
+from keys.policies.schedules import shortest
 from keys.services.users import api_keys_issued, user_without_key
 from peers.plans.facts import passed_on, title_of
 from peers.plans.grants import Policies, access_of, any_judges

@@ -1,6 +1,5 @@
 """This vertex's own part in a plan: its operators' decision, the outcomes of its attempts, and its position."""
 
-from peers.plans.storing import backups_of, open_refreshes_of
 from contextlib import suppress
 from uuid import UUID
 
@@ -19,6 +18,7 @@ from peers.plans.decisions import kind_of
 from peers.plans.members import STRANGER
 from peers.plans.standing import use_standing
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
+from peers.plans.storing import backups_of, open_refreshes_of
 from reshare.models import Move
 from reshare.orders.moves import CHANGED
 from vertex.errors import ApiError

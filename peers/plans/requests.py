@@ -3,7 +3,6 @@
 A request that can't work is refused here, before any operator is asked.
 """
 
-from msgspec.structs import replace
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
@@ -12,6 +11,7 @@ from uuid import UUID, uuid4
 
 from django.conf import settings
 from django.db import transaction
+from msgspec.structs import replace
 
 from audit import services as audit
 from audit.services.people import PROPOSE, check_permission

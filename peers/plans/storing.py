@@ -1,16 +1,15 @@
 """The storing of a new plan, with its keys and its move. The initiator and its peers check their shares alike."""
 
-from audit.models import Holding
-from django.db.models import QuerySet
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
 
 import structlog
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
 from audit import services as audit
+from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare, ProtocolSession
 from keys.selectors import public_key_hex

@@ -1,6 +1,5 @@
 """The change of a moved key's `callers` at a vertex that stays: leaving peers go, and joining ones may come."""
 
-from keys.policies.content import schedule_of
 from collections.abc import Collection, Mapping
 from typing import Any
 from uuid import UUID, uuid4
@@ -11,6 +10,7 @@ from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.attaching import attach_to_keys
 from keys.policies.callers import effective_callers, judges_content, replace_callers
 from keys.policies.changes import lock_keys, lock_rules
+from keys.policies.content import schedule_of
 from keys.policies.editing import policy_store
 from mpc.hashing import TH
 from peers.as_callers import lock_named

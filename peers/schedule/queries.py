@@ -8,12 +8,13 @@ from vertex.postgres.rows import fetch
 STEP = timedelta(seconds=14)  # a share is due up to 255 steps early, by the first byte of its id
 
 # The shares in use whose schedule has ended before now plus the first two parameters, with their last tries.
+# `OFFSET 0` keeps the outer conditions away, with which PostgreSQL would choose an index of all shares.
 _OLD_ENOUGH = """
     (SELECT share.* FROM keys_policy AS policy,
             LATERAL (SELECT refresh_every_days * interval '24 hours' AS period) AS schedule,
-            LATERAL (SELECT id, identity_id, state, created_at + period AS ends FROM keys_keyshare
+            LATERAL ((SELECT id, identity_id, state, created_at + period AS ends FROM keys_keyshare
                       WHERE policy_id = policy.id AND state IN ('active', 'retiring')
-                        AND created_at <= now() + %s - period
+                        AND created_at <= now() + %s - period OFFSET 0)
                       UNION ALL
                      SELECT owned.* FROM keys_apiuser AS owner,
                             LATERAL (SELECT id, identity_id, state, created_at + period FROM keys_keyshare

@@ -86,6 +86,12 @@ def _try(share: KeyShare) -> bool:
     if (last := _claim(share)) is None:
         return False
     obstacle = obstacle_of(share) or _ask(share)
+    record_outcome(share, last, obstacle)
+    return obstacle is None
+
+
+def record_outcome(share: KeyShare, last: RefreshTry, obstacle: Obstacle | None) -> None:
+    """Store why a share is not replaced yet. Record an event if it is skipped for another cause than last time."""
     failure = last_failure(share)
     cause, reason = obstacle or (Cause.FAILED if failure else Cause.WAITING, failure)
     with transaction.atomic():
@@ -93,7 +99,6 @@ def _try(share: KeyShare) -> bool:
         if obstacle is not None and cause not in (Cause.WAITING, last.cause):
             data = {"cause": cause.value, "reason": reason}
             audit.record(action="refresh.skipped", actor=SCHEDULE, subject=str(share.id), data=data)
-    return obstacle is None
 
 
 def _claim(share: KeyShare) -> RefreshTry | None:

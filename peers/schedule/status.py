@@ -1,15 +1,15 @@
 """The time at which a key's refresh is due, and the reasons why it doesn't happen."""
 
-from django.db.models import QuerySet
-from keys.models import Policy
-from keys.policies.changes import keys_under
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
+from django.db.models import QuerySet
+
 from keys import clock
-from keys.models import KeyShare
+from keys.models import KeyShare, Policy
 from keys.names import verified_names
+from keys.policies.changes import keys_under
 from keys.policies.schedules import refresh_days
 from keys.queries import is_stopped
 from peers.models import PlannedKey, RefreshTry

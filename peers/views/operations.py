@@ -1,6 +1,5 @@
 """/operations: calls, the peers for which they wait, and their cancellation."""
 
-from reshare.erasure_progress import erasures_of
 from typing import Any
 
 from drf_spectacular.utils import extend_schema
@@ -18,6 +17,7 @@ from peers.plans.orders import plan_cancel
 from peers.signing.calls import LONGEST_OPEN
 from peers.signing.cancelling import operation_cancel
 from peers.signing.progress import progress_of
+from reshare.erasure_progress import erasures_of
 from vertex.errors import ApiError
 from vertex.openapi import refuses
 

@@ -1,8 +1,5 @@
 """Requests and answers about new keys, moves and refreshes through one vertex."""
 
-from keys.serializers.answers import KeyIdAnswer
-from reshare.models import Reshare
-from keys.serializers.answer_fields import Hex
 from typing import Any, ClassVar
 
 from django.conf import settings
@@ -23,10 +20,12 @@ from keys.request_fields import (
 from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers import calls
 from keys.serializers.answer_fields import Hex
+from keys.serializers.answers import KeyIdAnswer
 from keys.serializers.people import DecisionSerializer
 from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, QuorumField
 from peers.plans.terms import MAX_KEYS_A_DAY
 from reshare import serializers as rooms
+from reshare.models import Reshare
 from vertex.openapi import AcceptedAnswer
 
 MAX_NAMED_KEYS = 10_000

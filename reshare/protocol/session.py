@@ -1,6 +1,5 @@
 """The protocol session of a reshare: the data stored between its rounds, and the exchange of receipts after them."""
 
-from reshare.erasure_progress import erasures_of
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -33,6 +32,7 @@ from reshare import webhook_events
 from reshare.engine.executor import advance
 from reshare.engine.snapshot import attempt_of
 from reshare.engine.status import awaits_decision, missing_receipts
+from reshare.erasure_progress import erasures_of
 from reshare.evidence import other_attempts, preimages
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
@@ -169,7 +169,7 @@ class ReshareHandler(SessionHandler):
         snapshot = advance(bytes(row.identity.public), bytes(row.gid or b""), results={result.rid: result})
         row = snapshot.rows[result.rid]
         answer = row.old_share_id if row.role == Role.DEPARTING else row.new_share_id
-        is_refresh = session.operation_id is not None and session.params.get("refresh")
+        is_refresh = session.operation_id and answer and session.params.get("refresh")
         erasure = erasures_of([str(answer)]).get(str(answer), {}) if is_refresh else {}
         with transaction.atomic():
             lease.update(later=session.operation_id is not None, state=ProtocolSession.State.SETTLING)

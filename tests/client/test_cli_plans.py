@@ -263,6 +263,15 @@ def test_refresh_succeeds_only_once_the_new_share_can_sign(states: Any, words: A
     assert (ran.exit_code, ran.stdout, "cancel" in ran.stderr) == (code, "" if code else "key_id new\n", False)
 
 
+@pytest.mark.parametrize(("left", "last"), [("c", "old shares remain at c"), ("", "all old shares are erased")])
+def test_refresh_names_the_vertices_with_old_shares(left: str, last: str, run: Any) -> None:
+    results = [{"key_id": "new", "rid": "0a", "old_shares_erased": not x, "awaited": [*x]} for x in ("abc", "bc", left)]
+    states = [operation(action="ecdsa.refresh", state="done", result=each) for each in results]
+    ran = run(Cluster(a=vertex(*states, **{"/keys/new": [STORED, key_share()]})), "refresh", PUBLIC)
+    assert (ran.exit_code, ran.stdout) == (0, "key_id new\n")
+    assert ran.stderr.splitlines()[-2:] == ["waits for the deletion of the old shares at b, c", last]
+
+
 @pytest.mark.parametrize("command", [MOVE, "watch m"])
 def test_wait_for_a_leaver_ends_with_the_way_around_it(command: str, run: Any) -> None:
     move = planned_move("checking", "waiting", vertices=outcomes(b="silent", c="unreachable"))

@@ -51,6 +51,7 @@ DECIDED_AT_THE_CONSOLE = {
     "keys.Operator remove_passkeys",
     "keys.Policy change_view",
     "keys.Policy of_key_view",
+    "keys.Policy schedule_view",
     "keys.Policy of_user_view",
     "peers.Peer changelist_view",
     "peers.Peer replace_view",

@@ -6,10 +6,12 @@ from contextlib import contextmanager
 import pytest
 from django.test import override_settings
 
-from peers.models import Plan, StandingApproval
+from peers.models import Plan, RefreshTry, StandingApproval
 from peers.plans import orders, standing
 from peers.plans.decisions import terms_set
 from peers.plans.state import PlanState, changing
+from peers.schedule.starting import record_outcome
+from peers.schedule.status import Cause, Obstacle
 from tests.peers.plans.scene import OWN, Scene
 from tests.reshare.full_disk import Act
 
@@ -87,11 +89,18 @@ def _standing_ended(scene: Scene) -> Act:
     return lambda: standing.standing_end(standing_id=row.id, actor="admin")
 
 
+def _skipped(scene: Scene) -> Act:
+    share = scene.key().share
+    last = RefreshTry.objects.create(key_id=share.identity_id, share_id=share.id, again_at=share.created_at)
+    return lambda: record_outcome(share, last, Obstacle(Cause.MOVE, "a move of this key is open"))
+
+
 PLAN_CHANGES: dict[str, Callable[[], Act]] = {
     "plan.asked": _in_scene(_asked),
     "plan.refused": _in_scene(_refused),
     "plan.cancelled": _in_scene(_cancelled),
     "plan.ended": _in_scene(_ended),
+    "refresh.skipped": _in_scene(_skipped),
     "move.continued": _in_scene(_continued),
     "standing_approval.created": _in_scene(_standing_created),
     "standing_approval.used": _in_scene(_standing_used),

@@ -37,7 +37,8 @@ def test_refresh_needs_no_people_and_is_made_once(cluster: Companies, users: Use
     assert users["a"].ok(REFRESH, body, idempotency_key="one") == result
     until(lambda: users.states(key.public_key), dict.fromkeys("abc", STAYS))
     fresh = users.wallet(key.public_key, "abc")
-    assert result == {"key_id": fresh["a"].key_id}
+    assert result["key_id"] == fresh["a"].key_id
+    assert set(result["awaited"]) <= set("abc")
     assert fresh["b"].key["gid"] != key["b"].key["gid"]
     fresh.sign(fresh.body(signers=["c"]))
     query = "SELECT count(*) > 0 FROM keys_protocolsession WHERE params->>'request_id' = 'refresh-1'"
@@ -45,6 +46,21 @@ def test_refresh_needs_no_people_and_is_made_once(cluster: Companies, users: Use
         assert len(logged(cluster, name, "plan_asked", "refresh-1")) == 1
         until(lambda name=name: len(logged(cluster, name, "plan_ended", "refresh-1")), 1)
         assert cluster.sql(name, query) == [(True,)]
+
+
+def test_schedules_of_all_vertices_cause_one_refresh(cluster: Companies, users: Users, key: Wallet) -> None:
+    for name in "abc":
+        party = key[name]
+        aging = "UPDATE keys_keyshare SET created_at = now() - interval '8 days' WHERE id = '{}' RETURNING id"
+        policy = create_policy(party.admin, confirms_refresh=True)
+        party.admin.ok(route("attach-policy-to-key"), {"key_id": party.key_id, "policy_id": policy})
+        cluster.sql(name, aging.format(party.key_id))
+    for name in "abc":
+        cluster.sql(name, "UPDATE keys_policy SET refresh_every_days = 7 WHERE confirms_refresh RETURNING id")
+    until(lambda: users.states(key.public_key), dict.fromkeys("abc", STAYS))
+    for name in "abc":
+        until(lambda name=name: cluster.sql(name, "SELECT id FROM peers_plan WHERE ended_at IS NULL"), [])
+    assert users.states(key.public_key) == dict.fromkeys("abc", STAYS)
 
 
 @pytest.mark.parametrize("verb", ["approve", "reject"])

@@ -1,6 +1,5 @@
 """Answers about keys."""
 
-from dataclasses import field
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
