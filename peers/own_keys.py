@@ -11,10 +11,10 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from django.conf import settings
 
 from keys import vertex_identity
+from keys.cards.signed import write_card
 from keystore import keystore
 from mpc.hashing import TH
 from mpc.secret import Confidential
-from peers.cards import write_card
 from peers.models import OwnCard
 
 

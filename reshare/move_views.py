@@ -1,4 +1,4 @@
-"""API routes that move many keys to other vertices after one decision."""
+"""API routes that move many keys to other vertices after one decision, and the report for auditors."""
 
 from datetime import datetime
 from typing import Any
@@ -12,7 +12,7 @@ from audit import services as audit
 from keys.calls import worker_calls
 from keys.models import Operation
 from keys.request_fields import PageSerializer
-from keys.selectors import seen_by, with_share_ids
+from keys.selectors import READERS, key_seen_by, seen_by, with_share_ids
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
     ApiView,
@@ -27,14 +27,19 @@ from keys.views.base import (
 from reshare.models import Move
 from reshare.orders import moves
 from reshare.orders.move_decision import MoveKeys
+from reshare.proofs.rendering import as_lines, as_page
 from reshare.serializers import (
     MoveAnswer,
     MoveListAnswer,
     PartyListAnswer,
     PartyListSerializer,
+    ReportAnswer,
+    ReportSerializer,
     VoteSerializer,
 )
 from reshare.services.move_keys import move_detail, move_line, move_request
+from reshare.services.proof_scopes import scope_of
+from reshare.services.write_proof import proof_of, report_about
 from vertex.auth import IsAuthenticated
 from vertex.errors import ApiError, get_or_refuse
 from vertex.openapi import protocol_call, refuses
@@ -125,3 +130,24 @@ class PauseMove(OperatorDecision):
         move = find_move(request, move_id)
         moves.pause(move, actor=principal_in(request).actor)
         return Response(move_detail(move))
+
+
+class ReportView(ApiView):
+    """GET /report"""
+
+    @refuses("not_found", "key_id_not_exists")
+    @extend_schema(parameters=[ReportSerializer], responses=ReportAnswer)
+    def get(self, request: Request) -> Response:
+        """Get the report for auditors, with its proof. It covers a move, a key or a period. Users see their keys."""
+        principal, fields = principal_in(request), valid(ReportSerializer, request.query_params.dict())
+        if request.query_params.keys() - fields.keys():  # a misspelt filter would give an auditor all keys
+            raise ApiError("bad_request_params", "a parameter is unknown: use only move_id, key_id, from and until")
+        if principal.user is None and not principal.in_groups(READERS):
+            raise ApiError("not_found", "this operator is in no group, and so sees no keys")
+        move = find_move(request, str(fields["move_id"])) if "move_id" in fields else None
+        key = key_seen_by(principal, key_id=fields["key_id"]) if "key_id" in fields else None
+        period = {"start": fields.get("from", ""), "end": fields.get("until", "")}
+        proof = proof_of(scope_of(user=principal.user, move=move, key=key, **period))
+        report = report_about(proof)
+        forms = {"text": "".join(f"{line}\n" for line in as_lines(report)), "page": as_page(report), "proof": proof}
+        return Response({"verdict": report.verdict, "settled": report.is_settled, **forms})

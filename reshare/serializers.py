@@ -17,6 +17,7 @@ from keys.request_fields import (
     StrictIntegerField,
     StrictKeyIdField,
     StrictListField,
+    StrictUUIDField,
 )
 from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers.answer_fields import Hex, KeygenId, PartyNames
@@ -285,3 +286,23 @@ class MoveAnswer(MoveLineAnswer):
     stages = serializers.DictField(child=serializers.IntegerField(), help_text="The number of keys in each stage.")
     keys = MovedKeyAnswer(many=True)
     party_names = PartyNames()
+
+
+class ReportSerializer(RequestSerializer):
+    move_id = StrictUUIDField(required=False, help_text="Only this move.")
+    key_id = KeyIdField(required=False, help_text="Only this key, with all its generations.")
+    until = StrictCharField(required=False, max_length=64, help_text="The last day or time, which is included.")
+
+    def get_fields(self) -> Any:
+        text = "The first day or time, such as `2026-01-31` or `2026-01-31T14:05`. UTC, unless it has an offset."
+        return super().get_fields() | {"from": StrictCharField(required=False, max_length=64, help_text=text)}
+
+
+class ReportAnswer(serializers.Serializer[Any]):
+    verdict = serializers.CharField(help_text="The report's first line.")
+    settled = serializers.BooleanField(
+        help_text="Each key has new shares, and no old share, parked share, old backup or whole key is left."
+    )
+    text = serializers.CharField(help_text="The report, as `vertex verify_moves` prints it with the peers' cards.")
+    page = serializers.CharField(help_text="The same as an HTML file, for printing.")
+    proof = serializers.CharField(help_text="The file for `vertex verify_moves`, in the format `vertex-moves/2`.")

@@ -24,6 +24,7 @@ urlpatterns = [
     path("moves/<str:move_id>", move_views.MoveView.as_view()),
     path("moves/<str:move_id>/approve", move_views.ApproveMove.as_view()),
     path("moves/<str:move_id>/pause", move_views.PauseMove.as_view()),
+    path("report", move_views.ReportView.as_view()),
     path("reshares", views.Reshares.as_view()),
     path("reshares/<str:name>", views.ReshareView.as_view()),
     path("reshares/<str:name>/confirm-deletion", views.ConfirmDeletion.as_view()),

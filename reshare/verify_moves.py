@@ -1,7 +1,7 @@
-"""`vertex verify_moves FILE` checks a file that `vertex-client proof` has written, without settings or Django.
+"""`vertex verify_moves FILE` checks a proof for auditors and prints its report, without settings or Django.
 
-The exit status is 0 if every approved key has moved and every old share is erased. It is 1 if not, or if the file is
-forged. It is 2 if the file was not checked, because it can't be read, is no proof or has a newer format.
+The exit status is 0 if every key is settled, and the given cards name all parties. It is 1 if not, or if the file is
+forged. It is 2 if nothing was checked, because the file or a card can't be read, or the file has a newer format.
 """
 
 import sys
@@ -10,52 +10,80 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from reshare.services.verify_moves import BadProof, Decided, Mismatch, NewerProof, Verdict, verify_numbered
+from reshare.proofs.card_files import read_cards
+from reshare.proofs.evidence import Evidence
+from reshare.proofs.lines import BadProof, Mismatch, NewerProof
+from reshare.proofs.reading import read_numbered
+from reshare.proofs.rendering import as_lines, as_page, visible
+from reshare.proofs.report import Report, report_of
 from vertex.standalone import Failed, run
 from vertex_input.errors import InputError
-from vertex_input.inputs import Lines, is_json, not_json
+from vertex_input.inputs import MAX_PIPED, Lines, is_json, not_json
+from vertex_input.values import unquoted
 
-HELP = "Check the decisions and receipts of moved keys. Name each key with an old share that may still exist."
-_MARKS = ('"move_id"', '"vertex-moves/')  # a file without any of these is no proof
+HELP = "Check a proof for auditors. Print who left, joined, approved and erased, and which shares may still exist."
+_MARKS = ('"move_id"', '"vertex-moves/', '"preimage"')  # a file without any of these is no proof
 
 
 def add_arguments(parser: ArgumentParser) -> None:
-    parser.add_argument("file", type=Path, help="the output of `vertex-client proof`; - is standard input")
+    parser.add_argument("file", type=Path, help="the proof, from the console or the client; - is standard input")
+    cards = "files with the companies' cards; every party must then belong to one of them"
+    parser.add_argument("--cards", type=Path, nargs="+", action="extend", metavar="FILE", help=cards)
+    parser.add_argument("--key", metavar="PUBLIC_KEY", help="fail unless the proof is about this key")
+    parser.add_argument("--page", type=Path, metavar="FILE", help="also write the report to this new HTML file")
 
 
-def check(*, file: Path, **options: Any) -> Iterator[str]:
-    """Yield the result as text for people. Raise Failed unless all keys have moved and all old shares are erased."""
-    decisions, keys = _verified(file)
-    left = [key for key in keys if not key.moved or key.missing]
-    for key in left:
-        state = "has moved" if key.moved else "has not moved"
-        yield _visible(f"{key.name} {state}. Old shares may exist at {', '.join(key.missing)}")
-    yield f"{len(keys) - len(left)} of {len(keys)} keys have moved, and all their old shares are erased"
-    yield "Decisions are not signed. Compare them with the event log (`decision.taken`):"
-    for each in decisions:
-        state = f"{each.state} by {each.decided_by}" if each.decided_by else each.state
-        yield _visible(f"move {each.move}: {state}, statement {each.statement_hash}")
-    if left:
-        raise Failed(f"the proof is incomplete for {len(left)} of {len(keys)} keys")
+def check(
+    *, file: Path, cards: list[Path] | None = None, key: str | None = None, page: Path | None = None, **options: Any
+) -> Iterator[str]:
+    """Yield the lines of the report. Raise Failed unless all keys are settled, and `cards` name all parties."""
+    try:
+        known = read_cards(cards or ())
+    except InputError as error:
+        raise _unchecked(error) from error
+    evidence = _verified(file)
+    if key is not None and unquoted(key).lower().removeprefix("0x") not in evidence.keys:
+        raise Failed(visible(f"the proof is about another key than {key}: it has {', '.join([*evidence.keys][:3])}"))
+    report = report_of(evidence, known)
+    yield from as_lines(report)
+    if page is not None:
+        _write_page(report, page)
+    if not report.is_settled:
+        raise Failed(f"the proof is incomplete: {report.verdict}")
+    if not cards:
+        yield from ("", "No company was verified. Get each company's card from that company, and add --cards FILE.")
+    elif report.unproven:
+        causes = "A card is missing or another vertex's, the vertex signed no outcome, or the parties are made up"
+        raise Failed(visible(f"your cards don't prove who is behind {', '.join(report.unproven[:10])}. {causes}"))
 
 
-def _verified(file: Path) -> tuple[list[Decided], list[Verdict]]:
+def _write_page(report: Report, path: Path) -> None:
+    try:
+        with path.open("x", encoding="utf-8") as out:
+            out.write(as_page(report))
+    except OSError as error:
+        raise Failed(f"{path} can't be written: {error.strerror}", 2) from error
+
+
+def _verified(file: Path) -> Evidence:
     try:
         lines = Lines(file)
+        if file.is_file() and file.stat().st_size > MAX_PIPED:
+            raise InputError(f"{file} is larger than the limit of {MAX_PIPED:,} bytes: ask for a shorter period")
         if not lines.contains(*_MARKS):
             cause = "is not a proof of moves" if next(iter(lines), None) else "is empty"
-            raise InputError(f"{lines.name} {cause}: name the output of `vertex-client proof`")
+            raise InputError(f"{lines.name} {cause}: name a proof from the console or `vertex-client report`")
     except InputError as error:
         raise _unchecked(error) from error
     readable = _JsonLines(lines)
     try:
-        result = verify_numbered(readable)
+        result = read_numbered(readable)
     except NewerProof as error:
         raise _unchecked(error) from error
     except BadProof as error:
         if isinstance(error, Mismatch) and readable.may_lack_lines:
             readable.refuse_damage()
-        raise Failed(_visible(f"the file is not correct: {error}")) from error
+        raise Failed(visible(f"the file is not correct: {error}")) from error
     readable.refuse_damage()
     return result
 
@@ -86,11 +114,6 @@ class _JsonLines:
 
 def _unchecked(error: Exception | str) -> Failed:
     return Failed(f"the file was not checked: {error}\nnothing was verified: don't rely on this proof", 2)
-
-
-def _visible(text: str) -> str:
-    """Escape control characters, with which text from the file could add lines to the result or hide some."""
-    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
 
 
 def main(arguments: list[str] | None = None, prog: str = "python -m reshare.verify_moves") -> int:

@@ -31,9 +31,7 @@ class Standalone(NamedTuple):
 STANDALONE = {
     "init": Standalone("deploy.init", "Write or update the directory with which containers run a vertex or a relay."),
     "image": Standalone("deploy.image", "Build the container image of this release."),
-    "verify_moves": Standalone(
-        "reshare.verify_moves", "Check a proof of moves that `vertex-client proof` has written."
-    ),
+    "verify_moves": Standalone("reshare.verify_moves", "Check a proof for auditors, and print its report."),
     "backup_open": Standalone("keys.backup_open", "Open an encrypted backup of a share and seal it to a vertex."),
     "demo": Standalone("cluster.demo.__main__", "Show a quorum change on real vertices.", starts_servers=True),
     "cluster": Standalone("cluster.__main__", "Run vertices and a relay on this machine.", starts_servers=True),

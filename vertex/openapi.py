@@ -59,6 +59,7 @@ _TAGS = {
     "create-room": "rooms",
     "moves": "reshares",
     "party-list": "reshares",
+    "report": "reshares",
     "standing-approvals": "peers",
     "identity-pubkey": "audit",
     "version": "health",

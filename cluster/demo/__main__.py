@@ -13,6 +13,7 @@ from rich.console import Console
 
 from cluster.cluster import Cluster, lock_run_dir
 from cluster.demo.peers import through_one_vertex
+from cluster.demo.report import cards_of, verify_report
 from cluster.demo.rooms import with_rooms
 from cluster.demo.story import StepFailed, Story
 
@@ -49,9 +50,12 @@ def _show(story: Story, run_dir: Path, *, everything: bool, keep: bool) -> None:
         with story.step(f"{in_words} vertices and a relay start") as show:
             stack.enter_context(lock_run_dir(run_dir))
             cluster = stack.enter_context(Cluster(parties, run_dir, say=lambda line: show(line.strip())))
-        through_one_vertex(story, cluster)
+        move_id = through_one_vertex(story, cluster)
+        cards = cards_of(cluster)  # before B is destroyed
         if everything:
             with_rooms(story, cluster)
+        verify_report(story, cluster, move_id=move_id, cards=cards, folder=run_dir)
+        if everything:
             story.console.print(story.table())
         story.console.out("Every step succeeded.", style="bold green")
         if keep:

@@ -30,8 +30,8 @@ RULE = {"chain_ids": [CHAIN_ID], "max_value_per_day": str(ETHER)}
 LEDGER = {"pending": "reshare.began", "confirmed": "deletion.confirmed", "erased": "reshare.deleted"}
 
 
-def through_one_vertex(story: Story, cluster: Cluster) -> None:
-    """Generate a 2-of-3 key, replace C by D, and sign before, meanwhile and afterwards."""
+def through_one_vertex(story: Story, cluster: Cluster) -> str:
+    """Generate a 2-of-3 key, replace C by D, and sign before, meanwhile and afterwards. Return the move's id."""
     companies = {name: cluster.vertex(name) for name in sorted({*OLD, *NEW})}
     with story.step("The companies A, B, C and D accept each other's cards") as show:
         introduce(cluster, list(companies.values()))
@@ -61,6 +61,7 @@ def through_one_vertex(story: Story, cluster: Cluster) -> None:
             show(_refusal(lambda: _pay(a, account, "c")))
             show(_pay(a, account, "d"))
             show(f"the public key is still {account.public_key}")
+    return move_id
 
 
 def _replace_c(

@@ -32,7 +32,7 @@ class Story:
 
         def show(line: str) -> None:
             shown.append(line)
-            self.console.print(f"    {line}", style="dim", highlight=False)
+            self.console.print(f"    {line}", style="dim", markup=False, highlight=False)
 
         self.console.print(f"[bold cyan]{len(self.steps) + 1:2}[/]  {title}", highlight=False)
         try:

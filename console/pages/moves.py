@@ -41,6 +41,7 @@ _DECIDE = {Move.State.WAITING.value: "Decide about this move", Move.State.PAUSED
 @admin.register(Move)
 class MoveAdmin(GrowingAdmin):
     empty_text = "“Change quorum” on a key's page and “Replace this peer” on a peer's page ask for a move."
+    change_list_template = "console/reported_list.html"
     list_display = ["title", "user", "state_badge", "created_at"]
     list_filter = ["state"]
     search_fields = ["id"]

@@ -11,7 +11,7 @@ from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
-from django.urls import reverse
+from django.urls import URLPattern, path, reverse
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
@@ -22,6 +22,7 @@ from audit.models import Deletion
 from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import links
+from console.pages.report import report_page
 from console.summaries.reshares import signed_names, with_signed
 from console.toolkit.admins import GrowingAdmin, names_on
 from console.toolkit.decision_form import actor_of
@@ -112,12 +113,16 @@ def as_text(bundle: Bundle) -> str:
 @admin.register(Reshare)
 class ReshareAdmin(GrowingAdmin):
     empty_text = "A reshare gives one key a new quorum, or refreshes its shares."
+    change_list_template = "console/reported_list.html"
     list_display = ["key", "title", "state_badge", "alarm_badges", "part", "created_at"]
     list_filter = ["state", "role"]
     search_fields = ["id", "old_share", "new_share", "gid", "new_gid"]
     search_help_text = "Id or rid of a reshare, or id of a key"
     list_select_related = ["old_share", "new_share"]
     ordering = ["-created_at"]
+
+    def get_urls(self) -> list[URLPattern]:
+        return [path("report/", self.admin_site.admin_view(report_page), name="report"), *super().get_urls()]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Reshare]:
         rows = super().get_queryset(request).select_related("identity", "session", "old_share", "new_share")

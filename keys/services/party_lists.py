@@ -7,7 +7,6 @@ A party list is a JWT (ES256) of the type `vertex-parties`. `key` is the vertex'
 """
 
 import base64
-import hashlib
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -17,12 +16,13 @@ import jwt
 import msgspec
 from celery import shared_task
 from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_public_key
 from django.conf import settings
 from django.db import transaction
 
 from keys import vertex_identity
 from keys.calls import operations
+from keys.cards.signed import der_of
+from keys.cards.signed import digits_of as digits_of
 from keys.models import KeyShare, Operation, PartyIdentity
 from keys.request_fields import MAX_NAME
 from keys.shares.identities import identity_open
@@ -33,7 +33,6 @@ TYPE = "vertex-parties"
 MAX_PARTIES = 1_000  # maximum number of parties in one list
 _TAG = "party of vertex"
 _ENTRY = PUBLIC_BYTES + SIGNATURE_BYTES
-_DIGITS = 30
 # Other characters could be invisible, or look like a list of vertices.
 _NAME = re.compile(r"[A-Za-z0-9_.-]+( [A-Za-z0-9_.-]+)*")
 _MAX_NAME = 64
@@ -85,12 +84,12 @@ def sign_list(user: str, shares: Iterable[KeyShare]) -> str:
 
 def sign_membership(party: PartyIdentity, pem: str) -> bytes:
     """Return a party's signature (64 bytes) that it belongs to the vertex with this identity key. Called by workers."""
-    return identity_open(party).sign(_TAG, _der(pem))
+    return identity_open(party).sign(_TAG, der_of(pem))
 
 
 def is_member(party: bytes, signature: bytes, pem: str) -> bool:
     """Return whether this is the party's signature that it belongs to the vertex with this identity key."""
-    return verify(party, _TAG, (_der(pem),), signature)
+    return verify(party, _TAG, (der_of(pem),), signature)
 
 
 def read_list(signed: str) -> PartyList:
@@ -100,7 +99,7 @@ def read_list(signed: str) -> PartyList:
             raise ValueError("not a party list")
         stated = msgspec.convert(jwt.decode(signed, options={"verify_signature": False}), _Claims)
         claims = msgspec.convert(jwt.decode(signed, stated.key, algorithms=["ES256"]), _Claims)
-        key = _der(claims.key)
+        key = der_of(claims.key)
     except (jwt.PyJWTError, msgspec.ValidationError, ValueError, TypeError, UnsupportedAlgorithm) as error:
         raise ApiError("bad_request_params", "party_lists: this is not a list that a vertex has signed") from error
     if len(claims.parties) > MAX_PARTIES * _ENTRY:
@@ -125,14 +124,3 @@ def own_list(user: str, parties: Iterable[bytes]) -> PartyList:
     if pem is None:
         raise ApiError("not_ready", "this vertex has no identity key yet: start a worker and repeat the call")
     return PartyList(settings.VERTEX_NAME, user, digits_of(pem), frozenset(map(encode_keygen_id, parties)))
-
-
-def digits_of(pem: str) -> str:
-    """Return 30 digits that identify a vertex's identity key. Operators compare them, for example by phone."""
-    number = int.from_bytes(hashlib.sha256(_der(pem)).digest(), "big") % 10**_DIGITS
-    digits = f"{number:0{_DIGITS}}"
-    return " ".join(digits[start : start + 5] for start in range(0, _DIGITS, 5))
-
-
-def _der(pem: str) -> bytes:
-    return load_pem_public_key(pem.encode()).public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)

@@ -16,7 +16,8 @@ from audit.services import DecisionKind, OperatorAnswer, Question
 from audit.services.decisions import request_decision
 from audit.services.events import recorded_last
 from audit.services.people import PROPOSE, check_permission
-from peers.cards import Card, check_digits, own_card, read_card
+from keys.cards.signed import Card
+from peers.cards import check_digits, own_card, read_card
 from peers.models import Activity, OwnCard, Peer
 from peers.selectors import NAME, SUBJECT, find_peer, policies_naming
 from peers.signals import peer_admitted, peer_barred

@@ -10,6 +10,7 @@ from django.db.models import Model
 from audit.models import Deletion
 from keys.models import ApiUser, KeyShare, PartyIdentity, ShareExport
 from reshare.models import Reshare
+from reshare.proofs.outcomes import Record
 from vertex.postgres.rows import (
     attach,
     execute_later,
@@ -105,6 +106,42 @@ def exports_of(share_id: UUID) -> list[ShareExport]:
 def deletions_of(attempt: str) -> list[Deletion]:
     """Return the ledger's rows about an attempt (`rid` in hex). Their statements are read only when they are used."""
     return select(Deletion, "attempt = %s", [attempt], without="statement")
+
+
+def vertex_public_key() -> str | None:
+    """Return the public half of this vertex's identity key (PEM), or None before a worker has made it."""
+    return next((pem for (pem,) in fetch("SELECT public_pem FROM keys_node", [])), None)
+
+
+def decisions_about_each(attempts: Iterable[UUID]) -> list[list[Record]]:
+    """Return this vertex's decisions about each attempt, the oldest first, in one round trip.
+
+    An absent leaver's attempt belongs to no move, so its decisions are those about any move of its old share. A
+    deletion that a move's approval has confirmed is no decision of its own.
+    """
+    query = """
+        WITH attempt AS (SELECT * FROM reshare_reshare WHERE id = %s),
+        moves AS (
+            SELECT move_id, 'move' AS about FROM attempt JOIN reshare_movedkey AS moved ON moved.id = moved_id
+            UNION ALL
+            SELECT move_id, 'request' FROM attempt JOIN reshare_movedkey ON share_id = old_share_id
+             WHERE moved_id IS NULL AND role = 'departing' AND run = '' AND facts ->> 'gid' <> '')
+        SELECT id::text, about, state = 'taken', proposed_by, decided_by, decided_at, encode(statement_hash, 'hex')
+          FROM moves JOIN audit_decision ON kind = 'move' AND subject = move_id::text
+         WHERE state IN ('taken', 'rejected')
+        UNION ALL
+        SELECT deletion.id::text, 'deletion', deletion.aborted_at IS DISTINCT FROM deletion.decided_at,
+               proposed_by, deletion.decided_by, deletion.decided_at, encode(statement_hash, 'hex')
+          FROM attempt
+          JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND key_id = old_share_id
+          LEFT JOIN audit_decision AS taken
+            ON kind = 'deletion' AND subject = deletion.id::text AND taken.state = 'taken'
+         WHERE deletion.decided_by IS NOT NULL
+           AND (taken.id IS NOT NULL OR deletion.aborted_at = deletion.decided_at
+                OR deletion.reason NOT IN (SELECT 'move ' || move_id FROM moves))
+         ORDER BY decided_at
+    """
+    return [[Record(*row) for row in rows] for rows in fetch_each(query, [[each] for each in attempts])]
 
 
 def party_identity(public: bytes) -> PartyIdentity:

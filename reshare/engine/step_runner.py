@@ -20,7 +20,7 @@ from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult
 from reshare import webhook_events
-from reshare.engine import deletion_ledger, queries
+from reshare.engine import deletion_ledger, own_outcome, queries
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence import acceptor_record, certificates
 from reshare.evidence.certificates import CertificateKind
@@ -240,7 +240,7 @@ class StepRunner:
             gid=self._snapshot.view.gid,
             k=receipt.k,
             digest=receipt.digest or b"",
-            body=self._body_of(receipt, row) | {audit_heads.FIELD: self._head},
+            body=self._body_of(receipt, row) | own_outcome.field_for(receipt, row) | {audit_heads.FIELD: self._head},
         )
         with transaction.atomic(savepoint=False):
             if receipts.store(encoded, receipts.parse(encoded), own=True):

@@ -106,8 +106,22 @@ class Walk:
         for name, url in list(self._pages(page)):
             page.goto(url)
             self._look(page, name)
+        self._print_report(page)
         self._paste_cards(page)
         context.close()
+
+    def _print_report(self, page: Page) -> None:
+        """Look at the report for auditors, which must print without the menu and the form."""
+        page.click("nav#menu >> text=Reshares")
+        page.click("text=Report for auditors")
+        page.click("text=Show the report")
+        expect(page.locator(".verdict")).to_be_visible()
+        self._look(page, "report")
+        page.emulate_media(media="print")
+        expect(page.locator(":is(nav, form, .vx-report):visible")).to_have_class(["vx-report"])
+        if self.pictures is not None:
+            page.pdf(path=self.pictures / "report.pdf")
+        page.emulate_media(media="screen")
 
     @staticmethod
     def _name_parties(page: Page) -> None:

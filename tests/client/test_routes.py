@@ -158,6 +158,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
         {"keys": [{"key_id": "K", "keygen_ids": ["i"], "new_threshold": 2}], "party_lists": ["list"]},
     ),
     "moves": (Vertex.moves(limit=5), "GET /moves?limit=5", None),
+    "report": (Vertex.report(key_id="K", start="2026-01-01"), "GET /report?key_id=K&from=2026-01-01", None),
     "move": (Vertex.move("I"), "GET /moves/I", None),
     "approve_move": (Vertex.approve_move("I", reason="known"), "POST /moves/I/approve", {"reason": "known"}),
     "pause_move": (Vertex.pause_move("I"), "POST /moves/I/pause", {}),

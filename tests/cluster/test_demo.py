@@ -127,6 +127,7 @@ def test_demo_changes_a_quorum_and_keeps_the_consoles_open(tmp_path: Path) -> No
         printed = "".join(takewhile(lambda line: not line.startswith("Ctrl-C"), process.stdout))
         assert re.search(r"\b[1-9]\d* calls, 0 failed", printed), printed
         story = r"public key (\w{66}).*replaces C by D.*pending .*→ confirmed .*→ erased .*A, D signed.*is still \1"
+        story += r".*An auditor verifies.*Left: c\. Joined: d\..*all their old shares are erased"
         assert re.search(story + r"\nEvery step succeeded", printed, re.DOTALL), printed
         [user] = re.findall(r"Sign in as (\w+)", printed)
         [(url, password)] = re.findall(r"C  (\S+)/console/  (\S+)", printed)

@@ -23,8 +23,8 @@ def test_proof_is_verified_with_and_without_the_number(tmp_path, capsys):
 
 def test_proof_of_a_newer_format_is_not_called_wrong(tmp_path):
     file = tmp_path / "proof"
-    file.write_text('{"format": "vertex-moves/2"}\nlines of another kind\n')
-    with pytest.raises(CommandError, match=r"^the file was not checked: it has format 2, .*: upgrade") as refused:
+    file.write_text('{"format": "vertex-moves/3"}\nlines of another kind\n')
+    with pytest.raises(CommandError, match=r"^the file was not checked: it has format 3, .*: upgrade") as refused:
         call_command("verify_moves", file)
     assert refused.value.returncode == 2
 

@@ -57,7 +57,7 @@ def test_unreadable_proof_is_neither_correct_nor_forged(run, tmp_path):
 def test_junk_in_a_proof_fails_the_check(run):
     for data in (b"<html>\n" + CHANGED.encode(), CHANGED.encode() + b"\xff\n", PROOF.encode() + b"[" * 100_000):
         assert run(data)[0] == 1
-    assert run(CHANGED.encode() + b'{"format": "vertex-moves/2"}\n')[0] == 1
+    assert run(CHANGED.encode() + b'{"format": "vertex-moves/3"}\n')[0] == 1
 
 
 def test_line_that_is_no_json_leaves_the_proof_unverified(run):
@@ -82,7 +82,7 @@ def test_repeated_move_hides_no_key_that_operators_were_not_shown(run):
 
 def test_unsigned_text_adds_no_line_to_the_result(run):
     code, printed = run(PROOF.replace('"decided_by": "admin"', f'"decided_by": {json.dumps("a" + chr(10))}').encode())
-    assert (code, r"taken by a\n, statement" in printed) == (0, True)
+    assert (code, r"one operator (a\n) approved" in printed) == (0, True)
 
 
 def test_proof_is_checked_without_settings_and_django():

@@ -14,7 +14,9 @@ from vertex_client.config import load
 from vertex_client.quorum import MoveProgress
 
 from cluster.cluster import CHECKOUT, Cluster
-from reshare.services.verify_moves import BadProof, verify
+from reshare.proofs.lines import BadProof
+from reshare.proofs.reading import read
+from reshare.proofs.report import report_of
 from tests.vertices.outside import until
 
 pytestmark = pytest.mark.long
@@ -60,7 +62,7 @@ def test_keys_move_with_one_decision_at_each_vertex(cluster: Cluster, quorum: Qu
     subprocess.run([sys.executable, "-m", "vertex_client", *words], env=environment, cwd=CHECKOUT, check=True)
     checked = verify_offline(written)
     assert re.search(r"^(\d+) of \1 keys have moved, and all their old shares are erased", checked.stdout, re.M)
-    assert "taken by admin" in checked.stdout
+    assert "the admin token approved the move" in checked.stdout
     lines = written.read_text().splitlines()
     assert json.loads(lines[0])["format"] == "vertex-moves/1"
     forgeries = {
@@ -73,7 +75,7 @@ def test_keys_move_with_one_decision_at_each_vertex(cluster: Cluster, quorum: Qu
     }
     for reason, changed in forgeries.items():
         with pytest.raises(BadProof, match=reason):
-            verify(changed)
+            read("\n".join(changed))
     written.write_bytes(b"\xff")
     assert verify_offline(written).returncode == 2
 
@@ -88,21 +90,20 @@ def test_receipts_of_an_earlier_reshare_prove_nothing(quorum: Quorum) -> None:
     moves = {entry["move_id"] for entry in mine}
     entries = [entry for entry in entries if entry["move_id"] in moves]
     mine[1]["receipts"] = None
-    _, verdicts = verify(map(json.dumps, entries))
-    assert [each.moved for each in verdicts] == [True, False]
+    assert "It has not moved" in report_of(read("\n".join(map(json.dumps, entries))), {}).warnings[0]
     mine[1]["receipts"] = mine[0]["receipts"]
     with pytest.raises(BadProof, match="about other shares"):
-        verify(map(json.dumps, entries))
+        read("\n".join(map(json.dumps, entries)))
 
 
-def verify_offline(file: Path) -> "subprocess.CompletedProcess[str]":
+def verify_offline(file: Path, *options: str) -> "subprocess.CompletedProcess[str]":
     """Check a proof with `manage.py verify_moves`, without a database."""
     settings = {
         "DATABASE_URL": "postgresql://nobody@127.0.0.1:9/none",
         "REDIS_URL": "redis://127.0.0.1:9",
         "VERTEX_SECRET_KEY": "this-key-only-lets-the-settings-load",
     }
-    command = [sys.executable, "manage.py", "verify_moves", str(file)]
+    command = [sys.executable, "manage.py", "verify_moves", str(file), *options]
     return subprocess.run(
         command, cwd=CHECKOUT, env={"PATH": os.environ["PATH"], **settings}, capture_output=True, text=True, check=False
     )
@@ -122,9 +123,9 @@ def test_keys_move_without_a_vertex_that_is_gone(quorum: Quorum) -> None:
         assert moved.stages == {"moved": 1, "failed": 1}
         assert "d has a share already" in moved.failures[foreign.public_key]
     assert quorum.find(key.public_key).names == ("a", "b", "d")
-    _, verdicts = verify(map(as_json, quorum.proof("d")))
-    [verdict] = [each for each in verdicts if key.public_key in each.name]
-    assert f"a vertex without a party list ({key.at('c').keygen_id})" in verdict.missing
+    report = report_of(read("\n".join(map(as_json, quorum.proof("d")))), {})
+    [warning] = [each for each in report.warnings if key.public_key[:12] in each]
+    assert "old share at [a vertex without a party list]" in warning
 
 
 def test_failed_move_is_tried_again(quorum: Quorum) -> None:

@@ -69,6 +69,7 @@ def test_operators_approve_and_pause_a_move(new_parties: Callable[..., list[Part
     assert first.admin.ok(f"POST {path}/pause", {})["state"] == "paused"
     assert first.user.ok(f"GET {path}")["state"] == "paused"
     assert [each["move_id"] for each in first.user.ok("GET /moves")["results"]] == [move["move_id"]]
+    assert "[it is paused]" in first.user.ok("GET /report")["text"]
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,8 @@ import pytest
 
 from audit import chain
 from mpc.identity import encode_keygen_id
-from reshare.services.verify_moves import BadProof, verify
+from reshare.proofs.lines import BadProof
+from reshare.proofs.reading import read
 from tests.reshare.attempts import public, simulated_reshare
 
 
@@ -16,7 +17,7 @@ def quorum(parties: str, joining: str = "", threshold: int = 2) -> dict[str, Any
     return {"parties": named, "joining": list(joining), "threshold": threshold}
 
 
-def proof(**shown: Any) -> list[str]:
+def proof(**shown: Any) -> str:
     """Return the proof of a reshare in which d replaces c. `shown` has quorums that operators have read."""
     hello, results = simulated_reshare("abd", 2)
     facts = {"name": "wallet", "public_key": hello.public_key.hex(), "gid": "", "old": quorum("abc")}
@@ -24,8 +25,9 @@ def proof(**shown: Any) -> list[str]:
     statement = {"all_facts": chain.statement_hash({"keys": [facts]}).hex()}
     decision = {"statement": statement, "statement_hash": chain.statement_hash(statement).hex()}
     receipts = {"preimage": results[public("a")].preimage.hex(), "receipts": []}
-    move = {"decision": decision | {"state": "taken", "decided_by": "admin"}}
-    return [json.dumps({"move_id": "m"} | line) for line in (move, {"key": {"facts": facts}, "receipts": receipts})]
+    move = {"decision": decision | {"state": "proposed", "created_at": "2026-01-01T00:00:00Z"}}
+    lines = move, {"key": {"facts": facts}, "receipts": receipts}
+    return "\n".join(json.dumps({"move_id": "m"} | line) for line in lines)
 
 
 WRONG = {
@@ -41,11 +43,11 @@ WRONG = {
 
 
 def test_party_that_a_joining_vertex_has_made_after_the_decision_is_accepted() -> None:
-    [decided], [verdict] = verify(proof())
-    assert (decided.state, len(verdict.missing)) == ("taken", 3)
+    [key] = read(proof()).keys.values()
+    assert (key.names, key.has_unmoved_shares) == ({public(name): name for name in "abcd"}, True)
 
 
 @pytest.mark.parametrize("case", WRONG)
 def test_quorum_that_differs_from_the_shown_one_is_refused(case: str) -> None:
     with pytest.raises(BadProof, match="other parties than the operators were shown"):
-        verify(proof(**WRONG[case]))
+        read(proof(**WRONG[case]))

@@ -1,11 +1,11 @@
 """Tests of moves that one vertex asks its peers for: the new quorum, the old shares, and the key's rules."""
 
+import re
 from pathlib import Path
 
 import pytest
 from vertex_client import Vertex
 
-from reshare.services.verify_moves import BadProof, verify
 from tests.vertices.contract import SCHEMES
 from tests.vertices.outside import until
 from tests.vertices.peers.companies import Companies
@@ -187,17 +187,28 @@ def test_keys_of_two_quorums_move_under_one_call(cluster: Companies, users: User
         users.wallet(key.public_key, names).sign(key.body(signers=["d"]))
 
 
-def test_each_vertex_proves_the_move(users: Users, tmp_path: Path) -> None:
-    key = users.make_key()
-    replace_c(users, key, callers_sign_anything=True)
-    for name in "acd":
-        until(lambda name=name: [each["waits_for"] for each in users.calls[-1].move(name)["keys"]], [[]])
+def test_each_vertex_proves_the_move_that_the_leaver_had_rejected(users: Users, tmp_path: Path) -> None:
+    key = users.make_key(name="Treasury")
+    rejected = users.reshare(key, "abd")
+    rejected.decide("a")
+    rejected.decide("c", "reject")
+    until(lambda: [rejected.move(name)["stages"] for name in "abcd"], [{"refused": 1}] * 4)
+    call = users.reshare(key, "abd", absent=["c"])
+    call.decide("ab")
+    users.accept(call, "d")
+    call.result()
+    (cards := tmp_path / "cards").write_text("\n".join(users[name].ok("GET /card")["card"] for name in "abcd"))
+    for name in "cda":
+        until(lambda name=name: users[name].ok("GET /report")["settled"], True)
         with Vertex(users[name].url, users.api_keys[name]) as vertex:
-            ran = command(vertex, "proof", str(tmp_path / name), "--at", "vertex")
-        assert ran.exit_code == 0, ran.stderr
-        lines = (tmp_path / name).read_text().splitlines()
-        [decided], [verdict] = verify(lines)
-        assert (decided.state, verdict.moved, verdict.missing) == ("taken", True, ())
-        with pytest.raises(BadProof, match="other parties than the operators were shown"):
-            verify([lines[0], lines[1].replace('"threshold": 2', '"threshold": 3')])
-    assert "1 of 1 keys have moved, and all their old shares are erased" in verify_offline(tmp_path / "a").stdout
+            ran = command(vertex, "report", str(tmp_path / name), "--key", key.public_key, "--at", name)
+        checked = verify_offline(tmp_path / name, "--cards", str(cards))
+        assert (ran.exit_code, checked.returncode, checked.stdout) == (0, 0, ran.stdout), ran.stderr + checked.stderr
+        assert re.search(
+            r"Left: c\. Joined: d\..*\n  c +leaves, absent[^\n]* rejected [^\n]* erased 2", ran.stdout, re.S
+        )
+    with Vertex(users["a"].url, users.api_keys["a"]) as vertex:
+        assert command(vertex, "proof", str(tmp_path / "first")).exit_code == 0
+    for printed in (ran.stdout, verify_offline(tmp_path / "first").stdout):
+        assert printed.startswith("1 of 1 keys have moved, and all their old shares are erased")
+        assert re.search(f"{rejected.id}.*: NOT carried out\n.* rejected", printed)

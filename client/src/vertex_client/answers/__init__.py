@@ -69,6 +69,7 @@ from vertex_client.answers.reshares import (
     QuorumChange,
     QuorumView,
     Replacement,
+    Report,
     Reshare,
     ReshareLine,
 )
@@ -127,6 +128,7 @@ __all__ = [
     "Receipts",
     "Received",
     "Replacement",
+    "Report",
     "Reshare",
     "ReshareLine",
     "Restored",

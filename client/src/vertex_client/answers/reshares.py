@@ -195,3 +195,17 @@ class Replacement:
     moved: tuple[str, ...] = ()
     failed: dict[str, str] = field(default_factory=dict)
     without_grant: tuple[str, ...] = ()  # new parties that won't sign if this vertex asks
+
+
+@dataclass(frozen=True)
+class Report:
+    """A report for auditors, as `text` and as an HTML `page`, and the file that proves it.
+
+    `settled`: each key has new shares, and no old share, parked share, old backup or whole key is left.
+    """
+
+    verdict: str
+    settled: bool
+    text: str = field(repr=False)
+    page: str = field(repr=False)
+    proof: str = field(repr=False)

@@ -10,7 +10,7 @@ from typing import Annotated
 
 import typer
 
-from vertex_client.cli import decisions, keys, peers, reshares, signing, watching
+from vertex_client.cli import decisions, keys, peers, reports, reshares, signing, watching
 from vertex_client.cli.cancelling import cancel
 from vertex_client.cli.importing import import_key
 from vertex_client.cli.psbt import psbt
@@ -41,7 +41,8 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     reshares.move,
     watching.moves,
     watching.watch,
-    reshares.proof,
+    reports.report,
+    reports.proof,
     reshares.status,
     reshares.confirm,
     reshares.abort,

@@ -1,7 +1,6 @@
 """The commands about reshares."""
 
 import time
-from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -131,19 +130,6 @@ def move(
             session.line(as_json(last) if session.json else move_text(last))
         if last is None or last.failures:
             raise typer.Exit(FAILED)
-
-
-def proof(
-    context: typer.Context,
-    file: Annotated[Path, typer.Argument(help="The file to write. It must not exist")],
-    at: Annotated[str, typer.Option(help="The vertex whose moves are proved")],
-) -> None:
-    """Write the decisions and receipts of all moves to a file, for auditors."""
-    session: Session = context.obj
-    with session.quorum() as quorum:
-        lines = [as_json(entry) + "\n" for entry in quorum.proof(_one_name(quorum, "--at", at))]
-        with file.open("x", encoding="utf-8") as out:
-            out.writelines(lines)
 
 
 def status(

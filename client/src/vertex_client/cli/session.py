@@ -16,7 +16,7 @@ from typer.core import TyperCommand
 
 from vertex_client import arguments
 from vertex_client.cli.failures import report_failures
-from vertex_client.config import load
+from vertex_client.config import ONLY_VERTEX, load
 from vertex_client.quorum import Key, Quorum
 
 NAMES = "NAMES"  # the metavar of an option that takes several names
@@ -156,6 +156,11 @@ def one_vertex(quorum: Quorum, option: str, typed: str | None) -> str:
     name, *others = list(quorum.vertices) if typed is None else split_names(quorum, typed)
     if others:
         raise ValueError(f"{option} takes one vertex: name one of {known}")
+    if name != ONLY_VERTEX and list(quorum.vertices) == [ONLY_VERTEX]:  # $VERTEX_CLIENT_URL gives it no name
+        if name != (own := quorum.vertices[ONLY_VERTEX].card().name):
+            shown = arguments.shown
+            raise ValueError(f"there is no vertex {shown(name)}; the only one is {shown(own)}: leave {option} out")
+        return ONLY_VERTEX
     if name not in quorum.vertices:
         raise ValueError(f"there is no vertex {arguments.shown(name)}; there are {known}")
     return name

@@ -12,6 +12,7 @@ from vertex_client.answers import (
     PartyList,
     Receipts,
     Received,
+    Report,
     Reshare,
     ReshareLine,
     Scheme,
@@ -181,6 +182,21 @@ class ReshareRoutes:
     def move(self, move_id: str) -> Call[Move]:
         """Return the progress of a move."""
         return Call("GET", path("moves", move_id), read(Move), idempotent=True)
+
+    @Route
+    def report(
+        self,
+        *,
+        move_id: str | None = None,
+        key_id: str | None = None,
+        start: str | None = None,
+        until: str | None = None,
+    ) -> Call[Report]:
+        """Return the report for auditors, and its proof. With an admin token, it covers all users' keys.
+
+        `start` and `until` are days or times in UTC, such as `2026-01-31`. Both are included."""
+        query = without_none(move_id=move_id, key_id=key_id, until=until, **{"from": start})
+        return Call("GET", "/report", read(Report), query=query, as_admin=True, idempotent=True)
 
     @Route
     def approve_move(

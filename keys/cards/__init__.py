@@ -1,0 +1,1 @@
+"""The cards by which vertices introduce themselves. This needs no Django, so that auditors can read cards too."""

@@ -1,0 +1,5 @@
+"""Proofs for auditors, and the report that follows from a proof. This needs neither Django nor a network.
+
+`lines` defines the file, `reading` verifies it, and `findings` concludes what still exists. `report` puts that into
+words, which `rendering` prints as text or as a page. The console, the API and `vertex verify_moves` all go this way.
+"""

@@ -1,0 +1,46 @@
+"""The files in which an auditor has saved the companies' cards."""
+
+import re
+from collections.abc import Iterable
+from pathlib import Path
+
+from keys.cards import pasting
+from keys.cards.signed import PREFIX, BadCard, Card, parse_card
+from vertex_input.errors import InputError
+from vertex_input.inputs import name_of, read_input
+
+MAX_BYTES = 1 << 20
+_CARD = re.compile(rf"{PREFIX}[\w.~%-]*:?[\w-]*?(?={PREFIX}|[^\w-]|\Z)", re.ASCII)
+
+
+def read_cards(paths: Iterable[Path]) -> dict[str, str]:
+    """Return the names on the cards in these files, by their digits. Raise InputError.
+
+    A file has one card, which a mail may have wrapped, or several unbroken ones among any other text.
+    """
+    cards = (card for path in paths for card in _cards_in(read_input(path, MAX_BYTES), name_of(path)))
+    return {card.digits: card.name for card in cards}
+
+
+def _cards_in(text: str, name: str) -> list[Card]:
+    if '"vertex-moves/' in text:
+        raise InputError(f"{name} is a proof: get each card from its company")
+    try:
+        return [parse_card(text)]
+    except BadCard:
+        found = list(_CARD.finditer(text))
+    if not found:
+        raise InputError(f"{name} has no card: save the output of `vertex card`, with the line that has {PREFIX}")
+    cards = [_card_at(each, name) for each in found]
+    beside = pasting.card_and_digits(pasting.without_mail_marks(text))[1]
+    if set(beside) - {pasting.bare_digits(card.digits) for card in cards}:
+        raise InputError(f"{name} has digits that belong to none of its cards. Ask for the cards again")
+    return cards
+
+
+def _card_at(found: re.Match[str], name: str) -> Card:
+    try:
+        return parse_card(found[0])
+    except BadCard as error:
+        line = found.string.count("\n", 0, found.start()) + 1
+        raise InputError(f"{name}, the card in line {line}: {error}") from error

@@ -1,0 +1,162 @@
+"""The verified content of a proof. Several proofs add up, so those of all companies can be read together."""
+
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from audit import declarations
+from audit.declarations import Declaration
+from keys.receipts import signed as receipts
+from keys.receipts.signed import Receipt
+from mpc.reshare import ReshareStatement, verify_preimage
+from mpc.schemes import scheme_of
+from reshare.proofs import outcomes
+from reshare.proofs.lines import BadProof, Held, KeyLine, Mismatch, MoveLine, ReshareLine, Start, is_evidence
+from reshare.proofs.outcomes import Decided, Record
+
+
+@dataclass
+class Conduct:
+    """The statements of one party and its vertex about one attempt."""
+
+    receipts: list[Receipt] = field(default_factory=list)
+    vertices: set[str] = field(default_factory=set)  # digits
+    decisions: dict[Decided, Record | None] = field(default_factory=dict)
+    has_bad_outcome: bool = False
+
+    def signed(self, kind: str) -> list[Receipt]:
+        """Return the party's receipts of this kind."""
+        return [each for each in self.receipts if each.kind == kind]
+
+    def add(self, receipt: Receipt) -> None:
+        """Add a verified receipt. A bad outcome raises no error, because one party could then prevent every report."""
+        self.receipts.append(receipt)
+        try:
+            outcome = outcomes.carried_by(receipt)
+        except outcomes.BadOutcome:
+            self.has_bad_outcome = True
+            return
+        if outcome is not None:
+            self.vertices.add(outcome.digits)
+            self.decisions = dict.fromkeys(outcome.decisions) | self.decisions
+
+
+@dataclass
+class Attempt:
+    """A reshare whose description is verified. `time` is only claimed."""
+
+    statement: ReshareStatement
+    time: datetime
+    parties: dict[bytes, Conduct]
+
+    @property
+    def is_complete(self) -> bool:
+        """True if enough old parties have erased their shares under one ballot."""
+        ballots = ({each.k for each in conduct.signed(receipts.DELETED)} for conduct in self.parties.values())
+        return max(Counter(k for each in ballots for k in each).values(), default=0) >= self.statement.d
+
+    @property
+    def is_aborted(self) -> bool:
+        """True if a new party has failed, or so many old ones have voted against that the others are too few."""
+        against = sum(bool(each.signed(receipts.ABORTED)) for each in self.parties.values())
+        failed = any(each.signed(receipts.FAILED) for each in self.parties.values())
+        return not self.is_complete and (failed or against > len(self.statement.old.identities) - self.statement.d)
+
+    @property
+    def is_refresh(self) -> bool:
+        about = self.statement
+        return (about.old.identities, about.old.t) == (about.new_identities, about.new_t)
+
+
+@dataclass
+class Key:
+    """The evidence about one public key. Only `attempts` and `declarations` are verified."""
+
+    public_key: str
+    name: str
+    attempts: dict[bytes, Attempt] = field(default_factory=dict)  # by digest
+    declarations: set[Declaration] = field(default_factory=set)
+    names: dict[bytes, str] = field(default_factory=dict)
+    held: list[Held] = field(default_factory=list)
+    undealt: dict[str, ReshareLine] = field(default_factory=dict)  # attempts without a description, by rid
+    unsigned_decisions: dict[Record, str] = field(default_factory=dict)  # each with its attempt's rid
+    has_unmoved_shares: bool = False
+
+    @property
+    def completed(self) -> list[Attempt]:
+        return [each for each in self.attempts.values() if each.is_complete]
+
+    def vertices(self) -> dict[bytes, set[str]]:
+        """Return the digits of the vertices to which each party is bound. A restored party can have had several."""
+        found = defaultdict[bytes, set[str]](set)
+        for attempt in self.attempts.values():
+            for party, conduct in attempt.parties.items():
+                found[party] |= conduct.vertices
+        return dict(found)
+
+
+@dataclass
+class Evidence:
+    """The content of one or several proofs. `lacks_ledger` is true if one of them has format 1."""
+
+    starts: list[Start] = field(default_factory=list)
+    keys: dict[str, Key] = field(default_factory=dict)
+    moves: list[MoveLine] = field(default_factory=list)
+    lacks_ledger: bool = False
+
+    def add_key(self, line: KeyLine) -> None:
+        """Verify and add a key's line. Raise ValueError."""
+        key = self.keys.setdefault(line.public_key, Key(line.public_key, line.name))
+        key.names = {bytes.fromhex(party): name for party, name in line.names.items()} | key.names
+        key.declarations.update(declarations.parse(bytes.fromhex(each)) for each in line.declarations)
+        key.held += line.held
+
+    def add_move(self, line: MoveLine) -> None:
+        """Add a move's line. Raise Mismatch if it names an unknown key."""
+        for each in line.keys:
+            self._key(each.public_key)
+        self.moves.append(line)
+
+    def add_reshare(self, line: ReshareLine) -> None:
+        """Verify and add an attempt's line. Raise ValueError or ProtocolError."""
+        key = self._key(line.public_key)
+        key.unsigned_decisions |= dict.fromkeys(line.unsigned_decisions, line.rid)
+        if line.preimage is None:
+            if line.receipts or line.decisions:
+                raise BadProof("the signed description of the reshare (preimage) is missing")
+            key.undealt[line.rid] = line
+            return
+        about = _statement_in(line)
+        parties = {party: Conduct() for party in (*about.old.identities, *about.new_identities)}
+        attempt = key.attempts.setdefault(about.digest, Attempt(about, line.time, parties))
+        for receipt in (receipts.parse(bytes.fromhex(each)) for each in line.receipts):
+            if not is_evidence(receipt, about):
+                raise BadProof("a receipt is about another reshare or another key, or its signer is no party of it")
+            attempt.parties[receipt.party].add(receipt)
+            if receipt.kind == receipts.DELETED:
+                carried = declarations.carried_by(receipt.body).values()
+                key.declarations.update(each for each in carried if each.signer == receipt.party)
+        for party, records in line.decisions.items():
+            _disclose(attempt, bytes.fromhex(party), records)
+
+    def _key(self, public_key: str) -> Key:
+        if public_key not in self.keys:
+            raise Mismatch(f"it is about another key, or the line of the key {public_key[:66]} is missing")
+        return self.keys[public_key]
+
+
+def _statement_in(line: ReshareLine) -> ReshareStatement:
+    about = verify_preimage(bytes.fromhex(line.preimage or ""))
+    if (actual := scheme_of(about.old.scheme).external_key(about.public_key).hex()) != line.public_key:
+        raise BadProof(f"the reshare is about another key, {actual}")
+    if about.rid.hex() != line.rid:
+        raise BadProof("the signed description is that of another reshare")
+    return about
+
+
+def _disclose(attempt: Attempt, party: bytes, records: list[Record]) -> None:
+    signed = attempt.parties.get(party, Conduct()).decisions
+    for record in records:
+        if (decided := record.public(party)) not in signed:
+            raise BadProof("a decision or its operators differ from what the vertex has signed")
+        signed[decided] = record

@@ -1,0 +1,149 @@
+"""The parts of a report that are about one key."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+
+from audit.declarations import WHOLE_KEY
+from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
+from reshare.proofs import outcomes
+from reshare.proofs.evidence import Attempt, Key
+from reshare.proofs.findings import Remnant, open_quorums, remnants_of
+from reshare.proofs.words import Block, Cards, Names, Section, claimed, decision_text, short, when
+
+_KINDS = {
+    "share": "old share",
+    "parked": "parked share",
+    "backup": "backup of a share",
+    "export": "exported whole key",
+    "import": "imported whole key",
+}
+
+
+class KeyReport:
+    """The findings about one key, in words."""
+
+    def __init__(self, key: Key, cards: Cards) -> None:
+        self.key, self.names = key, Names(key, cards)
+        self.title = f"{claimed(key.name)} {key.public_key[:12]}"
+        self._remnants = remnants_of(key)
+        self._in_order = sorted(self._remnants.values(), key=lambda each: (self.names.of(each.party), each.place))
+        self.standing = [each for each in self._in_order if each.exists]
+        self._replaced = Counter(each.statement.old.gid for each in key.completed)
+
+    def problems(self) -> Iterator[str]:
+        """Yield the reasons why the key is not settled."""
+        if not self._replaced or self.key.has_unmoved_shares:
+            yield "It has not moved, so its shares are still in use."
+        holders = defaultdict(set)
+        for each in self.standing:
+            if not each.is_current:
+                holders[each.kind].add(each.party)
+        for kind, parties in holders.items():
+            yield f"May still exist: {_KINDS[kind]} at {self.names.listed(parties)}."
+        if holders.keys() & set(WHOLE_KEY):
+            yield "A whole key signs without any quorum."
+        for gid in open_quorums(self.key, self.standing):
+            yield f"Enough of generation {short(gid)} may exist to sign."
+        for gid in (gid for gid, count in self._replaced.items() if count > 1):
+            yield f"Several reshares of generation {short(gid)} are complete, so several quorums can sign."
+        for attempt in self.key.attempts.values():
+            yield from self._faults(attempt)
+
+    def _faults(self, attempt: Attempt) -> Iterator[str]:
+        for party, conduct in attempt.parties.items():
+            who = f"In reshare {short(attempt.statement.rid)}, {self.names.of(party)}"
+            kinds = {each.kind for each in conduct.receipts}
+            if conduct.has_bad_outcome:
+                yield f"{who} sent a forged outcome, which no vertex has signed for this party."
+            if kinds >= {CONFIRMED, ABORTED} or kinds >= {STORED, FAILED}:
+                yield f"{who} signed receipts that contradict each other."
+
+    def unproven(self) -> set[str]:
+        """Return the claimed names of the parties of complete reshares that no card names."""
+        parties = (party for attempt in self.key.completed for party in attempt.parties)
+        return {self.names.of(party) for party in parties if not self.names.is_proven(party)}
+
+    def standing_block(self) -> Block:
+        """Return the table of the shares and copies that may still exist."""
+        rows = [
+            (self.names.of(each.party), _what(each), short(each.gid), _since(each), _basis(each))
+            for each in self.standing
+        ]
+        return Block(f"Key {self.title}", (), ("Holder", "What", "Generation", "Since", "Basis"), rows)
+
+    def proven(self) -> Section:
+        """Return what signatures prove about the key."""
+        blocks = [self._attempt(each) for each in sorted(self.key.attempts.values(), key=lambda each: each.time)]
+        ended = [each for each in self._in_order if not each.exists and each.kind != "share"]
+        if rows := [(self.names.of(each.party), _what(each), short(each.gid), when(each.ended_at)) for each in ended]:
+            blocks.append(Block("Declared as destroyed", (), ("Holder", "What", "Generation", "Destroyed"), rows))
+        sentence = f"Public key {self.key.public_key}" if self.key.attempts else "The file has no reshare of this key."
+        return Section(f"What signatures prove: key {claimed(self.key.name)}", [sentence], blocks)
+
+    def _attempt(self, attempt: Attempt) -> Block:
+        about, listed = attempt.statement, self.names.listed
+        old, new = set(about.old.identities), set(about.new_identities)
+        state = "superseded" if about.old.gid in self._replaced else "not complete"
+        state = "complete" if attempt.is_complete else "aborted" if attempt.is_aborted else state
+        change = f"From {about.old.t} of {listed(old)} to {about.new_t} of {listed(new)}."
+        if attempt.is_refresh:
+            change = f"The quorum stays {about.new_t} of {listed(new)}."
+        elif attempt.is_complete:
+            change += f" Left: {listed(old - new)}. Joined: {listed(new - old)}."
+        else:
+            change += " This change has not taken effect."
+        generations = f"Generation {short(about.old.gid)} to {short(about.gid_new)}, {claimed(when(attempt.time))}."
+        rows = [
+            (self.names.of(party), _part(attempt, party), _decisions(attempt, party), self._old_share(attempt, party))
+            for party in self.names.in_order(attempt.parties)
+        ]
+        title = f"{'Refresh' if attempt.is_refresh else 'Reshare'} {short(about.rid)}: {state}"
+        return Block(title, [change, generations], ("Vertex", "Part", "Decision", "Old share"), rows)
+
+    def _old_share(self, attempt: Attempt, party: bytes) -> str:
+        old = attempt.statement.old
+        if party not in old.identities:
+            return "had none"
+        if not attempt.is_complete and not attempt.parties[party].signed(DELETED):
+            return "not replaced by this attempt"
+        if (share := self._remnants[party, old.gid, "share"]).exists:
+            return "MAY STILL EXIST" + (f" {claimed('recorded as lost')}" if share.lost_at else "")
+        copied = any((each.party, each.gid) == (party, old.gid) for each in self.standing)
+        return f"erased {when(share.ended_at)}" + (", but A COPY MAY EXIST" if copied else "")
+
+
+def _part(attempt: Attempt, party: bytes) -> str:
+    about, conduct = attempt.statement, attempt.parties[party]
+    words = ["joins" if party not in about.old.identities else "stays" if party in about.new_identities else "leaves"]
+    if party not in (*about.dealers, *about.new_identities):
+        words.append("absent from the dealing")
+    if conduct.signed(ABORTED):  # CONFIRMED is no consent, because a party without its share signs it automatically
+        words.append("voted against")
+    return ", ".join(words)
+
+
+def _decisions(attempt: Attempt, party: bytes) -> str:
+    conduct, joins = attempt.parties[party], party not in attempt.statement.old.identities
+    if conduct.decisions:
+        return "; ".join(decision_text(*each) for each in sorted(conduct.decisions.items(), key=lambda x: x[0].time))
+    if conduct.vertices:
+        return "signed that it made no decision about a move or deletion"
+    if conduct.has_bad_outcome:
+        return "FORGED OUTCOME"
+    if any(outcomes.belongs_in(each.kind, joins=joins) for each in conduct.receipts):
+        return "signed no outcome, like all releases up to 0.2.0"
+    return "no outcome has arrived"
+
+
+def _what(remnant: Remnant) -> str:
+    what = f"backup of a {claimed('current')} share" if remnant.is_current else _KINDS[remnant.kind]
+    return what if remnant.count == 1 else f"{what}, {remnant.count} copies"
+
+
+def _since(remnant: Remnant) -> str:
+    return claimed(when(remnant.since)) if remnant.since else "unknown"
+
+
+def _basis(remnant: Remnant) -> str:
+    basis = claimed("the writer's ledger") if remnant.is_claimed else "its holder has signed no destruction"
+    return f"{basis} {claimed(f'recorded as lost {when(remnant.lost_at)}')}" if remnant.lost_at else basis

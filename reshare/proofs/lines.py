@@ -1,0 +1,127 @@
+"""The lines of a proof in the format `vertex-moves/2`. Each is a JSON object, whose field `line` names its kind.
+
+A proof begins with a `Start` and ends with an `End`. A key comes before its reshares. Bytes are in hex.
+Only the fields `preimage`, `receipts`, `decisions` and `declarations` are signed. All others are the writer's claims.
+"""
+
+from collections.abc import Sequence
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import Meta, Struct
+
+from keys.receipts import signed as receipts
+from mpc.reshare import ReshareStatement
+from reshare.proofs.outcomes import Record, Time
+
+FORMAT = 2
+MAX_RESHARES = 2_000  # of one proof that a vertex writes
+
+Hex = Annotated[str, Meta(pattern=r"\A[0-9a-f]*\Z")]
+Id = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+Kind = Literal["share", "parked", "backup", "export", "import"]
+
+
+class NewerProof(Exception):
+    """The error for a file in a format that this release doesn't know. The file was not checked."""
+
+
+class BadProof(ValueError):
+    """The error for a file that contradicts itself, or contains an invalid signature."""
+
+
+class Mismatch(BadProof):
+    """The error for lines that don't belong together. A lost line has the same effect."""
+
+
+class _Line(Struct, frozen=True, tag_field="line"):
+    pass
+
+
+class Start(_Line, frozen=True, tag="start"):
+    """The vertex that wrote the proof, and what was asked for."""
+
+    format: str
+    vertex: str
+    time: Time
+    scope: str
+
+
+class Held(Struct, frozen=True):
+    """A share or copy that still exists according to the writer's ledger."""
+
+    party: Id
+    gid: Id
+    kind: Kind
+    is_old: bool
+    since: Time
+    lost_at: Time | None
+
+
+class KeyLine(_Line, frozen=True, tag="key"):
+    """A key, the names of its parties, and its ledger."""
+
+    public_key: Hex
+    name: str
+    names: dict[Id, str]
+    declarations: list[Hex]
+    held: list[Held]
+
+
+class ReshareLine(_Line, frozen=True, tag="reshare"):
+    """An attempt. It has no `preimage` and no receipts if the writer has not seen the end of its dealing.
+
+    `decisions` has, by party, the records whose hashes are in that party's outcomes.
+    """
+
+    public_key: Hex
+    rid: Id
+    state: str
+    time: Time
+    preimage: Hex | None
+    receipts: list[Hex]
+    decisions: dict[Id, list[Record]] = {}
+    unsigned_decisions: list[Record] = []
+
+
+class MovedLine(Struct, frozen=True):
+    """A key of a move, with its last attempt and the reason why it was left out."""
+
+    public_key: Hex
+    rid: Id | None
+    reason: str | None
+
+
+class MoveLine(_Line, frozen=True, tag="move"):
+    """A move, and the decisions of the writer's operators about it."""
+
+    move_id: str
+    time: Time
+    unsigned_decisions: list[Record]
+    keys: list[MovedLine]
+
+
+class End(_Line, frozen=True, tag="end"):
+    """The number of the proof's lines, with this one."""
+
+    lines: int
+
+
+Line = Start | KeyLine | ReshareLine | MoveLine | End
+
+
+def encode(lines: Sequence[Line]) -> str:
+    """Return the text of a proof with these lines, and its last line."""
+    return msgspec.json.Encoder().encode_lines([*lines, End(len(lines) + 1)]).decode()
+
+
+def is_evidence(receipt: receipts.Receipt, attempt: ReshareStatement) -> bool:
+    """Return whether a receipt belongs into the proof of this attempt."""
+    if (receipt.subject, receipt.gid) != (attempt.rid, attempt.old.gid):
+        return False
+    if receipt.kind not in (receipts.ABORTED, receipts.FAILED) and receipt.digest != attempt.digest:
+        return False
+    if receipt.kind in (receipts.STORED, receipts.FAILED):
+        return receipt.party in attempt.new_identities
+    votes = (receipts.CONFIRMED, receipts.ABORTED, receipts.DELETED)
+    return receipt.kind in votes and receipt.party in attempt.old.identities

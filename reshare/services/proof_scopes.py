@@ -1,0 +1,71 @@
+"""The reshares and moves that a proof for auditors covers."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from uuid import UUID
+
+from django.db.models import Q, QuerySet
+
+from audit.searching import cleaned
+from audit.spans import span_of
+from keys.models import ApiUser, KeyShare
+from reshare.models import Move, MovedKey, Reshare
+from vertex.errors import ApiError
+
+
+@dataclass(frozen=True)
+class Scope:
+    """The rows of a proof. `keys` are reported even if they had no reshare."""
+
+    text: str
+    attempts: QuerySet[Reshare]
+    moved: QuerySet[MovedKey]
+    keys: tuple[UUID, ...]
+
+
+def scope_of(
+    *,
+    user: ApiUser | None = None,
+    move: Move | None = None,
+    key: KeyShare | None = None,
+    start: str = "",
+    end: str = "",
+) -> Scope:
+    """Return the rows that meet all these conditions. Raise ApiError `bad_request_params` for an invalid period.
+
+    The caller must check that the reader may see `move` and `key`. A period includes both its ends.
+    """
+    attempts, moved, words = Reshare.objects.all(), MovedKey.objects.all(), []
+    if move is not None:
+        moved = moved.filter(move=move)
+        # An absent leaver learns of the reshare from receipts, which name no move.
+        absent = Q(old_share__in=moved.exclude(facts__gid="").values("share"), role=Reshare.Role.DEPARTING, run="")
+        attempts = attempts.filter(Q(moved__in=moved) | absent)
+        words.append(f"the move {move.id}")
+    if key is not None:
+        attempts, moved = attempts.filter(identity=key.identity_id), moved.filter(share__identity=key.identity_id)
+        words.append(f"the key {key.title}")
+    words = words or ["all keys" if user is None else f"the keys of the API user {user.name}"]
+    if user is not None:
+        attempts, moved = attempts.filter(user=user), moved.filter(Q(share__user=user) | Q(share=None, move__user=user))
+    first, after = _span("from", start)[0], _span("until", end)[1]
+    if first and after and first >= after:
+        raise ApiError("bad_request_params", "from: it is after `until`. Exchange them")
+    if first:
+        unfinished = Q(state__in=(*Reshare.OPEN, Reshare.State.COMPLETE))
+        attempts = attempts.filter(Q(created_at__gte=first) | Q(clean_at__gte=first) | unfinished)
+        moved = moved.filter(move__created_at__gte=first)
+        words.append(f"from {cleaned(start)}")
+    if after:
+        moved = moved.filter(move__created_at__lt=after)
+        attempts = attempts.filter(Q(created_at__lt=after) | Q(moved__in=moved))
+        words.append(f"until {cleaned(end)}")
+    return Scope(", ".join(words), attempts, moved, (key.identity_id,) if key and len(words) == 1 else ())
+
+
+def _span(name: str, typed: str) -> tuple[datetime | None, datetime | None]:
+    try:
+        return span_of(cleaned(typed)) if cleaned(typed) else (None, None)
+    except ValueError as error:
+        text = f"{name}: this is not a valid time. Write it like 2026-01-31 or 2026-01-31 14:05"
+        raise ApiError("bad_request_params", text) from error

@@ -1,0 +1,79 @@
+"""Tests of what a report concludes from valid signatures: what may still exist, and which party has lied."""
+
+import pytest
+
+from tests.reshare.proofs.made import NOW, Made, verdict_on
+
+
+def aborted(destroyed):
+    other = Made(1)
+    declared = [other.declared(name, "parked", new=True, destroyed_at=9) for name in destroyed]
+    return other.proof(other.receipt("a", "ABORTED"), other.receipt("b", "ABORTED"), erased="", declared=declared)
+
+
+def destroyed(made, kind="backup", **fields):
+    return made.declared("c", kind, 2, destroyed_at=9, **fields)
+
+
+SETTLED = {
+    "all erased": (lambda m: m.proof(), "erased 2026-01-02 03:04:05"),
+    "an earlier proof beside a later one": (lambda m: m.proof(erased="ab") + m.proof(), "1 of 1 keys have moved"),
+    "backup destroyed later": (
+        lambda m: m.proof(m.receipt("c", declarations=[m.declared("c", "backup")]), declared=[destroyed(m)]),
+        "Declared as destroyed",
+    ),
+    "copies of 0.2.0 destroyed later": (
+        lambda m: m.proof(m.receipt("c", exports=2), declared=[destroyed(m, count=2)]),
+        "2 copies",
+    ),
+    "parked shares destroyed": (lambda m: m.proof() + aborted(destroyed="abd"), ": aborted"),
+    "current backup": (
+        lambda m: m.proof(held=[m.held("a", "backup", new=True, is_old=False)]),
+        "Backups of the current shares exist: 1",
+    ),
+    "erasure without a time": (lambda m: m.proof(m.receipt("c", time=7), erased="ab"), "erased at an unknown time"),
+}
+UNSETTLED = {
+    "receipt withheld": (lambda m: m.proof(erased="ab"), "May still exist: old share at [c]."),
+    "too few erased": (lambda m: m.proof(erased="a"), "It has not moved"),
+    "erased under two ballots": (lambda m: m.proof(m.receipt("b", k=2), erased="a"), "It has not moved"),
+    "lost share": (
+        lambda m: m.proof(erased="ab", held=[m.held("c", "share", lost_at=NOW)]),
+        "MAY STILL EXIST [recorded as lost]",
+    ),
+    "share that only the ledger has": (lambda m: m.proof(held=[m.held("c", "share")]), "[the writer's ledger]"),
+    "backup that the writer leaves out": (
+        lambda m: m.proof(m.receipt("c", declarations=[m.declared("c", "backup")])),
+        "but A COPY MAY EXIST",
+    ),
+    "old backup that the writer calls current": (
+        lambda m: m.proof(held=[m.held("c", "backup", is_old=False)]),
+        "backup of a share at c",
+    ),
+    "backup after a destruction": (
+        lambda m: m.proof(declared=[m.declared("c", "backup", 3), destroyed(m)]),
+        "backup of a share at c",
+    ),
+    "one of two copies of 0.2.0 destroyed": (
+        lambda m: m.proof(m.receipt("c", exports=2), declared=[destroyed(m)]),
+        "backup of a share at c",
+    ),
+    "backup and absent share": (lambda m: m.proof(erased="ab", declared=[m.declared("a", "backup")]), "exist to sign"),
+    "current export": (lambda m: m.proof(held=[m.held("a", "export", new=True, is_old=False)]), "without any quorum"),
+    "parked share": (lambda m: m.proof() + aborted(destroyed="ad"), "parked share at b."),
+    "two complete attempts": (lambda m: m.proof() + Made(1).proof(), "several quorums can sign"),
+    "two votes": (lambda m: m.proof(m.receipt("c", "ABORTED"), m.receipt("c", "CONFIRMED")), "c signed receipts that"),
+    "outcome of another party": (lambda m: m.proof(m.receipt("c", outcome=m.outcome("a")), erased="ab"), "[c] sent a"),
+    "outcome of another attempt": (lambda m: m.proof(m.receipt("c", outcome=Made(1).outcome("c"))), "forged outcome"),
+    "vertex without a card": (
+        lambda m: m.proof(m.receipt("c", outcome=m.outcome("c", "x")), erased="ab"),
+        "No card proves which company is behind [c].",
+    ),
+}
+
+
+@pytest.mark.parametrize("case", SETTLED | UNSETTLED)
+def test_only_signatures_settle_a_key(case):
+    make, words = (SETTLED | UNSETTLED)[case]
+    settled, text = verdict_on(make(Made()))
+    assert (settled, words in text) == (case in SETTLED, True), text

@@ -1,0 +1,156 @@
+"""Tests of the reports about real histories of a key, through the API and the console. One vertex has all parties."""
+
+import html
+import re
+from datetime import timedelta
+
+import pytest
+from django.urls import reverse
+from django.utils import timezone
+
+from audit.models import Holding
+from keys import vertex_identity
+from keys.models import KeyShare, Operator, Receipt
+from reshare.engine import own_outcome
+from reshare.models import Move, Reshare
+from reshare.proofs.reading import read
+from reshare.services import write_proof
+from reshare.services.receive_receipts import bundle_of, receive
+from tests.api import error_of
+from tests.audit.console import client_of, operators
+from tests.decided import abort, confirm, decide
+from tests.reshare.moves import approve, ask, reject, wanted
+from tests.reshare.requests import new_parties, refresh, reshare
+
+__all__ = ["operators"]
+TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d"
+
+
+@pytest.fixture
+def old(vertex):
+    vertex_identity.ensure_node()
+    return vertex.keygen("abc", 2, "bip340")
+
+
+def report(caller, query=""):
+    answer = caller.call(f"GET /report?{query}")
+    assert answer.status_code == 200, answer.content
+    return answer.json()
+
+
+def test_leaver_that_rejected_signs_its_rejection_when_it_erases_later(vertex, old, admin, operators, settings):
+    new = [*old[:2], vertex.party("d", "bip340")]
+    at_a, at_b, at_d, at_c = (ask(party, wanted(party, old, new)) for party in (*new, old[2]))
+    reject(at_c)
+    approve(at_b), approve(at_d)
+    settings.VERTEX_TWO_PERSON = True
+    assert [decide("move", at_a.id, f"operator:{name}") for name in ("operator", "approver")] == [False, True]
+    rejected = report(admin, f"move_id={at_c.id}")
+    assert (rejected["settled"], "NOT carried out" in rejected["text"]) == (False, True)
+
+    rid = bytes(reshare(vertex, new[:2], new[2:], 2)[0].rid)
+    early = report(admin, f"move_id={at_a.id}")
+    assert early["verdict"] == "1 of 1 keys are NOT settled"
+    assert re.search("leaves, absent from the dealing +no outcome has arrived +MAY STILL EXIST", early["text"])
+
+    receive(rid=rid, bundle=bundle_of(rid), actor="admin")
+    vertex.run()
+    for query in (f"move_id={at_a.id}", f"key_id={old[0].key_id}", ""):
+        late = report(admin, query)
+        assert late["verdict"] == "1 of 1 keys have moved, and all their old shares are erased"
+        assert re.search(f"leaves.* rejected a request to move these shares, {TIME} +erased {TIME}", late["text"])
+        assert re.search(rf"stays.* two operators \(operator and approver\) approved the move, {TIME} ", late["text"])
+        assert re.search("joins +the admin token approved the move", late["text"])
+    for other in (at_b, at_c):
+        assert "two operators approved the move" in report(admin, f"move_id={other.id}")["text"]
+    assert not any(b"approver" in bytes(each.encoded) for each in Receipt.objects.all()), "the relay reads receipts"
+
+
+def test_report_of_a_key_has_its_refreshes_and_parked_shares(vertex, old, admin):
+    parties = new_parties(old, refresh(vertex, old))
+    refreshed = report(admin, f"key_id={old[0].key_id}")
+    assert refreshed["verdict"] == "1 of 1 keys have new shares, and all their old shares are erased"
+    assert "its policy approved the deletion" in refreshed["text"]
+
+    rows = reshare(vertex, parties, [], 3)
+    confirm(rows[0]), abort(rows[1]), abort(rows[2])
+    vertex.run()
+    aborted = report(admin, f"key_id={old[0].key_id}")
+    assert not aborted["settled"]
+    assert re.findall(r"^(Re\w+) \w+: (\w+)$", aborted["text"], re.M) == [
+        ("Refresh", "complete"),
+        ("Reshare", "aborted"),
+    ]
+    assert len(re.findall("voted against +the admin token rejected the deletion", aborted["text"])) == 2
+    assert re.search("May still exist: parked share at .* may exist to sign", aborted["text"])
+
+
+def test_report_says_that_older_releases_sign_no_outcome(vertex, old, admin, monkeypatch):
+    monkeypatch.setattr(own_outcome, "field_for", lambda *_: {})
+    refresh(vertex, old)
+    answer = report(admin)
+    proven, claims = answer["text"].split("What the file only claims")
+    assert (answer["settled"], proven.count("signed no outcome, like all releases up to 0.2.0")) == (True, 3)
+    assert ("approved" in proven, "approved" in claims, "No card proves" in proven) == (False, True, True)
+
+
+def test_caller_gets_only_its_own_keys_of_the_period(vertex, old, admin, alice, bob, new_operator, monkeypatch):
+    own = vertex.keygen(["alice", "x"], 2, "ed25519")
+    refresh(vertex, own)
+    parties = new_parties(old, refresh(vertex, old))
+    move = ask(parties[0], wanted(parties[0], parties, parties))
+    public_key, then = bytes(own[0].share.public_key).hex(), "2020-02-03T23:59:59Z"
+    Reshare.objects.filter(scheme="ed25519").update(created_at=then, clean_at=then)
+    assert len(read(report(admin)["proof"]).keys) == 2
+    for caller, query in ((alice, ""), (alice, f"key_id={public_key}"), (admin, "from=2020-02-03&until=2020-02-03")):
+        evidence = read(report(caller, query)["proof"])
+        assert (list(evidence.keys), evidence.moves) == ([public_key], []), query
+    monkeypatch.setattr(write_proof, "MAX_RESHARES", 4)
+    for caller, query, err_type, cause in (
+        (bob, "", "not_found", "no reshare or move to report"),
+        (alice, "from=2020-02-04", "not_found", "no reshare or move to report"),
+        (alice, f"move_id={move.id}", "not_found", "no such move"),
+        (alice, f"key_id={old[0].key_id}", "key_id_not_exists", "no such key"),
+        (new_operator("outsider")[1], "", "not_found", "in no group"),
+        (admin, "from=03/02/2020", "bad_request_params", "from: this is not a valid time"),
+        (admin, "from=2020-02-04&until=2020-02-03", "bad_request_params", "Exchange them"),
+        (admin, f"move={move.id}", "bad_request_params", "move_id"),
+        (admin, "", "bad_request_params", "at most 4 reshares"),
+    ):
+        answer = caller.call(f"GET /report?{query}")
+        assert (error_of(answer)[1], cause in answer.json()["err_msg"]) == (err_type, True), answer.json()
+
+
+def test_console_links_to_a_page_with_the_words_of_the_verifier(vertex, old, admin, operators):
+    for party in old:
+        approve(ask(party, wanted(party, old, old)))
+    [row, *_] = reshare(vertex, old, [], 2)
+    KeyShare.objects.update(name="<i>x] y")
+    earlier = {"gid": bytes(32), "origin": bytes(32), "threshold": 2, "is_old": True, "party": bytes(32), "holder": "z"}
+    lost = {"since": timezone.now() - timedelta(days=9), "lost_at": timezone.now()}
+    Holding.objects.create(key_id=row.identity_id, kind="share", **earlier, **lost)
+    auditor, url, move = client_of("auditor"), reverse("admin:report"), Move.objects.get(user=old[0].user)
+    for name, args in {
+        "reshare_move_changelist": [],
+        "reshare_reshare_changelist": [],
+        "reshare_move_change": [move.id],
+        "reshare_reshare_change": [row.id],
+        "keys_keyshare_change": [row.new_share_id],
+    }.items():
+        [link] = re.findall(f'href="({url}[^"]*)">Report for', auditor.get(reverse(f"admin:{name}", args=args)).text)
+        assert ("What signatures prove" in auditor.get(link).text) == bool(args), name
+
+    def words(text):
+        return text[text.index("What may still exist") :].replace("==", "").split()
+
+    page, answer = auditor.get(url, {"move_id": move.id}).text, report(admin, f"move_id={move.id}")
+    for each in (page, answer["page"]):
+        assert words(html.unescape(re.sub("<[^>]+>", " ", each))) == words(answer["text"])
+    assert "[&lt;i&gt;x) y]" in page
+    assert re.search(r"NOT settled.*\[z\] +old share .*recorded as lost", answer["text"], re.S)
+    download = auditor.get(url, {"move_id": move.id, "download": 1})
+    assert download.text.splitlines()[1:] == answer["proof"].splitlines()[1:]
+    assert "not a valid time" in auditor.get(url, {"from": "soon", "download": 1}).text
+    assert [auditor.get(url, {"key_id": each}).status_code for each in ("", "x", move.id)] == [404] * 3
+    Operator.objects.get(username="auditor").groups.clear()
+    assert auditor.get(url, {"from": ""}).status_code == 403

@@ -1,0 +1,98 @@
+"""Tests of `vertex verify_moves` with a stored proof of format 2, and the cards of its four real vertices.
+
+In it, c has rejected a move. The key has then moved without c, which has erased its share later.
+"""
+
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from reshare import verify_moves
+from tests.peers.made import new_keys
+from tests.saved import saved_forms
+
+STORED = Path(__file__).parents[1] / "stored"
+PROOF, CARDS = (STORED / "moves-2.jsonl").read_text(), (STORED / "cards-2.txt").read_text()
+LINES, EACH_CARD = PROOF.splitlines(keepends=True), CARDS.split()
+PUBLIC_KEY = json.loads(LINES[1])["public_key"]
+
+
+@pytest.fixture
+def run(capsys, tmp_path):
+    def verify(proof=PROOF, cards=(CARDS,), options=()):
+        files = [tmp_path / str(number) for number in range(1 + len(cards))]
+        for file, data in zip(files, (proof, *cards), strict=True):
+            file.write_bytes(data if isinstance(data, bytes) else data.encode())
+        code = verify_moves.main([str(files[0]), *(f"--cards={each}" for each in files[1:]), *options])
+        return code, "".join(capsys.readouterr())
+
+    return verify
+
+
+def test_stored_proof_is_verified_without_django(tmp_path):
+    code = "import runpy, sys; sys.modules['django'] = None; runpy.run_module('reshare.verify_moves', None, '__main__')"
+    options = ["--cards", STORED / "cards-2.txt", "--key", f"0x{PUBLIC_KEY.upper()}", "--page", tmp_path / "page"]
+    command = [sys.executable, "-c", code, STORED / "moves-2.jsonl", *options]
+    done = subprocess.run(command, cwd=STORED.parents[2], env={}, capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (0, "")
+    proven, claims = done.stdout.split("What the file only claims")
+    assert proven.startswith("1 of 1 keys have moved, and all their old shares are erased")
+    assert re.search(r"\n  c +leaves, absent .* rejected a request .* erased 2026-12-29 ", proven)
+    assert re.findall("^Move .*: (.*)", claims, re.M) == ["NOT carried out", "1 of 1 keys moved"]
+    assert all("Left: c. Joined: d." in each for each in (proven, (tmp_path / "page").read_text()))
+
+
+def test_names_come_from_cards_and_never_from_the_file(run):
+    renamed = PROOF.replace(':"c"', ':"bank] [x"')
+    assert run(renamed) == run()
+    code, printed = run(renamed, cards=())
+    assert (code, "Left: [bank) (x]. Joined: [d]." in printed, "No company was verified" in printed) == (0, True, True)
+
+
+def test_saved_proofs_and_cards_give_the_same_report(run):
+    clean = run()
+    for form, proof in saved_forms(PROOF).items():
+        assert run(proof, [saved_forms(CARDS)[form]]) == clean, form
+    wrapped = [f"> {each[:70]}\n> {each[70:]}\n" for each in EACH_CARD]
+    for cards in (wrapped, [json.dumps({"card": each}) for each in EACH_CARD], ["".join(EACH_CARD)], [CARDS, CARDS]):
+        assert run(cards=cards) == clean, cards
+    assert run(PROOF + PROOF) == clean
+
+
+def test_proof_that_lacks_any_line_is_refused(run):
+    for number in range(1, len(LINES)):
+        code, printed = run("".join(LINES[:number]))
+        assert (code, "the proof is cut off" in printed) == (1, True), printed
+    for number in range(len(LINES)):
+        code, printed = run("".join(LINES[:number] + LINES[number + 1 :]) + PROOF)
+        assert (code, bool(re.search("is missing|lines, and now has", printed))) == (1, True), printed
+
+
+BAD = {
+    "proof cut inside a line": ({"proof": PROOF[:3_000]}, 2, "wrapped or cut"),
+    "proof relabelled": ({"proof": PROOF.replace(f'"{PUBLIC_KEY}"', '"00"')}, 1, f"about another key, {PUBLIC_KEY}"),
+    "another key expected": ({"options": ["--key", "02ab"]}, 1, "about another key than 02ab"),
+    "card missing": ({"cards": EACH_CARD[:3]}, 1, "your cards don't prove who is behind [d]"),
+    "card of a namesake": ({"cards": [*EACH_CARD[:3], new_keys().card("d")]}, 1, "who is behind [d]"),
+    "card renamed": ({"cards": [CARDS.replace(":c:", ":bank:")]}, 2, "line 3: it was changed or cut off"),
+    "card cut off": ({"cards": [CARDS[:-9]]}, 2, "line 4: it was changed or cut off"),
+    "card with other digits": ({"cards": [f"{EACH_CARD[0]}\ndigits {'1' * 30}"]}, 2, "digits"),
+    "no card": ({"cards": ["hello"]}, 2, "has no card"),
+    "empty cards": ({"cards": [""]}, 2, "is empty"),
+    "proof as cards": ({"cards": [PROOF]}, 2, "is a proof"),
+    "cards as proof": ({"proof": CARDS}, 2, "is not a proof"),
+    "cards too large": ({"cards": [CARDS * 2_000]}, 2, "larger than the limit"),
+    "proof too large": ({"proof": PROOF * 3}, 2, "larger than the limit"),
+}
+
+
+@pytest.mark.parametrize("case", BAD)
+def test_bad_input_gets_its_cause(run, case, monkeypatch):
+    monkeypatch.setattr(verify_moves, "MAX_PIPED", 2 * len(PROOF))
+    given, status, cause = BAD[case]
+    code, printed = run(**given)
+    assert (code, cause in printed) == (status, True), printed
