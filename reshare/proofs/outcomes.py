@@ -25,7 +25,7 @@ _PREFIX = b"vertex-outcome:"
 
 # A `request` is any move of the same old shares. An absent leaver can't know whether this reshare belongs to it.
 About = Literal["move", "deletion", "request"]
-By = Literal["two operators", "one operator", "the admin token", "its policy"]
+By = Literal["two operators", "one operator", "the admin token", "an API user", "its policy"]
 Time = Annotated[datetime, Meta(tz=True)]
 
 
@@ -65,8 +65,8 @@ class Record(Struct, frozen=True):
 
     def public(self, party: bytes) -> Decided:
         """Return what the vertex of this party signs about the decision."""
-        others: dict[str, By] = {"system": "its policy", "admin": "the admin token"}
-        by = others.get(self.decided_by, "two operators" if len(self.actors) > 1 else "one operator")
+        others: dict[str, By] = {"system": "its policy", "admin": "the admin token", "user": "an API user"}
+        by = others.get(self.decided_by.partition(":")[0], "two operators" if len(self.actors) > 1 else "one operator")
         hidden = TH("decision record", party, msgspec.msgpack.encode(self))
         return Decided(self.about, self.approved, by, int(self.time.timestamp()), hidden)
 

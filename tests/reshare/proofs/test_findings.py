@@ -1,8 +1,9 @@
 """Tests of what a report concludes from valid signatures: what may still exist, and which party has lied."""
 
 import pytest
+from msgspec.structs import replace
 
-from tests.reshare.proofs.made import NOW, Made, verdict_on
+from tests.reshare.proofs.made import NOW, RECORD, Made, verdict_on
 
 
 def aborted(destroyed):
@@ -77,3 +78,16 @@ def test_only_signatures_settle_a_key(case):
     make, words = (SETTLED | UNSETTLED)[case]
     settled, text = verdict_on(make(Made()))
     assert (settled, words in text) == (case in SETTLED, True), text
+
+
+@pytest.mark.parametrize(
+    ("fields", "by"),
+    [
+        ({}, "two operators"),
+        ({"approved": False}, "one operator"),
+        ({"proposed_by": RECORD.decided_by}, "one operator"),
+        ({"proposed_by": None, "decided_by": "user:7"}, "an API user"),
+    ],
+)
+def test_outcome_counts_only_the_operators_that_decided(fields, by):
+    assert replace(RECORD, **fields).public(bytes(32)).by == by
