@@ -109,6 +109,7 @@ def test_rules_and_policies_are_created_changed_and_deleted(admin: Caller, serve
 
     assert admin.refused(route("delete-rule"), {"rule_id": first}) == "rule_in_use"
     assert admin.ok(route("add-rule-to-policy"), {"policy_id": made, "rule_id": second}) == {}
+    assert admin.ok(route("set-refresh-schedule"), {"policy_id": made, "refresh_every_days": 30}) == {}
     assert admin.ok(route("remove-rule-from-policy"), {"policy_id": made, "rule_id": first}) == {}
     again = {"policy_id": made, "rule_id": first}
     assert admin.refused(route("remove-rule-from-policy"), again) == "rule_not_in_policy"
