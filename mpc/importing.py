@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from mpc.channel import Received, Session, open_session
@@ -155,7 +155,8 @@ def import_key(
     if expected.public_key is not None and not scheme_of(config.scheme).matches_key(public_key, expected.public_key):
         raise ParameterMismatch("expected_pubkey")
     secret = sum_sub_shares(group, shares.values(), feldman, x)
-    return (yield from finish_keygen(config, session, setups, keys, secret, feldman, deal.chain_code, rng))
+    result = yield from finish_keygen(config, session, setups, keys, secret, feldman, deal.chain_code, rng)
+    return replace(result, importer=importer)
 
 
 def _importer(roles: Mapping[bytes, str], expected: ExpectedImport) -> bytes:

@@ -130,7 +130,7 @@ class KeygenResult(Confidential):
     """The result of a key generation at one party.
 
     ``share`` and ``pairs`` are secret and must be encrypted before they are stored. ``preimage``: the encoded public
-    `KeygenStatement`, whose hash is ``digest``.
+    `KeygenStatement`, whose hash is ``digest``. ``importer``: the party that knows an imported key.
     """
 
     sid: bytes
@@ -139,6 +139,7 @@ class KeygenResult(Confidential):
     pairs: dict[bytes, PairState]
     digest: bytes
     preimage: bytes
+    importer: bytes | None = None
 
 
 def keygen(me: Identity, config: KeygenConfig, rng: Rng) -> Protocol[KeygenResult]:

@@ -12,6 +12,7 @@ from node import queries
 from peers.generations import withdraw_futile_decisions
 from peers.plans.orders import delete_old_plans
 from peers.sweep import sweep as sweep_peers
+from reshare.ledger.decisions import request_declarations
 from reshare.orders import wake
 from reshare.services import clean_up, restore_backup
 from vertex.celery import app
@@ -47,6 +48,7 @@ def clean_once() -> bool:
     if not reconciled():
         return True
     restore_backup.requeue_lost_agreements()
+    request_declarations()
     sealed_secrets.request_renewal()
     delete_old_questions()
     decisions_expire()

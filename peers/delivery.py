@@ -5,8 +5,9 @@ from typing import Any
 from celery.signals import worker_ready, worker_shutting_down
 
 from keys.sessions import signature_queue
+from peers import ledger
 from peers.letters.arrivals import Readers
-from peers.letters.kinds import Answer, Decided, Invitation, Parties, Reply, Settled, WhichParties
+from peers.letters.kinds import Accounts, Answer, Decided, Invitation, Parties, Reply, Settled, WhichParties
 from peers.letters.opening import Received, open_letter
 from peers.letters.plan_kinds import Ask, End, Position, Start
 from peers.parties import exchange as parties
@@ -39,6 +40,9 @@ def _handle(received: Received) -> None:
             awaited.settle(peer, content.decisions, is_receipt=content.is_receipt)
         case WhichParties():
             parties.answer_question(received, content)
+            ledger.compare(received, content.ledger)
+        case Accounts():
+            ledger.compare(received, content.digests, content.entries, turn=content.turn)
         case Parties():
             holds = parties.learn_answer(received, content)
             replies.record_parties(content.topic, peer.name, holds=bool(holds))

@@ -3,6 +3,7 @@
 from typing import Any
 
 from keys.policies.changes import keys_under
+from peers import ledger
 from peers.letters.letterboxes import request_letterboxes
 from peers.letters.refusals import store_refusals
 from peers.models import Peer
@@ -27,6 +28,7 @@ def sweep() -> None:
     if letterboxes:
         awaited.sweep()
         parties.sweep()
+        ledger.sweep()
         unfinished.forgive()
         store_refusals()
 

@@ -8,17 +8,23 @@ class ReshareConfig(AppConfig):
     def ready(self) -> None:
         from prometheus_client import REGISTRY
 
-        from audit import names, services
+        from audit import names, prospects, services
         from keys.sessions.handler import register
         from reshare import selectors
         from reshare.engine.alarms import AlarmCollector
+        from reshare.ledger.decisions import DESTROYED, LOST
+        from reshare.ledger.prospects import of_deletions, of_moves
+        from reshare.ledger.selectors import names as holding_names
         from reshare.orders.decisions import CHOICES
         from reshare.orders.move_decision import MoveKeys
         from reshare.protocol.session import ReshareHandler
         from reshare.services import restore_backup  # noqa: F401 (connects its signal receivers)
 
+        names.register(holding_names)
         names.register(selectors.names)
         register(ReshareHandler())
-        for decision_kind in (*CHOICES.values(), MoveKeys()):
+        for decision_kind in (*CHOICES.values(), MoveKeys(), DESTROYED, LOST):
             services.register(decision_kind)
+        prospects.register(services.DeleteShare.name, of_deletions)
+        prospects.register(MoveKeys.name, of_moves)
         REGISTRY.register(AlarmCollector())

@@ -7,6 +7,7 @@ from celery import shared_task
 from keys.sessions.dispatch import task_name
 from keys.sessions.tasks import run_protocol
 from reshare.engine.executor import advance
+from reshare.ledger.decisions import declare_task
 from reshare.models import Reshare
 from reshare.services.clean_up import clean_up_task
 from reshare.services.delete_share import delete_task
@@ -18,6 +19,7 @@ __all__ = [
     "advance_task",
     "agreed_task",
     "clean_up_task",
+    "declare_task",
     "delete_task",
     "reconcile_task",
     "reshare_task",

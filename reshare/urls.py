@@ -4,6 +4,7 @@ from django.urls import path
 
 from keys.urls import SCHEMES
 from reshare import move_views, restoring_views, views
+from reshare.ledger import views as ledger
 from reshare.orders.decisions import CHOICES
 
 
@@ -20,6 +21,12 @@ def _routes(scheme: str) -> list[object]:
 urlpatterns = [
     *(route for scheme in SCHEMES for route in _routes(scheme.value)),
     path("keys/<str:key_id>/agree", restoring_views.AgreeToShare.as_view()),
+    path("keys/<str:key_id>/ledger", ledger.KeyLedger.as_view()),
+    path("keys/<str:key_id>/ledger/receipts", ledger.KeyReceiptsFile.as_view()),
+    path("ledger", ledger.Ledger.as_view()),
+    path("ledger/receipts", ledger.ReceiptsFile.as_view()),
+    path("ledger/<str:holding_id>/destroyed", ledger.Destroyed.as_view()),
+    path("ledger/<str:holding_id>/lost", ledger.Lost.as_view()),
     path("party-list", move_views.PartyList.as_view()),
     path("moves/<str:move_id>", move_views.MoveView.as_view()),
     path("moves/<str:move_id>/approve", move_views.ApproveMove.as_view()),

@@ -57,6 +57,7 @@ _TAGS = {
     "approvals": "policies",
     "card": "peers",
     "create-room": "rooms",
+    "ledger": "reshares",
     "moves": "reshares",
     "party-list": "reshares",
     "report": "reshares",

@@ -8,6 +8,8 @@ from django.contrib import admin
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
+from django.urls import URLPattern
+from django.utils.functional import SimpleLazyObject
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
@@ -16,7 +18,9 @@ from audit import selectors
 from audit.models import Deletion
 from audit.services import DeleteShare
 from audit.statement import DeletionStatement
+from console.pages import ledger
 from console.pages.decisions import DecisionPage
+from console.pages.receipts import urls as receipt_urls
 from console.summaries.reshares import deletion_change, with_signed
 from console.summaries.words import key_text
 from console.toolkit.admins import GrowingAdmin, names_on
@@ -69,6 +73,17 @@ class DeletionAdmin(GrowingAdmin):
     search_fields = ["id", "attempt", "key_id"]
     search_help_text = "Id of a key or of a reshare (rid)"
     ordering = ["-own", "-created_at"]
+    list_before_template = "console/parts/whole_ledger.html"
+
+    def get_urls(self) -> list[URLPattern]:
+        return [*receipt_urls(), *super().get_urls()]
+
+    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        query = request.GET.copy()
+        number = query.pop(ledger.PAGE, [None])[0]  # Django would take it for a filter
+        vars(request)["GET"] = query
+        shown = SimpleLazyObject(lambda: ledger.whole_ledger(request, number))
+        return super().changelist_view(request, {**(extra_context or {}), "ledger": shown})
 
     def ids_in(self, deletion: Deletion) -> Iterable[str]:
         return str(deletion.key_id or ""), bytes(deletion.gid).hex(), deletion.keygen_id, deletion.decided_by or ""
@@ -130,13 +145,14 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     holder = "this vertex" if deletion.own else vertex_label(names.get(deletion.keygen_id))
     change = deletion_change(statement, names)
     asks = deletion.own and deletion.state == Deletion.State.PENDING
+    is_open = asks or (page is not None and page.question is not None)
     stated = format_html(
         _HEADINGS[Deletion.State(deletion.state)] + ": {change}.", key=key, holder=holder, change=change
     )
     return {
         "heading": reading.heading if asks else stated,
-        "stakes": reading.stakes if asks or (page is not None and page.question is not None) else "",
-        "warnings": reading.warnings,
+        "stakes": reading.stakes if is_open else "",
+        "warnings": [each for each in reading.warnings if is_open or each not in reading.case.prospects],
         "waits_for": "" if has_ended else missing_parties(parties, statement.deletions_required, names),
         "quorums": [quorum_text(each.threshold, list(map(names.get, each.parties))) for each in (old, new)],
         "ids": reading.facts()[1],

@@ -15,6 +15,7 @@ from audit.selectors import last_events
 from audit.services.people import PROPOSE
 from console.pages import attaching, callers, key_addresses, signatures, spending
 from console.pages.decisions import links
+from console.pages.ledger import card_of
 from console.pages.plans import lines_of
 from console.toolkit import skipped
 from console.toolkit.drawings import ring
@@ -123,6 +124,7 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "callers": callers.callers_of_key(share),
         "waiver": callers.waiver_of_key(share),
         "schedule": status_of(share),
+        "ledger": card_of(request, share),
         "daily_limits": spending.daily_limits(share),
         **key_addresses.address_context(share),
         "signed": signatures.with_payments(share, signed),

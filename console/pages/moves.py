@@ -9,6 +9,7 @@ from django.core.exceptions import PermissionDenied
 from django.db.models import Count, OuterRef, QuerySet, Subquery
 from django.db.models.fields.json import KeyTransform
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
@@ -16,6 +17,7 @@ from unfold.decorators import display
 from audit.services.people import PROPOSE
 from console.pages import plans
 from console.pages.decisions import decision_url
+from console.pages.ledger import remain_of
 from console.toolkit import plan_words, skipped
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
@@ -28,7 +30,7 @@ from peers.plans import facts
 from peers.plans.content import works_without
 from peers.plans.orders import plan_continue
 from peers.plans.state import PlanState, read
-from reshare.models import Move, MovedKey
+from reshare.models import Move, MovedKey, Reshare
 from reshare.orders import moves
 from reshare.orders.move_decision import MoveKeys
 from reshare.services.move_keys import move_detail
@@ -148,6 +150,8 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         "keys": shown.lines(),
         "more": max(0, len(keys) - _SHOWN),
         "is_clean": all(key["stage"] == "moved" and not key["waits_for"] for key in keys),
+        "remains": remain_of(Reshare.objects.filter(moved__move=move).values("identity")),
+        "receipts_url": reverse("admin:audit_deletion_receipts_of_move", args=[move.id]),
         "may_pause": move.state == Move.State.APPROVED and (unfinished or bool(missing)),
         "refresh": (3 if len(keys) <= _SHOWN else 15) if unfinished or missing else 0,
         "decision_url": decision_url(MoveKeys.name, str(move.id)),

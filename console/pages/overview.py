@@ -18,6 +18,7 @@ from audit.names import names_of
 from audit.services import DeleteShare
 from audit.services.decisions import DECISION_KINDS
 from audit.services.people import PROPOSE
+from console.pages import ledger
 from console.pages.decisions import agreement_on, current_question, decision_url
 from console.pages.plans import lines_of
 from console.toolkit import skipped
@@ -83,7 +84,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     return context | {
         "title": "Overview",
         "decisions": decisions,
-        "late": _late(),
+        "late": [*_ledger_alarms(), *_late()],
         "requests": lines_of(Plan.objects.filter(ended_at=None).order_by("created_at")[:_SHOWN]),
         "reshares": _running(),
         "stopped": stop,
@@ -159,6 +160,11 @@ def _suspended_shares(may_propose: bool) -> Iterator[Item]:
 
 def _deletion_url(deletion: Any) -> str:
     return reverse("admin:audit_deletion_change", args=[deletion])
+
+
+def _ledger_alarms() -> list[Item]:
+    url = reverse("admin:audit_deletion_changelist")
+    return [Item(title, "", advice, since, url) for title, advice, since in ledger.alarms()]
 
 
 def _late() -> list[Item]:

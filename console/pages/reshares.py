@@ -22,6 +22,7 @@ from audit.models import Deletion
 from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import links
+from console.pages.ledger import remain_of
 from console.pages.report import report_page
 from console.summaries.reshares import signed_names, with_signed
 from console.toolkit.admins import GrowingAdmin, names_on
@@ -197,6 +198,7 @@ class ReshareAdmin(GrowingAdmin):
             "parties": parties,
             "waits_for": missing_parties(parties, row.deletions_required or 0, names) if runs else "",
             "row": row,
+            "remains": row.state not in Reshare.OPEN and remain_of([row.identity_id]),
             "over": row.state in Reshare.OVER,
             "suspended": suspended(row),
             "state": badge(row.state, _TONES[row.state]),

@@ -1,7 +1,7 @@
 """The summarisers, which put each kind of decision into words. `console.toolkit.summaries` explains their results."""
 
 from console.pages.cards import card_summary
-from console.summaries import access, calls, moves, plans, policies, reshares, shares
+from console.summaries import access, calls, holdings, moves, plans, policies, reshares, shares
 from console.toolkit.summaries import register
 from keys.policies.call_decisions import CALLS
 
@@ -20,6 +20,8 @@ def register_summarisers() -> None:
     register("policy_of_user", policies.policy_of_user_summary, load=policies.load_open_moves)
     register("refresh_schedule", policies.schedule_summary)
     register("remove_rule", policies.remove_rule_summary)
+    register("copies_destroyed", holdings.destroyed_summary)
+    register("vertex_lost", holdings.lost_summary)
     register("let_act", shares.let_act_summary)
     register("lift_bans", shares.lift_bans_summary)
     register("api_key", access.api_key_summary)

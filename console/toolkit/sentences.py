@@ -28,7 +28,7 @@ _RESHARE = {
     "voting": "{subject}: every party has answered, now the old parties vote",
     "committed": "{subject} is decided: enough parties have confirmed",
     "complete": "{subject} is complete: the new shares sign",
-    "clean": "{subject} is clean: every old share is gone",
+    "clean": "{subject} is clean: each old party has erased the share in its vertex",
     "superseded": "{subject} was superseded by another reshare",
     # Receipts that this vertex has signed
     "stored": "This vertex has stored its new share, in {subject}",
@@ -166,6 +166,8 @@ SENTENCES: dict[str, str] = {
     "policy.rule_removed": "{actor} removed the rule {rule} from the policy {subject}",
     "policy.schedule_set": "{actor} changed the refreshes of the policy {subject} (days: {refresh_every_days})",
     "refresh.skipped": "This vertex skipped the scheduled refresh of {subject}: {reason}",
+    "holding.declared": "The ledger counts a copy of {subject} at {party} ({what})",
+    "holding.destroyed": "{party} signed that its copy or parked share of {subject} is destroyed ({what})",
     "receipts.conflict": "A party signed receipts that contradict each other, in {subject}",
     "receipts.received": "{actor} brought {new} new receipts of other parties for {subject}",
     "receipts.refused": "{actor} brought receipts for {subject} that are not valid: {error}",

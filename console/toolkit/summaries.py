@@ -18,6 +18,7 @@ from django.utils.safestring import SafeString
 from audit.models import Decision
 from audit.names import names_of
 from audit.peer_names import keygen_ids_in
+from audit.prospects import warnings_about
 from audit.services.decisions import DECISION_KINDS, LIFE
 from console.toolkit.labels import Fact, Text, bold, facts
 
@@ -53,6 +54,7 @@ class Case:
     is_open: bool = True
     loaded: Any = None
     names: Mapping[str, str] = field(default_factory=dict)
+    prospects: Sequence[str] = ()  # the ledger's warnings
 
     @classmethod
     def of(cls, decision: Decision) -> Self:
@@ -137,7 +139,7 @@ class Reading:
     @property
     def warnings(self) -> Sequence[Text]:
         """The sentences that must be read with the heading."""
-        return self.summary.warnings if self.summary else ()
+        return [*self.case.prospects, *(self.summary.warnings if self.summary else ())]
 
     def facts(self) -> tuple[list[Fact], list[Fact]]:
         """Return the facts to read, and the ids to fold away. Together they cover the statement. Call this once."""
@@ -171,6 +173,8 @@ def readings_of(cases: Sequence[Case], ids: Iterable[str] = ()) -> list[Reading]
         for case, entry in zip(cases, entries, strict=True)
     ]
     names = names_of([*ids, *(each for case in cases for each in _ids_in(case))])
+    warned = warnings_about((case.kind, case.subject, case.statement) for case in cases if case.is_open)
+    cases = [replace(x, prospects=warned.get((x.kind, x.subject), ())) if x.is_open else x for x in cases]
     return [_reading(replace(case, names=names), entry) for case, entry in zip(cases, entries, strict=True)]
 
 

@@ -193,7 +193,20 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Old shares still exist after a committed reshare of {{ $labels.vertex }}."
-          description: The reshare's page names them. Have their vertices started, or copy the receipts to them.
+          description: The page Old shares names them. Have their vertices started, or record the shares as lost.
+      - alert: VertexOldQuorum
+        expr: max by (vertex) (vertex_old_quorums) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Old or parked shares of a key of {{ $labels.vertex }} could still sign."
+          description: The page Old shares names them. Have them destroyed, or move the funds to a new key.
+      - alert: VertexCopiesRemain
+        expr: max by (vertex, holder) (vertex_oldest_holding_seconds{state="due", kind!="share"}) > 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.holder }} has an old backup, a parked share or a whole key of {{ $labels.vertex }}."
+          description: The page Old shares names it. Ask that company to destroy it, and to state that in its console.
       - alert: VertexRefreshOverdue
         expr: max by (vertex, cause) (vertex_overdue_refreshes) > 0
         for: 15m

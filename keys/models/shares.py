@@ -117,6 +117,7 @@ class KeyShare(models.Model):
             models.Index(fields=["state", "created_at"], name="share_by_state"),
             models.Index(fields=["scheme", "created_at"], name="share_by_scheme"),
             models.Index(fields=["public_key"], name="share_by_public_key"),
+            models.Index(fields=["gid"], name="share_by_gid"),
             models.Index(Coalesce("activated_at", "quarantined_at"), "id", name="share_by_change"),
             models.Index(fields=["policy", "created_at"], name="share_in_use_by_policy", condition=_IN_USE),
             models.Index(fields=["user", "created_at"], name="share_in_use_by_user", condition=_IN_USE),
@@ -170,8 +171,10 @@ def key_title(scheme: str, created_at: datetime) -> str:
 class ShareExport(models.Model):
     """A record that a share has left this vertex, in a backup or in an export of the whole key.
 
-    The page on which operators confirm a deletion lists these records.
+    The page on which operators confirm a deletion lists these records, unless the ledger has their destruction.
     """
+
+    RESTORED, WHOLE_KEY = "backup, restored", "whole key"
 
     share = models.ForeignKey(KeyShare, on_delete=models.PROTECT, related_name="exports")
     caller = models.CharField(max_length=200)

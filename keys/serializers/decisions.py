@@ -22,6 +22,9 @@ class DecisionDetailAnswer(Described):
     statement = serializers.DictField(help_text="The facts that operators see when they decide.")
     statement_hash = Hex(32)
     party_names = PartyNames()
+    ledger_warnings = serializers.ListField(
+        child=serializers.CharField(), required=False, help_text="The old shares that could remain after this change."
+    )
     state = serializers.ChoiceField(choices=Decision.State.choices)
     asked_by = serializers.CharField()
     proposed_by = serializers.CharField(allow_null=True)

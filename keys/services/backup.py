@@ -24,6 +24,7 @@ from keys.sealing import SealError, seal
 from keys.selectors import key_of
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares import bans
+from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keys.shares.permissions import require
 from keys.shares.storage import share_open
@@ -97,8 +98,11 @@ def backup_export(operation_id: str) -> None:
             require(key, "backup")
             mode = backup_mode()
             check_caller(operation)
-            use_permits([Permit.from_data(key, operation.arguments["permit"])])
-            secret = {"key_share": _container(key, mode).text()}
+            with audit.recorded_last():
+                use_permits([Permit.from_data(key, operation.arguments["permit"])])
+                secret = {"key_share": _container(key, mode).text()}
+                check_running()  # the journal would keep the declaration of a backup that is refused below
+                declare_copy(key, "backup")
             ShareExport.objects.create(share=key, caller=operation.caller, kind=f"backup, {mode}")
             public = bytes.fromhex(operation.arguments["answer_to"])
             result = answers.seal_answer(operation.id, secret, public=public)

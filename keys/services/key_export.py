@@ -23,6 +23,7 @@ from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.sessions.services import in_flight, leave, session_open
+from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keys.shares.permissions import require
 from keys.shares.storage import share_open
@@ -145,7 +146,8 @@ def mark_exported(session: ProtocolSession, lease: Lease) -> None:
             keystore().journal.replace(_name(key), msgspec.msgpack.encode(exported_at))
             lease.update(round=2)
             KeyShare.objects.filter(id=key.id).update(exported_at=exported_at)
-        ShareExport.objects.create(share=key, caller=session.params["caller"], kind="whole key")
+            declare_copy(key, "export", at=bytes.fromhex(session.params["recipient"]))
+        ShareExport.objects.create(share=key, caller=session.params["caller"], kind=ShareExport.WHOLE_KEY)
         data = {"session": str(session.id), "recipient": session.params["recipient"]}
         audit.record(action="key.exported", actor="system", subject=str(key.id), data=data)
         check_running()

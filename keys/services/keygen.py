@@ -24,6 +24,7 @@ from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.sessions.services import in_flight, session_open
 from keys.shares import bans
+from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keys.shares.permissions import require
 from keys.shares.storage import ShareUnusable, share_open, share_row_from_journal, share_store
@@ -146,6 +147,8 @@ class KeygenHandler(SessionHandler):
             if changed:
                 data = {"gid": result.gid.hex(), "digest": result.digest.hex()}
                 audit.record(action="share.quarantined", actor="system", subject=str(key.id), data=data)
+        if result.importer is not None:
+            declare_copy(key, "import", at=result.importer)
         return issue_keygen_receipt(
             identity=identity_open(key.identity), share=share_open(key), sid=result.sid, digest=result.digest
         )

@@ -136,6 +136,13 @@ class SessionHandler(ABC):
         """
         return False
 
+    def ledger_messages(self, session: ProtocolSession) -> list[bytes]:
+        """Return the entries of the ledger that the room's other parties need."""
+        return []
+
+    def receive_ledger_message(self, message: bytes) -> None:
+        """Verify and store another party's entries of the ledger."""
+
     def advance(self, session: ProtocolSession) -> bool:
         """Update the key according to the stored receipts. Return True if no more receipts are needed."""
         return True

@@ -23,7 +23,7 @@ from keys.sessions.relays import exchange
 from keys.sessions.rooms import is_unknown_room, restore_room
 from relay.client import Exchanged, Message, RelayRefused
 
-RECEIPT, STATEMENT = "receipt/", "statement/"
+RECEIPT, STATEMENT, LEDGER = "receipt/", "statement/", "ledger/"
 SETTLED = "settled"  # name of the unsigned message by which a party says that it no longer needs the room
 
 # The maximum size (bytes) and number of the messages that one exchange posts. The next exchange posts the rest.
@@ -41,6 +41,7 @@ class ExchangeResult:
     statements: list[bytes]
     unfinished: bool = False
     notices: list[Notice] = field(default_factory=list)
+    entries: list[bytes] = field(default_factory=list)  # messages for the ledger, not verified yet
 
 
 def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, settled: bool = False) -> ExchangeResult:
@@ -73,7 +74,11 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
     vars(session).update(changes)
     statements = [each for each in answer.messages if each.session.startswith(STATEMENT)]
     unknown = [each.body for each in statements if stored.get(each.session) != each.body]
-    return ExchangeResult(new, unknown, not posted >= stored.keys(), read_notices(session, answer.messages))
+    entries = {
+        x.body: None for x in answer.messages if x.session.startswith(LEDGER) and stored.get(x.session) != x.body
+    }
+    notices = read_notices(session, answer.messages)
+    return ExchangeResult(new, unknown, not posted >= stored.keys(), notices, list(entries))
 
 
 @transaction.atomic(savepoint=False)
@@ -136,8 +141,10 @@ def _post_and_read(
 
 
 def _stored_messages(session: ProtocolSession, subjects: list[bytes]) -> dict[str, bytes]:
-    """Return the stored receipts and statements to post to the session's room, by message name."""
-    return queries.receipts_and_statements(subjects, session.sid, receipt_prefix=RECEIPT, statement_prefix=STATEMENT)
+    """Return the stored receipts, statements and entries to post to the session's room, by message name."""
+    found = queries.receipts_and_statements(subjects, session.sid, receipt_prefix=RECEIPT, statement_prefix=STATEMENT)
+    entries = handler_of(session).ledger_messages(session)
+    return found | {LEDGER + receipts.fingerprint(each).hex(): each for each in entries}
 
 
 def _receipt_name(encoded: bytes) -> str:

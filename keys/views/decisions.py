@@ -10,6 +10,7 @@ from rest_framework.response import Response
 from audit import services as audit
 from audit.models import Decision, Deletion
 from audit.peer_names import keygen_ids_in
+from audit.prospects import warnings_about
 from keys import stopping
 from keys.address_book.vocabulary import vocabularies
 from keys.address_book.wording import Wording
@@ -30,7 +31,8 @@ from vertex.openapi import refuses
 MAX_DELETIONS = 100
 
 
-def _shown(request: Request, decision: Decision) -> dict[str, Any]:
+def decision_answer(request: Request, decision: Decision) -> dict[str, Any]:
+    """Return a decision as the API shows it."""
     answer = _without_names(decision)
     _add_words(request, [answer])
     return answer
@@ -39,6 +41,11 @@ def _shown(request: Request, decision: Decision) -> dict[str, Any]:
 def _add_words(request: Request, answers: list[dict[str, Any]]) -> None:
     """Add the parties' names, and the effects of signatures in words. Only operators get the names of recipients."""
     add_party_names(answers, keygen_ids_in)
+    waiting = [each for each in answers if each["state"] == Decision.State.PROPOSED]
+    warned = warnings_about((each["kind"], each["subject"], each["statement"]) for each in waiting)
+    for each in waiting:
+        if texts := warned.get((each["kind"], each["subject"])):
+            each["ledger_warnings"] = texts
     signing = [(each, effects) for each in answers if (effects := effects_in(each["statement"]))]
     known = vocabularies((each["statement"]["key_id"], effects) for each, effects in signing)
     for answer, effects in signing:
@@ -107,7 +114,7 @@ class DecisionView(ApiView):
     @extend_schema(responses=DecisionDetailAnswer)
     def get(self, request: Request, decision_id: str) -> Response:
         """Get a decision. If a call waits for it, repeat the call once the decision is `taken`."""
-        return Response(_shown(request, _found(request, decision_id)))
+        return Response(decision_answer(request, _found(request, decision_id)))
 
 
 class ApprovedAnswer(DecisionDetailAnswer):
@@ -131,7 +138,7 @@ class Approve(OperatorDecision):
             fields = {**fields, "statement_hash": bytes(decision.statement_hash)}
         answer = operator_answer(request, fields, acknowledged=True)
         taken = audit.decide(kind=decision.kind, subject=decision.subject, answer=answer, arguments=decision.arguments)
-        return Response(_shown(request, taken) | ({"approval": approval_of(taken)} if is_approval else {}))
+        return Response(decision_answer(request, taken) | ({"approval": approval_of(taken)} if is_approval else {}))
 
 
 class Reject(OperatorDecision):
@@ -144,7 +151,7 @@ class Reject(OperatorDecision):
         fields, decision = valid(DecisionSerializer, request.data), open_decision(request, decision_id)
         audit.reject(kind=decision.kind, subject=decision.subject, answer=operator_answer(request, fields))
         decision.refresh_from_db()
-        return Response(_shown(request, decision))
+        return Response(decision_answer(request, decision))
 
 
 def _state(row: Stop | None) -> Response:
@@ -177,5 +184,5 @@ class StartVertex(OperatorDecision):
         """Start a stopped vertex. If two operators must decide, this call only proposes it."""
         answer = operator_answer(request, valid(DecisionSerializer, request.data))
         return Response(
-            _shown(request, audit.decide(kind=stopping.Start.name, subject=stopping.SUBJECT, answer=answer))
+            decision_answer(request, audit.decide(kind=stopping.Start.name, subject=stopping.SUBJECT, answer=answer))
         )

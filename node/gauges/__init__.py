@@ -7,7 +7,7 @@ from prometheus_client import REGISTRY, Metric
 from prometheus_client.registry import Collector
 
 from node import health
-from node.gauges import ages, work
+from node.gauges import ages, ledger, work
 from node.gauges.families import gauge, gauges
 from peers.selectors import all_peers
 from vertex import metrics
@@ -35,6 +35,7 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("database", work.calls),
     ("database", work.reshares),
     ("database", work.refreshes),
+    ("database", ledger.holdings),
     ("database", work.decisions),
     ("database", ages.backup),
     ("database", _add_peers),

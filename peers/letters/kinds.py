@@ -9,6 +9,7 @@ from msgspec import Meta, Struct
 from mpc.wire import MAX_BATCH
 from peers.letters.fields import Hex32, Hex64, Letter, Time
 from peers.letters.plan_kinds import Ask, End, Position, Start, Vertices
+from reshare.ledger.entries import Entry
 
 MAX_LISTED = 200  # parties or decisions in one letter
 MAX_SIGNERS = 1_000
@@ -91,18 +92,21 @@ class Stated(Struct, frozen=True):
 
 
 Statements = Annotated[list[Stated], Meta(max_length=MAX_LISTED)]
+Digests = Annotated[dict[Hex32, Annotated[str, Meta(max_length=64)]], Meta(max_length=MAX_LISTED)]
 
 
 class WhichParties(Letter, frozen=True, tag="which_parties"):
     """The question which of these parties are the recipient's. Each comes with a proof that the sender shares its key.
 
     The answer repeats `cursor`. Both have `statements` about the keys of which their recipient is a known holder.
+    `ledger` begins an exchange of `Accounts`. Release 0.2.0 ignores that field, and would refuse a new kind of letter.
     """
 
     topic: UUID
     proofs: Annotated[dict[Hex32, Hex32], Meta(max_length=MAX_LISTED)]
     cursor: Annotated[str, Meta(max_length=100)] = ""
     statements: Statements = []
+    ledger: Digests = {}
 
 
 class Parties(Letter, frozen=True, tag="parties"):
@@ -114,4 +118,15 @@ class Parties(Letter, frozen=True, tag="parties"):
     statements: Statements = []
 
 
-Content = Invitation | Answer | Decided | Settled | WhichParties | Parties | Ask | Position | Start | End
+class Accounts(Letter, frozen=True, tag="accounts"):
+    """The sender's evidence about generations on which two ledgers differ, and its own digest for each, by `gid`.
+
+    An empty digest asks for the recipient's evidence. `turn` counts the letters of this exchange.
+    """
+
+    turn: Annotated[int, Meta(ge=1)]
+    digests: Digests = {}
+    entries: Annotated[list[Entry], Meta(max_length=MAX_LISTED)] = []
+
+
+Content = Accounts | Invitation | Answer | Decided | Settled | WhichParties | Parties | Ask | Position | Start | End

@@ -54,7 +54,7 @@ def _proof(chain_code: bytes, party: bytes, asking: str) -> str:
     return TH("holder", chain_code, party, asking.encode()).hex()
 
 
-def _question(topic: UUID, chain_codes: dict[bytes, bytes], cursor: str = "") -> WhichParties:
+def question_for(topic: UUID, chain_codes: dict[bytes, bytes], cursor: str = "") -> WhichParties:
     """Return the question about these parties, each with its key's chain code. Only they count in an answer."""
     asking = fingerprint_of(own_keys().identity.public_key())
     proofs = {party.hex(): _proof(code, party, asking) for party, code in list(chain_codes.items())[:MAX_LISTED]}
@@ -70,7 +70,7 @@ def _asked(topic: UUID) -> str:
 def question_about(key: KeyShare, topic: UUID) -> WhichParties:
     """Return the question about all other parties of a key."""
     others = set(map(bytes.fromhex, key.parties)) - {bytes(key.identity.public)}
-    return _question(topic, dict.fromkeys(sorted(others), bytes(key.chain_code or b"")))
+    return question_for(topic, dict.fromkeys(sorted(others), bytes(key.chain_code or b"")))
 
 
 def answer_question(received: Received, asked: WhichParties) -> None:
@@ -131,7 +131,7 @@ def which_parties_task(peer: str) -> None:
             break
         chain_codes, last = chain_codes | more, change
     if last is not None and chain_codes:
-        question = _question(uuid4(), chain_codes, f"{last.at.isoformat()} {last.id}")
+        question = question_for(uuid4(), chain_codes, f"{last.at.isoformat()} {last.id}")
         send_if_possible(peer, msgspec.structs.replace(question, statements=statements.statements_for(peer, listed)))
     elif last is not None:
         queries.advance_cursor(peer, last.at, last.id)

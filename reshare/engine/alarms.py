@@ -11,10 +11,11 @@ from django.conf import settings
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
+from audit.holdings import lost_parties
 from keys.models import KeyShare
 from reshare.models import Reshare
-from reshare.rule.facts import conflicts
-from reshare.rule.types import Attempt, Deadline
+from reshare.rule.facts import conflicts, counts_for
+from reshare.rule.types import Attempt, Deadline, Kind
 from reshare.rule.view import View
 
 State = Reshare.State
@@ -38,7 +39,11 @@ def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, view: View, 
         found.add(Alarm.HUNG)
     if state == State.COMMITTED and _passed(row.committed_at, settings.VERTEX_COMPLETE_BY, now):
         found |= {Alarm.HUNG, Alarm.DELETIONS_OVERDUE}
-    if state == State.COMPLETE and _passed(row.completed_at, settings.VERTEX_CLEAN_BY, now):
+    if (
+        state == State.COMPLETE
+        and _passed(row.completed_at, settings.VERTEX_CLEAN_BY, now)
+        and _awaits_share(row, attempt, view)
+    ):
         found.add(Alarm.DELETIONS_OVERDUE)
     pairs = conflicts(view.attempts, view.receipts) if view.facts.conflicted else ()
     if any(attempt.rid in (pair.first.rid, pair.second.rid) for pair in pairs):
@@ -46,6 +51,12 @@ def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, view: View, 
     if view.acceptor.restored and state not in (State.CLEAN, State.ABORTED, State.SUPERSEDED):
         found.add(Alarm.RESTORED)
     return sorted(str(alarm) for alarm in found)
+
+
+def _awaits_share(row: Reshare, attempt: Attempt, view: View) -> bool:
+    """Return whether an old share is neither erased nor recorded as lost with its vertex."""
+    deleted = {each.party for each in view.receipts if each.kind == Kind.DELETED and counts_for(each, attempt)}
+    return bool(set(attempt.old) - deleted - lost_parties(row.identity_id, attempt.gid))
 
 
 def _passed(since: datetime | None, seconds: int, now: datetime) -> bool:

@@ -6,10 +6,16 @@ Each row also has the statement that operators read before they confirm the dele
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from django.db import transaction
+
+from audit import declarations
 from audit import services as audit
+from audit.holdings import standing
 from audit.models import Deletion
+from audit.queries import declarations_about
 from keys.models import KeyShare, ShareExport
 from keys.selectors import public_key_hex
+from keys.shares.copies import declare_destroyed
 from mpc.identity import encode_keygen_id
 from reshare import webhook_events
 from reshare.engine import queries
@@ -150,13 +156,26 @@ def _state_from_receipts(party: bytes, receipts: Iterable[Receipt]) -> Ledger | 
 def attestation(
     row: Reshare, share: KeyShare | None, checks: Mapping[str, bool], *, kind: str, method: str
 ) -> dict[str, Any]:
-    """Return the body of this party's DELETED receipt: how and when its share was erased, and what was checked."""
-    deletion = _rows_of(row).get(bytes(row.identity.public))
+    """Return the body of this party's DELETED receipt: how and when its share was erased, and what was checked.
+
+    It carries the party's declarations, so that no ledger learns of the erasure before it learns of the copies.
+    """
+    me, gid, exports = bytes(row.identity.public), bytes(row.gid or b""), len(_exports(share))
+    deletion, destroyed = _rows_of(row).get(me), False
+    # The operators' statement covers only the copies that they were shown.
+    if deletion is not None and deletion.exports_destroyed and len(deletion.statement["exports"]) >= exports:
+        destroyed, exports = True, len(deletion.statement["exports"])
+        with transaction.atomic(), audit.recorded_last():
+            for each in standing().filter(key_id=row.identity_id, gid=gid, party=me, kind__in=("backup", "export")):
+                declare_destroyed(row.identity, each, at=deletion.decided_at or deletion.created_at)
+    known = {encoded: declarations.parse(encoded) for encoded in declarations_about(row.identity_id, gid)}
+    own = [encoded for encoded, each in known.items() if (each.signer, each.gid) == (me, gid)]
     return {
+        **({declarations.FIELD: own} if own else {}),
         "method": method,
         "keystore": kind,
         "time": share.erased_at.isoformat() if share is not None and share.erased_at else "",
         "checks": dict(checks),
-        "exports": len(_exports(share)),
-        "exports_destroyed": deletion.exports_destroyed if deletion is not None else False,
+        "exports": exports,
+        "exports_destroyed": destroyed,
     }

@@ -10,6 +10,7 @@ from django.db.models import Model
 from audit.models import Deletion
 from keys.models import ApiUser, KeyShare, PartyIdentity, ShareExport
 from reshare.models import Reshare
+from reshare.orders.queries import EXPORT_STANDS
 from reshare.proofs.outcomes import Record
 from vertex.postgres.rows import (
     attach,
@@ -99,8 +100,8 @@ def update_share(share_id: UUID, fields: dict[str, Any], *, if_state_in: Iterabl
 
 
 def exports_of(share_id: UUID) -> list[ShareExport]:
-    """Return the exports of a share, the oldest first."""
-    return select(ShareExport, "share_id = %s ORDER BY created_at", [share_id])
+    """Return the exports of a share that are not declared as destroyed, the oldest first."""
+    return select(ShareExport, f"share_id = %s AND {EXPORT_STANDS} ORDER BY created_at", [share_id])
 
 
 def deletions_of(attempt: str) -> list[Deletion]:

@@ -39,6 +39,7 @@ class Snapshot:
     rows: dict[bytes, Reshare]  # the row of each attempt, by its `rid`
     old_share: KeyShare | None
     now: datetime  # time of the database server when the snapshot was taken
+    signed: Sequence[receipts.Receipt] = ()  # the receipts of `view` with their bodies, and some that don't count
 
 
 def take_snapshots(shares: Sequence[tuple[bytes, bytes]]) -> list[Snapshot]:
@@ -85,7 +86,7 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
     attests = record.accepted is not None and any(guards.attest(view, each, record.accepted) for each in view.attempts)
     keys_left = attests and old_share is not None and session_keys_left(old_share)
     return Snapshot(
-        replace(view, orders=_orders(view, rows, has_orders), session_keys_left=keys_left), rows, old_share, now
+        replace(view, orders=_orders(view, rows, has_orders), session_keys_left=keys_left), rows, old_share, now, signed
     )
 
 

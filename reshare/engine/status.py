@@ -11,6 +11,7 @@ from mpc.identity import encode_keygen_id
 from reshare import webhook_events
 from reshare.engine import deletion_ledger, queries
 from reshare.engine.alarms import alarms_of
+from reshare.engine.holdings import update_holdings
 from reshare.engine.snapshot import Snapshot
 from reshare.models import Reshare
 from reshare.orders import attempt_orders, moves
@@ -159,11 +160,12 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
         alarms = alarms_of(row, attempt, state, snapshot.view, now)
         if alarms != row.alarms:
             changes["alarms"] = alarms
-        with transaction.atomic(savepoint=False):
+        with transaction.atomic(savepoint=False), audit.recorded_last():
             if attempt.digest is not None:
                 deletion_ledger.update_from_receipts(row, attempt, snapshot.view)
             if changes:
                 queries.update_attempt_later(row, changes)
+            update_holdings(row, state, snapshot)
             if "state" in changes:
                 webhook_events.state_changed(row, state)
                 data: dict[str, Any] = {"rid": row.attempt, "gid": snapshot.view.gid.hex()}

@@ -118,7 +118,7 @@ def attempt_columns(attempt: ReshareStatement | HelloComplete) -> dict[str, Any]
 
 def unsaved_row(statement: ReshareStatement) -> Reshare:
     """Return a row for an attempt that replaces no share on this vertex. The row is not saved."""
-    return Reshare(rid=statement.rid, digest=statement.digest, **attempt_columns(statement))
+    return Reshare(rid=statement.rid, digest=statement.digest, new_gid=statement.gid_new, **attempt_columns(statement))
 
 
 def matches_attempt(statement: ReshareStatement, row: Reshare) -> bool:

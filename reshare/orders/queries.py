@@ -30,6 +30,11 @@ _READY = f"""
      WHERE move.id IN (SELECT move_id FROM reshare_movedkey WHERE id = ANY(%s)) AND move.state = 'approved'
 """  # noqa: S608 - both parts are constants
 _HAS_PLACE = f"SELECT FROM reshare_move AS move WHERE ({_PLACES}) > 0 AND id = %s AND state = 'approved'"
+# The condition that the export `found` is not a backup whose destruction this party has declared.
+EXPORT_STANDS = """(found.kind = 'whole key' OR NOT EXISTS (
+    SELECT FROM keys_keyshare AS copied JOIN keys_partyidentity AS own ON own.id = copied.identity_id
+      JOIN audit_holding AS held ON (held.key_id, held.gid, held.party) = (own.id, copied.gid, own.public)
+     WHERE copied.id = found.share_id AND held.kind = 'backup' AND held.ended_at IS NOT NULL))"""
 _WITH_MOVE = "SELECT {move}, {key} FROM reshare_movedkey AS key JOIN reshare_move AS move ON move.id = move_id"
 _WAITING = """
     SELECT move.id FROM keys_keyshare AS share
@@ -130,11 +135,12 @@ def move_and_key(moved_id: int) -> tuple[Move, MovedKey]:
 
 
 def shares_with_owner_and_exports(share_ids: Iterable[UUID]) -> list[tuple[KeyShare, ApiUser, int]]:
-    """Return each share that exists, with its user and the number of its exports. This takes one round trip."""
-    query = """
-        SELECT {share:-sealed_share-parties}, {owner}, (SELECT count(*) FROM keys_shareexport WHERE share_id = share.id)
+    """Return each share that exists, with its user and the number of its standing exports, in one round trip."""
+    query = f"""
+        SELECT {{share:-sealed_share-parties}}, {{owner}},
+               (SELECT count(*) FROM keys_shareexport AS found WHERE share_id = share.id AND {EXPORT_STANDS})
           FROM keys_keyshare AS share JOIN keys_apiuser AS owner ON owner.id = user_id WHERE share.id = %s
-    """
+    """  # noqa: S608 - all parts are constants
     found = fetch_each(query, [[share_id] for share_id in share_ids], share=KeyShare, owner=ApiUser)
     return [row for each in found for row in each]
 

@@ -34,6 +34,7 @@ from reshare.engine.snapshot import attempt_of
 from reshare.engine.status import awaits_decision, missing_receipts
 from reshare.erasure_progress import erasures_of
 from reshare.evidence import other_attempts, preimages
+from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
 from reshare.protocol import queries
@@ -248,6 +249,13 @@ class ReshareHandler(SessionHandler):
 
     def receive_statement(self, session: ProtocolSession, statement: bytes) -> bool:
         return preimages.store_preimage(session.reshare, statement)
+
+    def ledger_messages(self, session: ProtocolSession) -> list[bytes]:
+        row = _known_row(session)
+        return [*messages_for(row), *inheritance_of(row)]
+
+    def receive_ledger_message(self, message: bytes) -> None:
+        receive_message(message)
 
     def advance(self, session: ProtocolSession) -> bool:
         row = _known_row(session)

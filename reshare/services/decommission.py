@@ -12,6 +12,8 @@ from django.db import transaction
 from django.db.models import Q
 
 from audit import services as audit
+from audit.holdings import standing
+from audit.models import Holding
 from keys.models import KeyShare, PartyIdentity
 from keystore import keystore
 from reshare.evidence import acceptor_record
@@ -43,6 +45,10 @@ def why_kept(identity: PartyIdentity) -> str | None:
     waiting = Reshare.objects.filter(identity=identity, ended_at=None).first()
     if waiting is not None:
         return f"not every party of the new quorum has signed that reshare {waiting.id} is complete ({waiting.state})"
+    if standing().filter(key_id=identity.id, party=identity.public, kind__in=Holding.COPIES).exists():
+        return (
+            "the ledger has copies of this party, and only its identity key can sign their destruction: state it first"
+        )
     for gid in sorted(_sharings(identity)):
         if not _is_over(identity, gid):
             return (

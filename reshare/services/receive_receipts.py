@@ -1,4 +1,4 @@
-"""Receipts that people copy from one vertex to another, through `POST …/receipts` or the console.
+"""Receipts that arrive outside their room: by letter, through `POST …/receipts`, or at the console.
 
 They are verified, stored and applied.
 """
@@ -32,16 +32,17 @@ def bundle_of(rid: bytes) -> Bundle:
     return Bundle([encoded for encoded, _ in known], preimages.stored_preimage(rid))
 
 
-def receive(*, rid: bytes, bundle: Bundle, actor: str) -> int:
+def receive(*, rid: bytes, bundle: Bundle, actor: str, is_inherited: bool = False) -> int:
     """Verify and store receipts about this attempt. Return how many were new.
 
     If one receipt is invalid, none is stored, and ApiError `bad_receipt` is raised.
 
     If this vertex does not know the attempt, the bundle must describe it: by its preimage, or by an ABORTED receipt
-    with the hello messages. An attempt that concerns no share here is refused (`not_found`).
+    with the hello messages. An attempt that concerns no share here is refused (`not_found`), unless it
+    `is_inherited`: the caller has checked that it is about another generation of a key of this vertex.
     """
     try:
-        parsed = [(encoded, _parsed(encoded)) for encoded in bundle.receipts]
+        parsed = [(encoded, parse_receipt(encoded)) for encoded in bundle.receipts]
         statement = preimages.verified_statement(bundle.preimage) if bundle.preimage is not None else None
         if statement is not None and statement.rid != rid:
             raise ApiError("bad_receipt", "the description (preimage) is that of another reshare")
@@ -49,11 +50,11 @@ def receive(*, rid: bytes, bundle: Bundle, actor: str) -> int:
         with transaction.atomic():
             rows = _rows(rid, attempt)
             outsiders = other_attempts.outsider_rows(statement) if statement is not None else []
-            if not rows and not outsiders:
+            if not (rows or outsiders or is_inherited):
                 raise ApiError("not_found", "this reshare concerns no share of this vertex")
             reference = preimages.unsaved_row(statement) if statement is not None and not rows else rows[0]
             for _, receipt in parsed:
-                _check_receipt(receipt, reference)
+                check_receipt(receipt, reference)
     except ApiError as error:
         data = {"error": error.message}
         audit.record_refusal(action="receipts.refused", actor=actor, subject=rid.hex(), data=data)
@@ -67,7 +68,7 @@ def receive(*, rid: bytes, bundle: Bundle, actor: str) -> int:
         if statement is not None and bundle.preimage is not None:
             for row in rows:
                 preimages.store_preimage(row, bundle.preimage)
-            if outsiders:
+            if outsiders or not rows:
                 receipts.store_statement(subject=rid, digest=statement.digest, preimage=bundle.preimage)
         if new:
             audit.record(action="receipts.received", actor=actor, subject=rid.hex(), data={"new": new})
@@ -76,14 +77,16 @@ def receive(*, rid: bytes, bundle: Bundle, actor: str) -> int:
     return new
 
 
-def _parsed(encoded: bytes) -> receipts.Receipt:
+def parse_receipt(encoded: bytes) -> receipts.Receipt:
+    """Decode and verify a receipt. Raise ApiError `bad_receipt`."""
     try:
         return receipts.parse(encoded)
     except receipts.BadReceipt as error:
         raise ApiError("bad_receipt", str(error)) from error
 
 
-def _check_receipt(receipt: receipts.Receipt, row: Reshare) -> None:
+def check_receipt(receipt: receipts.Receipt, row: Reshare) -> None:
+    """Raise ApiError `bad_receipt` unless a receipt belongs to this attempt."""
     if receipt.party.hex() not in {*row.old_parties, *row.new_parties}:
         raise ApiError("bad_receipt", "a receipt is signed by a party that is in neither quorum")
     if receipt.gid != bytes(row.gid or b""):

@@ -33,6 +33,7 @@ from keystore import keystore
 from reshare.engine.executor import advance
 from reshare.evidence import acceptor_record, certificates, preimages
 from reshare.evidence.certificates import Certificate
+from reshare.ledger import repair
 from reshare.models import Reshare
 from reshare.rule.types import Acceptor
 from reshare.services import queries
@@ -88,6 +89,7 @@ def reconcile() -> None:
     destroy_orphaned_keys()
     _restore_rows()
     restore_export_marks()
+    repair.restore_copies()
     over = _Over()
     for identity, gid, certificate in certificates.all_certificates(without=over.reshared):
         _restore_attempt(identity, gid, certificate)
@@ -97,6 +99,7 @@ def reconcile() -> None:
     for identity, gid in acceptor_record.all_records():
         generations[identity].append(gid)
     _compare_parties(generations, over)
+    repair.restore_outcomes()
     set_reconciled(True)
     log.info("reconciled", vertex=settings.VERTEX_NAME)
 

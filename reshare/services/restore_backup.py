@@ -19,10 +19,11 @@ from audit.services import OperatorAnswer, decide
 from keys.backup_container import TO_VERTEX, Container
 from keys.calls import abandoned, operations, worker_calls
 from keys.calls.sealed_secrets import box_public, open_in_worker, seal_to_workers
-from keys.models import ApiUser, KeyShare, Operation, PartyIdentity
+from keys.models import ApiUser, KeyShare, Operation, PartyIdentity, ShareExport
 from keys.services import reactivation
 from keys.services.backup import Content, backup_mode, parse_content
 from keys.sessions.worker import EXPECTED, api_error
+from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_import
 from keys.shares.storage import journal_name, share_row_from_journal, share_store
 from keys.signals import restored_share_agreed
@@ -160,6 +161,8 @@ def _keep(user: ApiUser, operation: Operation, content: Content, share: Share, r
 
 
 def _recorded(operation: Operation, content: Content, key: KeyShare) -> KeyShare:
+    ShareExport.objects.create(share=key, caller=operation.caller, kind=ShareExport.RESTORED)
+    declare_copy(key, "backup", made=content.time)
     audit.record(
         action="share.restored",
         actor=operation.caller,

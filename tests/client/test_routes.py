@@ -293,6 +293,16 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "suspend_peer": (Vertex.suspend_peer("I", reason="r"), "POST /peers/I/suspend", {"reason": "r"}),
     "resume_peer": (Vertex.resume_peer("I"), "POST /peers/I/resume", {}),
     "remove_peer": (Vertex.remove_peer("I"), "DELETE /peers/I", None),
+    "ledger": (Vertex.ledger(), "GET /ledger", None),
+    "key_ledger": (Vertex.key_ledger("K"), "GET /keys/K/ledger", None),
+    "ledger_receipts": (Vertex.ledger_receipts("K"), "GET /keys/K/ledger/receipts", None),
+    "send_ledger_receipts": (
+        Vertex.send_ledger_receipts({"format": "f", "entries": []}),
+        "POST /ledger/receipts",
+        {"format": "f", "entries": []},
+    ),
+    "state_destroyed": (Vertex.state_destroyed("I", reason="r"), "POST /ledger/I/destroyed", {"reason": "r"}),
+    "record_lost": (Vertex.record_lost("I", reason="r"), "POST /ledger/I/lost", {"reason": "r"}),
     "address_book": (Vertex.address_book(), "GET /address-book", None),
     "name_address": (
         Vertex.name_address("USDC", "0x35", chain=1, decimals=0),

@@ -8,7 +8,7 @@ from unittest.mock import patch
 from django.utils import timezone
 
 from audit import services as audit
-from audit.models import Decision, Deletion
+from audit.models import Decision, Deletion, Holding
 from keys import stopping, vertex_identity
 from keys.models import ApiUser, KeyShare, Operator, PairState, PartyIdentity, Passkey, Policy
 from keys.policies.approvals import arguments_of, subject_of
@@ -116,6 +116,12 @@ def _remove_rule(key: KeyShare) -> Decision:
     return asked("remove_rule", f"{limits.id}:{limits.rules.get().id}")
 
 
+def holding(key: KeyShare, name: str, kind: str, gid: bytes = b"\x33" * 32) -> Holding:
+    PartyIdentity.objects.update(data_key="k")
+    about = {"key_id": key.identity_id, "gid": gid, "origin": gid, "threshold": 2, "is_old": gid != GID}
+    return Holding.objects.create(**about, party=PARTIES[name], kind=kind, since=timezone.now())
+
+
 def _lift_bans(key: KeyShare) -> Decision:
     PairState.objects.create(share=key, peer=PARTIES["b"], sealed=b"s", banned_at=timezone.now())
     return asked("lift_bans", key.id)
@@ -168,6 +174,8 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "refresh_schedule": _schedule,
     "let_act": lambda key: asked("let_act", changed(key, suspended=KeyShare.RESTORED, policy=policy("Limits")).id),
     "lift_bans": _lift_bans,
+    "copies_destroyed": lambda key: asked("copies_destroyed", holding(key, "a", "backup").id),
+    "vertex_lost": lambda key: asked("vertex_lost", holding(key, "g", "share").id),
     "api_key": lambda key: asked("api_key", key.user_id),
     "operator_groups": lambda key: asked(
         "operator_groups", Operator.objects.get(username="viewer").pk, groups=["approver", "viewer"]

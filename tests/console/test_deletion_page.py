@@ -63,7 +63,7 @@ def test_page_shows_the_old_and_the_new_quorum() -> None:
         "Deletions needed</dt><dd>2 <small>of 3</small>",
         "Confirmed</dt><dd>1<",
         "Erased</dt><dd>0<",
-        "None was ever exported",
+        "None, or all are stated as destroyed",
     ):
         assert expected in page
     rows = re.findall(r"<tr(?: class=\"vx-here\")?> <td>.*?</tr>", page)

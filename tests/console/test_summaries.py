@@ -75,6 +75,16 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         [LIMIT],
     ),
     "let_act": (f"{OPERATOR} let this vertex's restored share of {KEY} sign again.", "can't be taken back", [LIMIT]),
+    "copies_destroyed": (
+        f"{OPERATOR} state the destruction of all backups of one share of {KEY}.",
+        "can't be taken back",
+        ["at alpha"],
+    ),
+    "vertex_lost": (
+        f"{OPERATOR} record an old share of {KEY} as lost with gamma.",
+        "can't be taken back",
+        ["at gamma"],
+    ),
     "lift_bans": (f"{OPERATOR} lift the ban on beta for {KEY}.", "can't be taken back", ["Banned beta since"]),
     "api_key": (
         f"{OPERATOR} make an API key for the API user treasury, which owns 1 key.",

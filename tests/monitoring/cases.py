@@ -68,6 +68,7 @@ ERRORS = 'vertex_request_seconds_count{route="sign", status="500"}'
 MISSING, SLOW = 'vertex_peer_missing_total{peer="b"}', 'vertex_peer_slow_total{peer="b"}'
 EMERGENCY, BAD_LOGINS = (f'vertex_console_logins_total{{result="{result}"}}' for result in ("emergency", "failed"))
 WAITING, WEBS = "vertex_waiting_calls", 'vertex_processes{process="web"}'
+COPY = 'vertex_oldest_holding_seconds{holder="b", kind="backup", state="due"}'
 UNFINISHED = 'vertex_peer_alarms{peer="b", alarm="unfinished"}'
 EXPIRY = 'vertex_certificate_expiry_seconds{certificate="own"}'
 USED, MOST = 'relay_redis_used_bytes{job="relay"}', 'relay_redis_max_bytes{job="relay"}'
@@ -112,6 +113,9 @@ CASES = [
     *gauge("VertexRefreshOverdue", 'vertex_overdue_refreshes{cause="backup"}', good=0, bad=1, cause="backup"),
     quiet("VertexRefreshOverdue", "while a new schedule catches up", {"vertex_overdue_refreshes": "0x20 100x9"}),
     *gauge("VertexDeletionOverdue", 'vertex_alarms{alarm="deletions_overdue"}', good=0, bad=1),
+    *gauge("VertexOldQuorum", "vertex_old_quorums", good=0, bad=1),
+    *gauge("VertexCopiesRemain", COPY, good=23 * HOUR, bad=25 * HOUR, holder="b"),
+    quiet("VertexCopiesRemain", "for a backup of a present share", {COPY.replace("due", "present"): "999999x30"}),
     *gauge("VertexReshareHung", 'vertex_alarms{alarm="hung"}', good=0, bad=1),
     *gauge("VertexEquivocation", 'vertex_alarms{alarm="two_faces"}', good=0, bad=1),
     *gauge("VertexKeystoreRestored", 'vertex_alarms{alarm="restored"}', good=0, bad=1),

@@ -23,7 +23,7 @@ from pytest_django import Settings
 from audit import services as audit
 from audit import signals
 from audit.heads import PublicKey
-from audit.models import Decision, SiemCursor
+from audit.models import Decision, Holding, SiemCursor
 from audit.services import adopt_siem
 from audit.services import events as appending
 from keys import host_changes, stopping, vertex_identity
@@ -46,6 +46,7 @@ from keys.sessions import services as sessions
 from keys.sessions.attendance import missing_parties_error
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
+from keys.shares.copies import declare_copy, declare_destroyed
 from keys.shares.storage import journal_entry
 from keystore import keystore
 from mpc.errors import Abort, Blame
@@ -247,6 +248,11 @@ def share_exported() -> Act:
             backup.backup_export(str(call.id))
 
     return exported
+
+
+def copy_destroyed() -> Act:
+    declare_copy(share := new_share(), "backup")
+    return lambda: declare_destroyed(share.identity, Holding.objects.get(), at=share.created_at)
 
 
 def share_restored() -> Act:
@@ -471,6 +477,8 @@ CALLS: dict[str, Callable[[], Act]] = {
     "share.active": share_active,
     "sign.released": sign_released,
     "sign.done": sign_done,
+    "holding.declared": share_exported,
+    "holding.destroyed": copy_destroyed,
     "key.exported": key_exported,
     "export.done": export_done,
     "share.exported": share_exported,
@@ -531,6 +539,8 @@ def test_call_changes_nothing_if_its_event_cannot_be_written(
     refused: list[str] = []
 
     def refuse(fields: dict[str, Any]) -> bool:
+        if fields["action"] == "holding.declared" != action:  # it precedes the event of an export or restore
+            return False
         refused.append(fields["action"])
         return True
 
@@ -565,7 +575,9 @@ TESTED_ELSEWHERE = {
 
 def test_every_event_in_the_source_is_tested() -> None:
     # Skip `action=` in database queries, because they record no event.
-    literal = re.compile(r'(?:(?<!Q\()(?<!unattended\()action=|(?:_record|record_change)\(\s*)"([a-z_]+\.[a-z_.]+)"')
+    literal = re.compile(
+        r'(?:(?<!Q\()(?<!filter\()(?<!unattended\()action=|(?:_record|record_change)\(\s*)"([a-z_]+\.[a-z_.]+)"'
+    )
     apps = ("audit", "keys", "reshare", "peers", "wallets", "node", "console")
     sources = [path for app in apps for path in (CHECKOUT / app).rglob("*.py")]
     recorded = {

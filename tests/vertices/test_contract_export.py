@@ -25,6 +25,7 @@ from tests.vertices.outside import (
     room,
     sign,
     sign_body,
+    until,
 )
 
 ED25519_ORDER = 2**252 + 27742317777372353535851937790883648493
@@ -133,3 +134,31 @@ def test_share_is_moved_to_another_vertex_with_a_backup(cluster: Cluster, scheme
     assert user.refused(f"POST /{scheme}/sign", sign_body(moved, key_id)) == "bad_request_params"
     if scheme != "ecdsa":  # a restored ECDSA share can't sign before the key is refreshed
         sign([stays, moved])
+
+
+def test_import_is_in_both_ledgers_until_the_importer_states_its_destruction(cluster: Cluster) -> None:
+    importer, other = parties = [new_party(each.url, each.admin_token, "ed25519") for each in cluster.vertices[:2]]
+    name = room(importer, 2)
+
+    def imported(party):
+        route, more = (
+            ("key-importer", {"private_key": secrets.token_hex(32)})
+            if party is importer
+            else ("import-key-share-recipient", {})
+        )
+        party.user.ok(f"POST /ed25519/import/{route}", keygen_body(party, parties, 2, name) | more)
+
+    parallel_map(parties, imported)
+
+    def holdings(party):
+        return [x for key in party.user.ok("GET /ledger")["results"] for x in key["generations"][0]["holdings"]]
+
+    [own], [seen] = map(holdings, parties)
+    assert (own["kind"], own["here"], seen["keygen_id"]) == ("import", True, importer.keygen_id)
+    assert other.admin.refused(f"POST /ledger/{seen['holding_id']}/destroyed", {}) == "bad_request_params"
+    other.admin.ok(f"POST /ledger/{seen['holding_id']}/lost", {})
+    assert other.user.ok(f"GET /keys/{other.key_id}/ledger")["could_sign"]
+    importer.admin.ok(f"POST /ledger/{own['holding_id']}/destroyed", {})
+    until(lambda: holdings(importer), [])
+    carried = importer.user.ok(f"GET /keys/{importer.key_id}/ledger/receipts")
+    assert (other.user.ok("POST /ledger/receipts", carried), holdings(other)) == ({"new": 1}, [])

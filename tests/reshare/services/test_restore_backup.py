@@ -261,7 +261,7 @@ def test_task_that_was_lost_with_the_broker_is_queued_again(vertex: Vertex, sett
     assert (operation.state, operation.arguments) == ("done", {}), operation.result
     assert worker_calls.requeue_lost_calls() == 0
     assert Event.objects.filter(action="share.restored").count() == (task == "reshare.restore")
-    assert ShareExport.objects.count() == (2 if task == "keys.backup_export" else 0)
+    assert ShareExport.objects.count() == (2 if task == "keys.backup_export" else 1)
 
 
 def test_box_key_is_kept_while_a_backup_waits(vertex: Vertex, settings: Any) -> None:
@@ -311,8 +311,10 @@ def test_share_from_a_backup_is_restored_with_its_bans_from_the_journal(vertex: 
     party.key_id = restore(vertex, party, text).result["key_id"]
     made_at = party.share.backed_up_at
     PairState.objects.filter(share=party.share).delete()
+    ShareExport.objects.all().delete()
     KeyShare.objects.filter(id=party.key_id).delete()
     reconcile()
+    assert party.share.exports.exists()
     assert (party.state, party.share.suspended, party.share.backed_up_at) == ("active", RESTORED, made_at)
     assert [bytes(pair.peer) for pair in bans.open_bans(party.share)] == [peer.identity]
 

@@ -1,6 +1,7 @@
 """Tests of moves through one vertex that don't run at once: a leaver refuses or is silent, or operators hold them."""
 
 import pytest
+import redis
 
 from tests.vertices.outside import reshare_of, reshared, until
 from tests.vertices.peers.companies import Companies
@@ -22,11 +23,23 @@ def key(users: Users) -> Wallet:
 
 
 def assert_moved_without_c(users: Users, key: Wallet) -> None:
-    """Check that the new quorum signs, and that the move lists the share of c as not erased."""
+    """Check that the new quorum signs, and that the move names c as absent."""
     until(lambda: {name: users.states(key.public_key)[name] for name in "abd"}, {"a": STAYS, "b": STAYS, "d": JOINS})
     users.wallet(key.public_key, "abd").sign(key.body(signers=["d"]))
-    move = users.calls[-1].move("a")
-    assert (move["plan"]["absent"], move["keys"][0]["waits_for"]) == (["c"], ["c"])
+    assert users.calls[-1].move("a")["plan"]["absent"] == ["c"]
+
+
+def holdings(users: Users, key: Wallet, name: str) -> list[tuple[str, str]]:
+    generations = users[name].ok(f"GET /keys/{key.public_key}/ledger")["generations"]
+    return [(each["holder"], each["kind"]) for generation in generations for each in generation["holdings"]]
+
+
+def until_c_has_erased(users: Users, key: Wallet) -> None:
+    """Wait until c has erased its share without any call, and all ledgers and reshares show that."""
+    until(lambda: users.states(key.public_key)["c"], ["erased"])
+    for name in "abcd":
+        until(lambda name=name: holdings(users, key, name), [])
+        until(lambda name=name: {each["state"] for each in users[name].ok("GET /reshares")["results"]}, {"clean"})
 
 
 def test_key_moves_without_a_leaver_that_has_rejected(users: Users, key: Wallet) -> None:
@@ -46,10 +59,11 @@ def test_key_moves_without_a_leaver_that_has_rejected(users: Users, key: Wallet)
     again.result()
     assert again.asked_operators() == "abd"
     assert_moved_without_c(users, key)
+    until_c_has_erased(users, key)
 
 
 def test_move_continues_without_a_leaver_that_never_answers(cluster: Companies, users: Users, key: Wallet) -> None:
-    with cluster.frozen("c", "listen"):
+    with cluster.frozen("c"):
         call = users.reshare(key, "abd")
         call.until_peers_are(b="checked", c="silent", d="checked")
         assert call.asked_operators() == ""
@@ -57,9 +71,31 @@ def test_move_continues_without_a_leaver_that_never_answers(cluster: Companies, 
         call.decide("ab")
         users.accept(call, "d")
         call.result()
-        assert_moved_without_c(users, key)
+        assert (call.move("a")["keys"][0]["waits_for"], holdings(users, key, "a")) == (["c"], [("c", "share")])
+    assert_moved_without_c(users, key)
     call.until_ended()
     assert call.attempts("c") == 0
+    until_c_has_erased(users, key)
+
+
+def test_leaver_erases_two_generations_later_although_the_relay_has_lost_its_data(cluster, users, key):
+    with cluster.killed("c"):
+        first = users.reshare(key, "ab", absent=["c"])
+        [warning] = cluster.admins["b"].ok(f"GET /decisions/{first.decision('b')}")["ledger_warnings"]
+        assert warning == "1 old share could remain, and 2 can sign: c takes no part."
+        first.decide("ab")
+        first.result()
+        first.until_ended()
+        second = users.reshare(key, "abd")
+        second.decide("ab")
+        users.accept(second, "d")
+        second.result()
+        until(lambda: holdings(users, key, "d"), [(None, "share")])
+        cluster.relay.stop()
+        with redis.Redis.from_url(cluster.relay._env["RELAY_REDIS_URL"]) as data:
+            data.flushdb()
+        cluster.relay.start()
+    until_c_has_erased(users, key)
 
 
 def test_approvals_stay_valid_when_another_party_goes_on_without_the_leaver(users: Users, key: Wallet) -> None:

@@ -44,6 +44,7 @@ from vertex_client.answers.keys import (
     Signature,
     SignedPsbt,
 )
+from vertex_client.answers.ledger import Holding, KeyLedger, Remains
 from vertex_client.answers.peers import Card, Counts, Peer, PeerChange, Peers, StandingApproval, StandingApprovals
 from vertex_client.answers.policies import (
     Decision,
@@ -97,7 +98,9 @@ __all__ = [
     "GeneratedKey",
     "Head",
     "Health",
+    "Holding",
     "KeyId",
+    "KeyLedger",
     "KeyLine",
     "KeyShare",
     "KeysByUser",
@@ -127,6 +130,7 @@ __all__ = [
     "QuorumView",
     "Receipts",
     "Received",
+    "Remains",
     "Replacement",
     "Report",
     "Reshare",

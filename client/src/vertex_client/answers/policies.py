@@ -114,6 +114,7 @@ class Decision(metaclass=AlsoDecisionOption):
     effects: tuple[dict[str, Any], ...] | None = field(default=None, kw_only=True)
     sentence: str | None = field(default=None, kw_only=True)
     warnings: tuple[str, ...] | None = field(default=None, kw_only=True)
+    ledger_warnings: tuple[str, ...] = field(default=(), kw_only=True)  # the old shares that could remain
 
 
 @dataclass(frozen=True)

@@ -3,6 +3,7 @@
 from vertex_client.routes.addresses import AddressRoutes
 from vertex_client.routes.admin import AdminRoutes
 from vertex_client.routes.keys import KeyRoutes
+from vertex_client.routes.ledger import LedgerRoutes
 from vertex_client.routes.moving import MovingRoutes
 from vertex_client.routes.peers import PeerRoutes
 from vertex_client.routes.plans import PlanRoutes
@@ -23,5 +24,6 @@ class Routes(
     PolicyRoutes,
     WebhookRoutes,
     AddressRoutes,
+    LedgerRoutes,
 ):
     """All routes of a vertex, as methods."""

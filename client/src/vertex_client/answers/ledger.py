@@ -1,0 +1,46 @@
+"""Answers about the ledger of old shares and copies."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+
+@dataclass(frozen=True)
+class Holding:
+    """A party's old `share`, `parked` share or `backup`, or the whole key after an `export` or `import` (`kind`).
+
+    `holder` is None if the party's vertex is not verified. `here` is True if it is the vertex that answers."""
+
+    holding_id: str
+    keygen_id: str
+    holder: str | None
+    here: bool
+    kind: str
+    count: int
+    since: datetime
+    lost_at: datetime | None
+
+
+@dataclass(frozen=True)
+class Remains:
+    """The holdings of an `old`, `parked` or `present` generation. They can sign if `parties` reaches `threshold`."""
+
+    gid: str
+    generation: int | None
+    state: str
+    threshold: int
+    parties: int
+    holdings: tuple[Holding, ...]
+
+
+@dataclass(frozen=True)
+class KeyLedger:
+    """All that remains of a key besides its present shares. `could_sign` is True if that gives the private key."""
+
+    key_id: str
+    name: str
+    public_key: str | None
+    could_sign: bool
+    old_quorum: bool
+    whole_key: bool
+    since: datetime | None
+    generations: tuple[Remains, ...]

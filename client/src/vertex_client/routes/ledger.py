@@ -1,0 +1,45 @@
+"""Routes about the ledger of old shares and copies."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from vertex_client.answers import Decision, KeyLedger, Page, Received
+from vertex_client.calls import Call, Route, path, without_none
+from vertex_client.decoding import read
+
+
+class LedgerRoutes:
+    """The ledger. Users read that of their own keys."""
+
+    @Route
+    def ledger(self, *, limit: int | None = None, after: str | None = None) -> Call[Page[KeyLedger]]:
+        """List the keys of which old shares, parked shares or copies remain."""
+        query = without_none(limit=limit, after=after)
+        return Call("GET", "/ledger", read(Page[KeyLedger]), query=query, idempotent=True)
+
+    @Route
+    def key_ledger(self, key_id: str) -> Call[KeyLedger]:
+        """Return what could still sign, besides a key's present shares."""
+        return Call("GET", path("keys", key_id, "ledger"), read(KeyLedger), idempotent=True)
+
+    @Route
+    def ledger_receipts(self, key_id: str) -> Call[dict[str, Any]]:
+        """Return a key's file of receipts as JSON, for `send_ledger_receipts` at a vertex that is no peer."""
+        return Call("GET", path("keys", key_id, "ledger", "receipts"), read(dict[str, Any]), idempotent=True)
+
+    @Route
+    def send_ledger_receipts(self, receipts: Mapping[str, Any]) -> Call[Received]:
+        """Send another vertex's file of receipts to this vertex."""
+        return Call("POST", "/ledger/receipts", read(Received), dict(receipts), idempotent=True)
+
+    @Route
+    def state_destroyed(self, holding_id: str, *, reason: str | None = None) -> Call[Decision]:
+        """State that this vertex's copies are destroyed (admin, two operators)."""
+        body = without_none(reason=reason)
+        return Call("POST", path("ledger", holding_id, "destroyed"), read(Decision), body, as_admin=True)
+
+    @Route
+    def record_lost(self, holding_id: str, *, reason: str | None = None) -> Call[Decision]:
+        """Record another vertex's old share as lost with that vertex (admin, two operators). It still counts."""
+        body = without_none(reason=reason)
+        return Call("POST", path("ledger", holding_id, "lost"), read(Decision), body, as_admin=True)

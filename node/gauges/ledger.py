@@ -1,0 +1,23 @@
+"""The gauges of the ledger. They name no key, because the metrics token must not see keys."""
+
+from collections.abc import Iterator
+
+from prometheus_client.core import GaugeMetricFamily, Metric
+
+from audit.holdings import old_quorums, totals
+from node.gauges.families import age, gauge
+from vertex import metrics
+
+_LABELS = ["holder", "kind", "state"]
+
+
+def holdings() -> Iterator[Metric]:
+    """Yield the gauges of old quorums, and of the shares and copies that still count."""
+    yield gauge("vertex_old_quorums", "Old or parked generations that could still sign", old_quorums().count())
+    numbers = GaugeMetricFamily("vertex_holdings", "Old shares, parked shares and copies", labels=_LABELS)
+    ages = GaugeMetricFamily("vertex_oldest_holding_seconds", "Age of the oldest of them, or 0", labels=_LABELS)
+    found = {(x["holder"] or metrics.OTHER, x["kind"], x["state"]): (x["number"], x["oldest"]) for x in totals()}
+    for labels, (number, oldest) in ({(metrics.OTHER, "share", "due"): (0, None)} | found).items():
+        numbers.add_metric(labels, number)
+        ages.add_metric(labels, age(oldest))
+    yield from (numbers, ages)

@@ -1,0 +1,117 @@
+"""The letters by which peers send each other the receipts and declarations that their ledgers lack.
+
+While a holding stands, its vertex sends a digest of that generation's evidence to the key's other holders, ever more
+rarely. If the digests differ, both send their evidence. No room is needed, and any letter may be lost.
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from uuid import UUID, uuid4
+
+import msgspec
+from celery import shared_task
+from django.conf import settings
+
+from audit.holdings import standing
+from audit.models import Holding
+from audit.services.holdings import take_due
+from keys.models import KeyShare
+from keys.shares.generations import present_share
+from peers.letters.kinds import MAX_LISTED, Accounts
+from peers.letters.opening import Received
+from peers.letters.sending import send_if_possible
+from peers.models import Peer
+from peers.parties.exchange import question_for
+from peers.parties.statements import held_by
+from peers.queries import holders_of
+from reshare.ledger.entries import Account, Entry, accounts_of
+from reshare.ledger.intake import take_in_worker
+from vertex import redis_commands
+from vertex.celery import app
+from vertex.liveness import reconciled
+
+_TASK = "peers.ledger"
+_AT_ONCE = 40  # holdings of one sweep
+_LAST_TURN = 3  # a leaver asks for the receipts, gets them, and sends its DELETED
+_LETTER_BYTES = 650_000  # of JSON, which the letter's signature encodes once more
+_A_MINUTE = 5_000  # digests and entries that this vertex reads from one peer
+
+
+def sweep() -> None:
+    """Have a worker compare the holdings that are due with the peers."""
+    if due := take_due(_AT_ONCE):
+        app.send_task(_TASK, args=[[(str(key_id), gid.hex()) for key_id, gid in due]], queue="life")
+
+
+@shared_task(name=_TASK)
+def ledger_task(generations: list[tuple[str, str]]) -> None:
+    """Send the digests of these keys' generations to their holders. Ask all peers about parties without a name."""
+    digests, unnamed = defaultdict[str, dict[str, str]](dict), dict[bytes, bytes]()
+    for key_id, gid in generations:
+        account = Account(UUID(key_id), bytes.fromhex(gid))
+        audience = account.audience()
+        holders = {bytes(party): name for party, name in holders_of(audience)}
+        _name_holders(account, holders)
+        for name in filter(None, holders.values()):
+            digests[name][gid] = account.digest
+        shares = KeyShare.objects.filter(identity=account.key_id).exclude(chain_code=None)
+        for code in shares.values_list("chain_code", flat=True)[:1] if audience - holders.keys() else ():
+            unnamed |= dict.fromkeys(audience - holders.keys(), bytes(code or b""))
+    for name in Peer.objects.values_list("name", flat=True) if unnamed else list(digests):
+        send_if_possible(name, msgspec.structs.replace(question_for(uuid4(), unnamed), ledger=digests[name]))
+
+
+def _name_holders(account: Account, holders: Mapping[bytes, str | None]) -> None:
+    """Store the names of the holders, so that they outlast the removal of a peer."""
+    for row in standing().filter(key_id=account.key_id, origin=account.gid, holder="", party__in=list(holders)):
+        Holding.objects.filter(id=row.id).update(holder=holders[bytes(row.party)] or settings.VERTEX_NAME)
+
+
+def compare(received: Received, digests: Mapping[str, str], entries: Sequence[Entry] = (), *, turn: int = 0) -> None:
+    """Store a peer's entries, and answer with this vertex's evidence about the generations that still differ."""
+    if not (digests or entries) or not reconciled() or _is_flood(received.peer, len(digests) + len(entries)):
+        return
+    take_in_worker(entries, actor=received.peer.actor)
+    if turn < _LAST_TURN:
+        for letter in _letters(_differences(received.peer, digests, turn), turn + 1):
+            received.answer(letter)
+
+
+def _is_flood(peer: Peer, number: int) -> bool:
+    name = f"{settings.VERTEX_NAME}:ledger:{peer.id.hex}:{int(time.time() // 60)}"
+    read, _ = redis_commands.send(("INCRBY", name, number), ("EXPIRE", name, 120))
+    return bool(read > _A_MINUTE)
+
+
+def _differences(peer: Peer, digests: Mapping[str, str], turn: int) -> Iterator[tuple[str, str, list[Entry]]]:
+    """Yield each generation that differs, with this vertex's digest and entries.
+
+    A peer outside the key gets the same answer as for an unknown generation.
+    """
+    for gid, digest in digests.items():
+        accounts = [each for each in accounts_of(bytes.fromhex(gid)) if _may_read(peer, each)]
+        if not accounts and not turn:
+            yield gid, "", []
+        yield from ((gid, each.digest, list(each.entries())) for each in accounts if each.digest != digest)
+
+
+def _may_read(peer: Peer, account: Account) -> bool:
+    """Return whether a peer may get an account. A leaver can't know later holders, but only they can name its `gid`."""
+    return bool(held_by(peer.name, account.audience())) or present_share(account.key_id).state in KeyShare.ENDED
+
+
+def _letters(differences: Iterator[tuple[str, str, list[Entry]]], turn: int) -> Iterator[Accounts]:
+    """Yield letters that are small enough. A generation's digest travels with its last entry."""
+    letter, size = Accounts(turn), 0
+    for gid, digest, entries in differences:
+        for entry in entries:
+            length = len(msgspec.json.encode(entry))
+            if letter.entries and (size + length > _LETTER_BYTES or len(letter.entries) == MAX_LISTED):
+                yield letter
+                letter, size = Accounts(turn), 0
+            letter.entries.append(entry)
+            size += length
+        letter.digests[gid] = digest
+    if letter.digests:
+        yield letter

@@ -1,0 +1,160 @@
+"""Decisions of operators about holdings: this vertex's copies are destroyed, or another vertex is lost for good.
+
+A subject is the id of one holding, or `holder:<name>` for all that this vertex or a peer has of old generations.
+"""
+
+from abc import abstractmethod
+from collections.abc import Mapping
+from contextlib import suppress
+from datetime import UTC
+from functools import partial
+from typing import Any, ClassVar
+from uuid import UUID
+
+from celery import shared_task
+from django.db import transaction
+from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models.functions import Now
+
+from audit import services as audit
+from audit.declarations import WHOLE_KEY
+from audit.holdings import standing
+from audit.models import Decision, Holding
+from audit.services import DecisionKind, Question
+from keys import clock
+from keys.models import KeyShare, PartyIdentity
+from keys.shares.copies import declare_destroyed
+from keys.shares.storage import ShareUnusable
+from reshare.models import Reshare
+from reshare.orders.wake import wake_worker
+from vertex.celery import app
+from vertex.errors import ApiError
+from vertex.liveness import reconciled
+
+HOLDER = "holder:"
+AT_ONCE, _LISTED = 1_000, 20  # the holdings that one decision covers, and those that its statement names
+_TASK = "reshare.declare"
+_IS_OWN = Exists(PartyIdentity.objects.filter(public=OuterRef("party")))
+
+
+class HoldingDecision(DecisionKind):
+    """A kind of decision about holdings. `refusal` says which ones it can be about."""
+
+    condition: ClassVar[str]
+    refusal: ClassVar[str]
+
+    @abstractmethod
+    def candidates(self) -> QuerySet[Holding]:
+        """Return the holdings about which operators can decide now."""
+
+    @abstractmethod
+    def apply(self, rows: list[Holding]) -> None:
+        """Make the change."""
+
+    def of_holders(self) -> QuerySet[Holding]:
+        """Return the candidates that a decision about a whole holder covers."""
+        return self.candidates().filter(is_old=True).exclude(kind__in=WHOLE_KEY).exclude(holder="")
+
+    def _locked(self, subject: str) -> list[Holding]:
+        if subject.startswith(HOLDER):
+            rows = self.of_holders().filter(holder=subject.removeprefix(HOLDER))
+        else:
+            rows = self.candidates().filter(id=UUID(subject))
+        return list(rows.select_for_update().order_by("key_id", "party", "id")[:AT_ONCE])
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        if not (rows := self._locked(subject)):
+            raise ApiError("bad_request_params", self.refusal)
+        return Question(_statement(rows), condition=self.condition)
+
+    def carry_out(self, decision: Decision) -> None:
+        rows = self._locked(decision.subject)
+        if _statement(rows) != decision.statement:
+            raise ApiError("bad_request_params", "the facts have changed since you saw them: read the current ones")
+        self.apply(rows)
+
+
+def _statement(rows: list[Holding]) -> dict[str, Any]:
+    shares = KeyShare.objects.filter(identity__in={row.key_id for row in rows[:_LISTED]}).exclude(public_key=None)
+    first = shares.order_by("identity", "created_at").distinct("identity").defer("sealed_share")
+    keys = {share.identity_id: share for share in first}
+    return {
+        "number": len(rows),
+        "holdings": [
+            {
+                "key": keys[row.key_id].title if row.key_id in keys else "a key",
+                "gid": bytes(row.gid).hex(),
+                "party": row.keygen_id,
+                "kind": row.kind,
+                "count": row.count,
+                "is_old": row.is_old,
+                "since": f"{row.since.astimezone(UTC):%Y-%m-%d %H:%M} UTC",
+            }
+            for row in rows[:_LISTED]
+        ],
+        "all_facts": audit.statement_hash({"holdings": [f"{row.id} {row.serial}" for row in rows]}).hex(),
+    }
+
+
+class CopiesDestroyed(HoldingDecision):
+    name = "copies_destroyed"
+    title = "State the destruction"
+    meaning = (
+        "This vertex signs that the copies no longer exist, and the key's other holders rely on that. Think of tapes, "
+        "snapshots and mailboxes. For a restored share, think also of the keystore from which its backup was made."
+    )
+    done = "Stated. This vertex signs the statement, and sends it to its peers."
+    condition = "state that every one of these copies is destroyed"
+    refusal = (
+        "this is no copy of this vertex that still counts, or its destruction is stated already. The backup of a"
+        " restored share counts until a refresh has erased that share"
+    )
+
+    def candidates(self) -> QuerySet[Holding]:
+        # A restored share may be one whose erasure the lost vertex has signed. Only its backup's row then counts it.
+        restored = KeyShare.objects.filter(identity=OuterRef("key_id"), gid=OuterRef("gid"), backed_up_at__isnull=False)
+        signs = PartyIdentity.objects.filter(id=OuterRef("key_id"), public=OuterRef("party")).exclude(data_key=None)
+        copies = standing().filter(Exists(signs), kind__in=Holding.COPIES, stated_at=None)
+        return copies.exclude(Exists(restored.exclude(state=KeyShare.State.ERASED)), kind=Holding.Kind.BACKUP)
+
+    def apply(self, rows: list[Holding]) -> None:
+        Holding.objects.filter(id__in=[row.id for row in rows]).update(stated_at=Now())
+        transaction.on_commit(request_declarations, robust=True)
+
+
+class VertexLost(HoldingDecision):
+    name = "vertex_lost"
+    title = "Record as lost"
+    meaning = (
+        "The alarm about the overdue deletion ends. The ledger still counts what is lost, because it could be found, "
+        "and never shows it as erased. If that vertex returns, it erases its old shares as usual."
+    )
+    done = "Recorded as lost. It still counts towards an old quorum."
+    condition = "state that the vertex is gone for good, and can't sign an erasure"
+    refusal = "this is no share or copy of another vertex that still counts, or it is recorded as lost already"
+
+    def candidates(self) -> QuerySet[Holding]:
+        return standing().filter(~_IS_OWN, Q(is_old=True) | Q(kind__in=WHOLE_KEY), lost_at=None)
+
+    def apply(self, rows: list[Holding]) -> None:
+        Holding.objects.filter(id__in=[row.id for row in rows]).update(lost_at=Now())
+        alarming = Reshare.objects.filter(gid__in=[row.origin for row in rows]).exclude(alarms=[])
+        for attempt in alarming.select_related("session").defer("hellos"):
+            transaction.on_commit(partial(wake_worker, attempt), robust=True)
+
+
+DESTROYED, LOST = CopiesDestroyed(), VertexLost()
+
+
+def request_declarations() -> None:
+    """Have a worker sign the destructions that operators have stated. The sweep repeats this for a lost task."""
+    if standing().exclude(stated_at=None).exists():
+        app.send_task(_TASK, queue="life")
+
+
+@shared_task(name=_TASK)
+def declare_task() -> None:
+    """Sign the stated destructions. A restored database must first learn of later copies from the journal."""
+    for row in standing().exclude(stated_at=None)[:AT_ONCE] if reconciled() else ():
+        with suppress(ShareUnusable):
+            declare_destroyed(PartyIdentity.objects.get(id=row.key_id), row, at=row.stated_at or clock.now())

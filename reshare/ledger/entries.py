@@ -1,0 +1,135 @@
+"""Entries: the signed evidence about one generation of a key, as letters, rooms and files carry it.
+
+An entry proves itself, so its carrier needs no trust. `reshare.ledger.intake` verifies it.
+"""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import accumulate
+from typing import Annotated
+from uuid import UUID
+
+import msgspec
+from msgspec import Meta
+
+from audit import declarations
+from audit.models import Holding
+from audit.queries import declarations_about
+from keys.models import KeyShare, Statement
+from keys.receipts import receipts
+from mpc.hashing import TH
+from reshare.engine.snapshot import attempt_of, rule_receipts
+from reshare.evidence import preimages
+from reshare.models import Reshare
+from reshare.rule import facts
+from vertex.errors import ApiError
+
+MAX_RECEIPT_BYTES = 300_000  # of one entry. The longest receipts are left out, so that no party can make it too large
+_DECISIVE = (receipts.DELETED, receipts.ABORTED, receipts.FAILED)
+_Signed = Annotated[list[bytes], Meta(max_length=receipts.MAX_RECEIPTS)]
+
+
+class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """An attempt to replace the generation `gid` with its receipts, or declarations about that generation."""
+
+    gid: Annotated[bytes, Meta(min_length=32, max_length=32)]
+    preimage: bytes | None = None
+    receipts: _Signed = []
+    declarations: _Signed = []
+
+
+@dataclass(frozen=True)
+class Account:
+    """The evidence that this vertex has about one generation of one of its keys. Each part is read at its first use."""
+
+    key_id: UUID
+    gid: bytes
+
+    @cached_property
+    def signed(self) -> list[receipts.Receipt]:
+        """The receipts about this generation."""
+        return receipts.find_by_gids([self.gid])[0]
+
+    @cached_property
+    def attempts(self) -> list[Reshare]:
+        """An unsaved row for each described attempt to replace this generation."""
+        rids = {each.subject for each in self.signed if each.k}
+        public_keys = KeyShare.objects.filter(identity=self.key_id).exclude(public_key=None)
+        own = {(self.gid, bytes(each or b"")) for each in public_keys.values_list("public_key", flat=True)[:1]}
+        found = []
+        for rid in sorted(
+            set(map(bytes, Statement.objects.filter(subject__in=rids).values_list("subject", flat=True)))
+        ):
+            with suppress(ApiError):  # a dishonest party has signed a receipt about a key generation
+                found.append(preimages.unsaved_row(preimages.verified_statement(preimages.stored_preimage(rid) or b"")))
+        return [row for row in found if (row.gid, row.public_key) in own]
+
+    @cached_property
+    def facts(self) -> facts.Facts:
+        """The outcomes of the attempts."""
+        decisive = [each for each in self.signed if each.kind in _DECISIVE]
+        counted = [
+            receipt
+            for row in self.attempts
+            for receipt in rule_receipts(row, [each for each in decisive if each.subject == row.rid])
+        ]
+        return facts.count(list(map(attempt_of, self.attempts)), counted)
+
+    @cached_property
+    def decided(self) -> list[Reshare]:
+        """The attempts that have an outcome, the complete one first. An open one would involve an absent party."""
+        completed = self.facts.completed
+        ended = (row for row in self.attempts if completed or row.rid in self.facts.aborted)
+        return sorted(ended, key=lambda row: row.rid not in completed)
+
+    @cached_property
+    def declared(self) -> list[bytes]:
+        """The encoded declarations."""
+        return declarations_about(self.key_id, self.gid)
+
+    @cached_property
+    def digest(self) -> str:
+        """A hash that is equal at two vertices if neither can learn anything decisive from the other."""
+        rids = {row.rid for row in self.decided}
+        signed = {(x.subject, x.party, x.kind) for x in self.signed if x.subject in rids and x.kind in _DECISIVE}
+        declared = {(x.gid, x.party, x.kind, x.serial) for x in map(declarations.parse, self.declared)}
+        return TH("account", msgspec.msgpack.encode([sorted(signed), sorted(declared)])).hex()
+
+    def entries(self) -> Iterator[Entry]:
+        """Yield the evidence, in the order in which another vertex needs it.
+
+        The attempt that has made this generation comes first while a party may not know that its share is active.
+        """
+        making = Reshare.objects.filter(identity=self.key_id, new_gid=self.gid, ended_at=None)
+        yield from map(_entry_of, [*making.exclude(completed_at=None).defer("hellos"), *self.decided])
+        if self.declared:
+            yield Entry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
+
+    def audience(self) -> set[bytes]:
+        """Return the parties that may learn this evidence: those of this generation, its attempts, and later ones."""
+        shares = KeyShare.objects.filter(identity=self.key_id).exclude(activated_at=None)
+        if (own := shares.filter(gid=self.gid).values_list("created_at", flat=True).first()) is not None:
+            shares = shares.filter(created_at__gte=own)
+        quorums = [*shares.values_list("parties", flat=True).distinct()]
+        quorums += [row.old_parties + row.new_parties for row in self.attempts]
+        return {bytes.fromhex(party) for parties in quorums for party in parties}
+
+
+def _entry_of(row: Reshare) -> Entry:
+    rid, gid, parties = bytes(row.rid or b""), bytes(row.gid or b""), {*row.old_parties, *row.new_parties}
+    fitting = (encoded for encoded, each in receipts.find(rid) if each.gid == gid and each.party.hex() in parties)
+    found = sorted(fitting, key=lambda encoded: (len(encoded), encoded))[: receipts.MAX_RECEIPTS]
+    room = sum(size <= MAX_RECEIPT_BYTES for size in accumulate(map(len, found)))
+    return Entry(gid, preimages.stored_preimage(rid), found[:room])
+
+
+def accounts_of(gid: bytes) -> list[Account]:
+    """Return a generation's account for each key of this vertex that knows the generation."""
+    keys = {
+        *Holding.objects.filter(origin=gid).values_list("key_id", flat=True),
+        *Reshare.objects.filter(gid=gid).values_list("identity", flat=True),
+        *KeyShare.objects.filter(gid=gid).values_list("identity", flat=True),
+    }
+    return [Account(key_id, gid) for key_id in sorted(keys)]

@@ -1,0 +1,106 @@
+"""The file of receipts, which people carry between vertices that are no peers.
+
+It is one JSON object with `format` and `entries`, and has bytes in base64.
+"""
+
+from collections.abc import Collection, Iterable
+from datetime import timedelta
+from typing import Annotated, Any
+from uuid import UUID
+
+import msgspec
+from django.db.models import F, Q
+
+from audit.models import Holding
+from audit.services.holdings import SHORTEST_PAUSE
+from keys.receipts.receipts import MAX_RECEIPTS
+from reshare.evidence.preimages import verified_statement
+from reshare.ledger.entries import Account, Entry
+from vertex.errors import ApiError
+from vertex_input.errors import InputError
+from vertex_input.files import decode
+
+FORMAT = "vertex-receipts/1"
+MAX_ENTRIES = 1_000
+# The file for a vertex, and the answer with its further receipts, must both fit into VERTEX_MAX_BODY.
+FILE_BYTES, ANSWER_BYTES = 1_400_000, 1_900_000
+
+
+def accounts_to_carry(key_ids: Collection[UUID]) -> list[Account]:
+    """Return the generations of which another vertex may lack something, those with holdings first."""
+    rows = Holding.objects.filter(key_id__in=key_ids).values_list("key_id", "origin")
+    was_late = Q(ended_at__gt=F("since") + timedelta(seconds=SHORTEST_PAUSE))
+    groups = (
+        rows.filter(ended_at=None).order_by("-is_old", "since"),
+        rows.order_by("key_id", "-since").distinct("key_id"),
+        rows.filter(Q(declaration__isnull=False) | was_late).order_by("-since"),
+    )
+    return list(dict.fromkeys(Account(key_id, bytes(gid)) for each in groups for key_id, gid in each[:MAX_ENTRIES]))
+
+
+def write(accounts: Iterable[Account], limit: int = FILE_BYTES) -> dict[str, Any]:
+    """Return a file's JSON. `is_whole` is false if not all accounts fit, so that the exchange must be repeated."""
+    entries: list[Entry] = []
+    size, is_whole = 0, True
+    for account in accounts:
+        more = [each for each in account.entries() if each not in entries]
+        size += len(msgspec.json.encode(more))
+        if entries and (size > limit or len(entries) + len(more) > MAX_ENTRIES):
+            is_whole = False
+            break
+        entries += more
+    return {"format": FORMAT, "is_whole": is_whole, "entries": msgspec.to_builtins(entries)}
+
+
+def read(data: bytes) -> list[Entry]:
+    """Return the entries of a saved file, not verified yet. Raise ApiError `bad_receipt` with the cause.
+
+    The answer of `GET /reshares/{id}/receipts` and the text on a reshare's page are such files too.
+    """
+    try:
+        text = decode(data, "the file").strip()
+    except InputError as error:
+        raise _refusal(str(error)) from error
+    if not text:
+        raise _refusal("the file is empty: download it again")
+    if not text.startswith("{"):
+        preimage, *receipts = text.split()
+        return _of_bundle(preimage, receipts)
+    if '"vertex-moves/' in text or '"move_id"' in text:
+        raise _refusal("the file is a proof for auditors: use the file of receipts from the key's page")
+    try:
+        return entries_in(msgspec.json.decode(text))
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise _refusal(f"the file is cut off or damaged ({error}): download it again") from error
+
+
+def entries_in(content: dict[str, Any]) -> list[Entry]:
+    """Return the entries in a file's JSON, like `read`."""
+    if "format" not in content and "receipts" in content:
+        return _of_bundle(content.get("preimage"), content["receipts"])
+    if content.get("format") != FORMAT:
+        is_newer = str(content.get("format")).startswith("vertex-receipts/")
+        raise _refusal("the file has a newer format: upgrade Vertex" if is_newer else "this is no file of receipts")
+    try:
+        entries = msgspec.convert(content.get("entries"), Annotated[list[Entry], msgspec.Meta(max_length=MAX_ENTRIES)])
+    except (msgspec.ValidationError, UnicodeError) as error:
+        raise _refusal(f"the file's entries are damaged or too many ({error}): download it again") from error
+    if not entries:
+        raise _refusal("the file has no receipts, because its keys have had no reshare and no copy")
+    return list(entries)
+
+
+def _of_bundle(preimage: Any, receipts: Any) -> list[Entry]:
+    if preimage in (None, "-"):
+        raise _refusal("the description of the reshare (preimage) is missing: use the form on the reshare's page")
+    try:
+        described, signed = bytes.fromhex(preimage), list(map(bytes.fromhex, receipts))
+    except (ValueError, TypeError) as error:
+        raise _refusal("this is no file of receipts, or it is cut off") from error
+    if len(signed) > MAX_RECEIPTS:
+        raise _refusal(f"the file has more than {MAX_RECEIPTS} receipts about one reshare")
+    return [Entry(verified_statement(described).old.gid, described, signed)]
+
+
+def _refusal(text: str) -> ApiError:
+    return ApiError("bad_receipt", text)

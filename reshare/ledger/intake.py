@@ -1,0 +1,143 @@
+"""The verification of another vertex's entries, and their effect on this vertex's ledger.
+
+Nothing here erases a share. Verified receipts are stored, and the commit rule decides what follows from them.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import NamedTuple
+from uuid import UUID
+
+from django.db import transaction
+
+from audit import declarations
+from audit import services as audit
+from audit.declarations import Declaration
+from audit.models import Holding
+from audit.queries import mark_replaced_later
+from audit.services.holdings import Generation, store_declaration
+from keys import clock
+from keys.models import KeyShare
+from keys.receipts.receipts import Bundle
+from mpc.shares import chain_code_hash
+from mpc.statements import ReshareStatement
+from reshare.engine import holdings
+from reshare.engine.executor import advance
+from reshare.evidence import preimages
+from reshare.ledger.entries import Account, Entry, accounts_of
+from reshare.models import Reshare
+from reshare.services.receive_receipts import check_receipt, parse_receipt, receive
+from vertex.errors import ApiError
+
+_OTHER_KEY = "it is about a key of which this vertex has never had a share"
+
+
+class _Verified(NamedTuple):
+    entry: Entry
+    attempt: ReshareStatement | None
+    declared: dict[bytes, Declaration]
+    key_ids: set[UUID]
+
+
+def take(entries: Sequence[Entry], *, actor: str) -> int:
+    """Verify and store entries. Return the number of new receipts and declarations.
+
+    Raise ApiError `bad_receipt` with the cause. If a signature is wrong or a key is unknown, nothing is stored.
+    """
+    verified: list[_Verified] = []
+    for number, entry in enumerate(entries, 1):
+        try:
+            verified.append(found := _verify(entry, verified))
+            # Declarations alone name no key, and a leaver doesn't know the generations after its own.
+            is_unknown = number == len(entries) and not any(each.key_ids for each in verified)
+            if is_unknown or (found.attempt is not None and not found.key_ids):
+                raise ApiError("bad_receipt", _OTHER_KEY)
+        except (ApiError, declarations.BadDeclaration) as error:
+            text = f"entry {number}: {error}" if len(entries) > 1 else str(error)
+            audit.record_refusal(action="receipts.refused", actor=actor, subject="ledger", data={"error": text})
+            raise ApiError("bad_receipt", text) from error
+    return sum(_store(each, actor) for each in verified)
+
+
+def _verify(entry: Entry, earlier: Sequence[_Verified]) -> _Verified:
+    declared = {encoded: declarations.parse(encoded) for encoded in entry.declarations}
+    if entry.preimage is None:
+        if entry.receipts:
+            raise ApiError("bad_receipt", "the description of the reshare (preimage) is missing")
+        attempt, key_ids = None, {account.key_id for account in accounts_of(entry.gid)}
+        key_ids.update(*(each.key_ids for each in earlier if each.entry.gid == entry.gid))
+    else:
+        attempt = preimages.verified_statement(entry.preimage)
+        if attempt.old.gid != entry.gid:
+            raise ApiError("bad_receipt", "the description (preimage) is about another generation of shares")
+        row = preimages.unsaved_row(attempt)
+        for encoded in entry.receipts:
+            check_receipt(parse_receipt(encoded), row)
+        key_ids = _keys_of(attempt)
+    return _Verified(entry, attempt, declared, key_ids)
+
+
+def _keys_of(attempt: ReshareStatement) -> set[UUID]:
+    """Return this vertex's keys that an attempt reshares. Its description proves that a quorum has dealt."""
+    old, shares = attempt.old, KeyShare.objects.filter(public_key=attempt.public_key).defer("sealed_share")
+    if not all(preimages.matches_share(old, share) for share in shares.filter(gid=old.gid)):
+        raise ApiError("bad_receipt", "the described old quorum differs from that of the share on this vertex")
+    same = shares.filter(scheme=old.scheme).values_list("identity", "chain_code").distinct()
+    found = {key_id for key_id, code in same if chain_code_hash(bytes(code or b"")) == old.chain_code_hash}
+    return found | set(Reshare.objects.filter(rid=attempt.rid).values_list("identity", flat=True))
+
+
+def _store(verified: _Verified, actor: str) -> int:
+    entry, new = verified.entry, 0
+    if verified.attempt is not None:
+        waiting = (KeyShare.State.QUARANTINED, KeyShare.State.PARKED)
+        if KeyShare.objects.filter(gid=entry.gid, state__in=waiting).exists():
+            return 0  # the commit rule must first activate this share. The sender repeats the entry
+        bundle = Bundle(entry.receipts, entry.preimage)
+        new = receive(rid=verified.attempt.rid, bundle=bundle, actor=actor, is_inherited=True)
+    for key_id in sorted(verified.key_ids):
+        account = Account(key_id, entry.gid)
+        with transaction.atomic(), audit.recorded_last():
+            store_outcomes(account)
+            for encoded, declared in verified.declared.items():
+                if (generation := _generation_of(declared, account)) is not None:
+                    new += store_declaration(generation, encoded, declared)
+    return new
+
+
+def store_outcomes(account: Account) -> None:
+    """Record the holdings that a generation's attempts have left, also those in which this vertex took no part."""
+    now, rows = clock.now(), Holding.objects.filter(key_id=account.key_id, gid=account.gid)
+    for row in account.decided:
+        if row.rid not in account.facts.completed:
+            holdings.store_parked_shares(account.key_id, row, account.signed, now=now)
+            continue
+        if not rows.filter(kind=Holding.Kind.SHARE).exists():
+            mark_replaced_later(account.key_id, gid=account.gid, new_gid=bytes(row.new_gid or b""))
+        holdings.store_old_shares(account.key_id, row, account.signed, now=now)
+
+
+def _generation_of(declared: Declaration, account: Account) -> Generation | None:
+    """Return the generation that a declaration is about, or None if its parties are not known to belong to it."""
+    named, completed = {declared.party.hex(), declared.signer.hex()}, account.facts.completed
+    if declared.kind == "parked":
+        rows = [row for row in account.attempts if row.new_gid == declared.gid and row.rid not in completed]
+        is_valid = rows and named <= set(rows[0].new_parties) and declared.destroyed_at is not None
+        return holdings.parked_generation(account.key_id, rows[0]) if is_valid else None
+    quorums = [*KeyShare.objects.filter(identity=account.key_id, gid=account.gid).values_list("parties", "threshold")]
+    for parties, threshold in quorums or [(row.old_parties, row.old_threshold) for row in account.attempts]:
+        if declared.gid == account.gid and named <= set(parties):
+            return Generation(account.key_id, account.gid, account.gid, threshold or 0, is_old=bool(completed))
+    return None
+
+
+def take_in_worker(entries: Sequence[Entry], *, actor: str) -> int:
+    """Do `take` for each entry that is valid, and apply the commit rule at once. The event log has the refusals."""
+    new = 0
+    for entry in entries:
+        with suppress(ApiError):
+            new += take([entry], actor=actor)
+            rows = Reshare.objects.filter(gid=entry.gid, ended_at=None).exclude(identity__data_key=None)
+            for party in set(rows.values_list("identity__public", flat=True)) if entry.receipts else ():
+                advance(bytes(party), entry.gid)
+    return new

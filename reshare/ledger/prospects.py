@@ -1,0 +1,91 @@
+"""Warnings for approvers: how many old shares could remain after the change that they decide on.
+
+They are no part of a statement, because another party's backup must not cancel an operator's answer.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from audit.holdings import standing
+from audit.models import Deletion, Holding
+from audit.names import uuids_in
+from keys.models import Receipt
+from keys.names import verified_names
+from mpc.identity import encode_keygen_id
+from reshare.models import MovedKey
+from reshare.services.move_keys import UNSIGNED
+
+Statements = Mapping[str, Mapping[str, Any]]  # by the subjects of their decisions
+_UNNAMED = "a vertex that is no peer"
+
+
+class _Change(NamedTuple):
+    """A generation (hex) that a decision replaces, and the keygen ids of its parties that take no part."""
+
+    subject: str
+    gid: str
+    threshold: int
+    absent: frozenset[str]
+
+
+def of_deletions(statements: Statements) -> dict[str, list[str]]:
+    """Return the warnings for each deletion. An old party takes no part if it has signed nothing about the attempt."""
+    known = {subject: each for subject, each in statements.items() if {"rid", "old", "key"} <= each.keys()}
+    rows = Receipt.objects.filter(subject__in=[bytes.fromhex(each["rid"]) for each in known.values()])
+    signed = {(bytes(rid).hex(), encode_keygen_id(bytes(party))) for rid, party in rows.values_list("subject", "party")}
+    own = Deletion.objects.filter(id__in=uuids_in(known)).values_list("attempt", "keygen_id")
+    present = signed | set(own)
+    return _warnings(
+        [
+            _Change(
+                subject,
+                each["key"]["gid"],
+                each["old"]["threshold"],
+                frozenset(party for party in each["old"]["parties"] if (each["rid"], party) not in present),
+            )
+            for subject, each in known.items()
+        ]
+    )
+
+
+def of_moves(statements: Statements) -> dict[str, list[str]]:
+    """Return the warnings for each move. A vertex that joins knows the absent parties, but no backups yet."""
+    changes = []
+    keys = MovedKey.objects.filter(move__in=list(map(UUID, uuids_in(statements))), refused="")
+    for move_id, gid, old in keys.values_list("move", "facts__gid", "facts__old"):
+        named = {UNSIGNED, *statements[str(move_id)].get("plan", {}).get("absent", ())}
+        absent = frozenset(party for party, name in old["parties"].items() if name in named)
+        changes.append(_Change(str(move_id), gid or "", old["threshold"], absent))
+    return _warnings(changes)
+
+
+def _warnings(changes: list[_Change]) -> dict[str, list[str]]:
+    backups, whole = defaultdict[str, set[str]](set), set[str]()
+    for row in standing().filter(origin__in=[bytes.fromhex(each.gid) for each in changes], kind__in=Holding.COPIES):
+        if row.is_whole_key:
+            whole.add(bytes(row.gid).hex())
+        else:
+            backups[bytes(row.gid).hex()].add(row.keygen_id)
+    names = verified_names(set[str]().union(*backups.values(), *(each.absent for each in changes)))
+    texts = defaultdict[str, Counter[str]](Counter)
+    for each in changes:
+        texts[each.subject].update(_sentences(each, backups[each.gid], names))
+        if each.gid in whole:
+            texts[each.subject]["A copy of the whole key exists, and no reshare revokes it."] += 1
+    sizes = Counter(each.subject for each in changes)
+    return {
+        subject: [f"{n} of {sizes[subject]} keys: {text}" if sizes[subject] > 1 else text for text, n in found.items()]
+        for subject, found in texts.items()
+    }
+
+
+def _sentences(change: _Change, backups: set[str], names: Mapping[str, str]) -> Iterator[str]:
+    if not (left := change.absent | backups):
+        return
+    causes = sorted(
+        f"{names.get(party, _UNNAMED)} {'has a backup' if party in backups else 'takes no part'}" for party in left
+    )
+    figure = f"{len(left)} old share{'s' * (len(left) > 1)} could remain, and {change.threshold} can sign"
+    yield f"{'An old quorum could go on signing. ' * (len(left) >= change.threshold)}{figure}: {'; '.join(causes)}."

@@ -1,0 +1,35 @@
+"""The SQL by which reshares find their holdings."""
+
+from uuid import UUID
+
+from reshare.models import Reshare
+from vertex.postgres.rows import fetch
+
+
+def earlier_origins(row: Reshare) -> list[bytes]:
+    """Return the generations before an attempt's of which holdings stand."""
+    query = """
+        SELECT DISTINCT origin FROM audit_holding WHERE key_id = %s AND ended_at IS NULL AND is_old AND origin <> %s
+           AND NOT EXISTS (SELECT FROM keys_keyshare WHERE identity_id = key_id AND keys_keyshare.gid = origin
+                                                       AND created_at > %s)
+    """
+    return [origin for (origin,) in fetch(query, [row.identity_id, row.gid, row.created_at])]
+
+
+def unaccounted_generations() -> list[tuple[UUID, bytes]]:
+    """Return the keys and generations whose attempts the ledger doesn't reflect.
+
+    An earlier release has ended these attempts. A clean one has left nothing if each DELETED has `exports` = 0.
+    """
+    query = """
+        SELECT DISTINCT identity_id, gid FROM reshare_reshare AS attempt
+         WHERE new_gid IS NOT NULL AND state IN ('aborted', 'superseded', 'complete', 'clean')
+           AND NOT EXISTS (SELECT FROM audit_holding AS held WHERE key_id = identity_id AND kind IN ('share', 'parked')
+                              AND held.gid = CASE WHEN completed_at IS NULL THEN new_gid ELSE attempt.gid END)
+           AND (state <> 'clean' OR EXISTS (
+                    SELECT FROM keys_receipt WHERE subject = rid AND kind = 'DELETED' AND position(%s IN encoded) = 0))
+         UNION SELECT key_id, held.gid FROM audit_holding AS held JOIN reshare_reshare AS attempt
+                   ON (identity_id, attempt.gid, state) = (key_id, held.gid, 'clean')
+                WHERE held.ended_at IS NULL AND kind = 'share'
+    """
+    return fetch(query, [b"\xa7exports\x00"])

@@ -1,0 +1,128 @@
+"""The repair of the ledger when the vertex starts, after a restore of the database or the use of an earlier release."""
+
+from collections import defaultdict
+from contextlib import suppress
+from uuid import UUID
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
+
+from audit import declarations
+from audit import services as audit
+from audit.holdings import standing
+from audit.models import Deletion, Event, Holding
+from audit.services.holdings import Generation, store_declaration
+from keys.models import KeyShare, PartyIdentity, ShareExport
+from keys.shares import copies
+from keys.shares.storage import ShareUnusable
+from keystore import keystore
+from reshare.engine.executor import advance
+from reshare.ledger import queries
+from reshare.ledger.entries import Account
+from reshare.ledger.intake import store_outcomes
+from reshare.models import Reshare
+
+
+def restore_copies() -> None:
+    """Let journal, ledger and the records of exports agree about this vertex's copies.
+
+    Call this before the commit rule runs, because a DELETED receipt must name all copies.
+    """
+    for name in sorted(set(keystore().journal.list(copies.JOURNAL)) - _unchanging()):
+        if (record := copies.read_record(name)) is not None:
+            _restore(record)
+    restored = KeyShare.objects.filter(backed_up_at__isnull=False, exports=None).values_list("id", flat=True)
+    for share_id in restored:
+        ShareExport.objects.create(share_id=share_id, caller="system", kind=ShareExport.RESTORED)
+    _declare_exports()
+    _declare_imports()
+
+
+def _unchanging() -> set[str]:
+    """Return the records that need no reading, which takes minutes in a large Vault.
+
+    A later record can't add to a copy that counts anyway, and nobody can copy a share that was replaced.
+    """
+    signer = Subquery(PartyIdentity.objects.filter(id=OuterRef("key_id")).values("public"))
+    rows = Holding.objects.filter(Q(ended_at=None, stated_at=None) | Q(is_old=True)).exclude(declaration=None)
+    named = rows.annotate(signer=signer).values_list("signer", "gid", "kind", "party")
+    return {copies.record_name(bytes(own or b""), bytes(gid), kind, bytes(party)) for own, gid, kind, party in named}
+
+
+@transaction.atomic
+def _restore(record: copies.Record) -> None:
+    declared = declarations.parse(record.declaration)
+    key = PartyIdentity.objects.filter(public=declared.signer).first()
+    if key is None:
+        return
+    share_id = key.shares.filter(gid=declared.gid).values_list("id", flat=True).first()
+    is_own = declared.witness is None
+    if share_id is not None and declared.kind == "backup":
+        missing = declared.count - ShareExport.objects.filter(share=share_id).count()
+        lost = (ShareExport(share_id=share_id, caller="system", kind="backup") for _ in range(min(missing, 1_000)))
+        ShareExport.objects.bulk_create(lost)
+    # A share that the keystore still has would have a row by now.
+    generation = Generation(key.id, declared.gid, declared.gid, record.threshold, is_old=share_id is None)
+    store_declaration(generation, record.declaration, declared, holder=settings.VERTEX_NAME if is_own else "")
+
+
+def _shares() -> QuerySet[KeyShare]:
+    return KeyShare.objects.exclude(gid=None).select_related("identity").defer("sealed_share")
+
+
+def _declare_exports() -> None:
+    """Declare the backups and exports that an earlier release has only recorded."""
+    exports = defaultdict[UUID, list[ShareExport]](list)
+    for each in ShareExport.objects.order_by("created_at"):
+        exports[each.share_id].append(each)
+    own = Holding.objects.filter(key_id=OuterRef("identity"), gid=OuterRef("gid"), party=OuterRef("identity__public"))
+    declared = Subquery(own.filter(kind="backup").exclude(declaration=None).values("count"))
+    exported = _shares().filter(id__in=ShareExport.objects.values("share")).annotate(declared=declared)
+    for share in (each for each in exported if (each.declared or 0) < len(exports[each.id])):
+        with suppress(ShareUnusable):  # the party's identity key is destroyed
+            _declare_exports_of(share, exports[share.id])
+
+
+def _declare_exports_of(share: KeyShare, exports: list[ShareExport]) -> None:
+    held = Holding.objects.filter(key_id=share.identity_id, gid=share.gid).exclude(declaration=None)
+    own, is_new = held.filter(party=share.identity.public), False
+    whole = [each for each in exports if each.kind == ShareExport.WHOLE_KEY]
+    backups = [each for each in exports if each not in whole]
+    if whole and not held.filter(kind="export").exists():
+        events = Event.objects.filter(action="key.exported", subject=str(share.id))
+        for recipient in {bytes.fromhex(each.data["recipient"]) for each in events} or [bytes(share.identity.public)]:
+            copies.declare_copy(share, "export", at=recipient, made=whole[0].created_at)
+        # The DELETED receipt of an earlier release doesn't tell exports from backups.
+        is_new, backups = True, exports if share.state == KeyShare.State.ERASED else backups
+    if backups and not own.filter(kind="backup", count__gte=len(backups)).exists():
+        copies.declare_copy(share, "backup", made=share.backed_up_at or backups[0].created_at, at_least=len(backups))
+        is_new = True
+    stated = Deletion.objects.filter(key_id=share.id, state=Deletion.State.ERASED, exports_destroyed=True)
+    for deletion in stated.filter(decided_at__gt=exports[-1].created_at)[:1] if is_new else ():
+        for holding in own.filter(kind__in=("backup", "export")):
+            copies.declare_destroyed(share.identity, holding, at=deletion.decided_at or deletion.created_at)
+
+
+def _declare_imports() -> None:
+    """Declare the imports of an earlier release. It has not recorded the importer, so each party answers for itself."""
+    requests = Event.objects.filter(action="import.requested").values_list("subject", "data__session")
+    failed = set(Event.objects.filter(action="import.failed").values_list("data__session", flat=True))
+    declared = Holding.objects.filter(key_id=OuterRef("identity"), gid=OuterRef("gid"), kind="import")
+    imported = _shares().filter(id__in={share_id for share_id, session in requests if session not in failed})
+    for share in imported.exclude(Exists(declared)).exclude(activated_at=None):
+        with suppress(ShareUnusable):
+            copies.declare_copy(share, "import", made=share.activated_at)
+
+
+def restore_outcomes() -> None:
+    """Record the holdings of attempts that an earlier release has ended, and mark replaced generations as old."""
+    for key_id, gid in queries.unaccounted_generations():
+        with transaction.atomic(), audit.recorded_last():
+            store_outcomes(Account(key_id, gid))
+    own = PartyIdentity.objects.filter(id=OuterRef("key_id"), public=OuterRef("party")).exclude(data_key=None)
+    for party, origin in set(standing().filter(Exists(own), kind="parked").values_list("party", "origin")):
+        with suppress(ShareUnusable):
+            advance(bytes(party), bytes(origin))  # this declares a parked share that is destroyed
+    replaced = Reshare.objects.filter(identity=OuterRef("key_id"), gid=OuterRef("gid")).exclude(completed_at=None)
+    standing().filter(Exists(replaced), is_old=False).update(is_old=True)

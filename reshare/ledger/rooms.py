@@ -1,0 +1,36 @@
+"""The entries that travel through a reshare's room, so that parties which are no peers get them too."""
+
+from contextlib import suppress
+
+import msgspec
+
+from audit.queries import declarations_about
+from reshare.ledger import queries
+from reshare.ledger.entries import Account, Entry
+from reshare.ledger.intake import take
+from reshare.models import Reshare
+from vertex.errors import ApiError
+
+_MAX_BYTES = 900_000  # of one message
+
+
+def messages_for(row: Reshare) -> list[bytes]:
+    """Return the declarations about an attempt's old and parked shares, each as a message."""
+    gid = bytes(row.gid or b"")
+    declared = declarations_about(row.identity_id, gid)
+    return [msgspec.msgpack.encode([Entry(gid, declarations=[each])]) for each in declared]
+
+
+def inheritance_of(row: Reshare) -> list[bytes]:
+    """Return a message for each earlier generation with holdings, which the parties that join must know."""
+    if row.old_share_id is None or set(row.new_parties) <= set(row.old_parties):
+        return []
+    origins = queries.earlier_origins(row)
+    messages = (msgspec.msgpack.encode(list(Account(row.identity_id, gid).entries())) for gid in origins)
+    return [each for each in messages if len(each) <= _MAX_BYTES]
+
+
+def receive_message(message: bytes) -> None:
+    """Store the entries in another party's message, if they are valid."""
+    with suppress(msgspec.MsgspecError, UnicodeError, RecursionError, ApiError):
+        take(msgspec.msgpack.decode(message[:_MAX_BYTES], type=list[Entry]), actor="system")

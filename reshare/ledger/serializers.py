@@ -1,0 +1,61 @@
+"""Requests and answers of the ledger's routes."""
+
+from typing import Any
+
+from rest_framework import serializers
+
+from audit.models import Holding
+from keys.request_fields import StrictBooleanField, StrictCharField, StrictListField
+from keys.request_names import RequestSerializer
+from keys.serializers.answer_fields import Hex, KeygenId
+from reshare.ledger.files import FORMAT, MAX_ENTRIES
+
+
+class HoldingAnswer(serializers.Serializer[Any]):
+    holding_id = serializers.UUIDField()
+    keygen_id = KeygenId()
+    holder = serializers.CharField(allow_null=True, help_text="The name of the party's vertex, if it is verified.")
+    here = serializers.BooleanField()
+    kind = serializers.CharField(help_text=f"One of {', '.join(Holding.Kind.values)}.")
+    count = serializers.IntegerField(help_text="The number of copies that were made.")
+    since = serializers.DateTimeField()
+    lost_at = serializers.DateTimeField(allow_null=True, help_text="When operators recorded its vertex as lost.")
+
+
+class RemainsAnswer(serializers.Serializer[Any]):
+    gid = Hex(32)
+    generation = serializers.IntegerField(allow_null=True, help_text="Null if this vertex had no share of it.")
+    state = serializers.CharField(help_text="One of old, parked, present.")
+    threshold = serializers.IntegerField()
+    parties = serializers.IntegerField(help_text="The distinct parties whose share remains or has a copy.")
+    holdings = HoldingAnswer(many=True)
+
+
+class KeyLedgerAnswer(serializers.Serializer[Any]):
+    key_id = serializers.UUIDField(help_text="This vertex's present or last share.")
+    name = serializers.CharField()
+    public_key = Hex(allow_null=True)
+    could_sign = serializers.BooleanField(help_text="Whether the listed holdings alone give the private key.")
+    old_quorum = serializers.BooleanField(help_text="Whether those of an old or parked generation do.")
+    whole_key = serializers.BooleanField(help_text="Whether an exported or imported key still counts.")
+    since = serializers.DateTimeField(allow_null=True)
+    generations = RemainsAnswer(many=True)
+
+
+class LedgerAnswer(serializers.Serializer[Any]):
+    results = KeyLedgerAnswer(many=True)
+    next = serializers.CharField(allow_null=True)
+
+
+class ReceiptsFileAnswer(serializers.Serializer[Any]):
+    format = serializers.CharField(help_text=FORMAT)
+    is_whole = serializers.BooleanField(help_text="False if not all fitted, so that the exchange must be repeated.")
+    entries = serializers.ListField(child=serializers.DictField())
+
+
+class ReceiptsFileSerializer(RequestSerializer):
+    """The answer of another vertex to `GET /keys/{key_id}/ledger/receipts`."""
+
+    format = StrictCharField(max_length=100)
+    is_whole = StrictBooleanField(required=False)
+    entries = StrictListField(child=serializers.DictField(), max_length=MAX_ENTRIES)

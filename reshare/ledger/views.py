@@ -1,0 +1,100 @@
+"""API routes of the ledger: what could still sign, operators' statements about it, and the file of receipts."""
+
+from django.db.models import Exists, OuterRef, Q
+from drf_spectacular.utils import extend_schema
+from rest_framework.generics import get_object_or_404
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from audit import services as audit
+from audit.holdings import standing
+from audit.models import Holding
+from keys.models import Key, KeyShare
+from keys.request_fields import PageSerializer
+from keys.selectors import key_seen_by, seen_by
+from keys.serializers.answers import ReceivedAnswer
+from keys.serializers.decisions import DecisionDetailAnswer
+from keys.serializers.people import DecisionSerializer
+from keys.views.authentication import principal_in
+from keys.views.base import ApiView, OperatorDecision, operator_answer, paged, parse_key_id, valid
+from keys.views.decisions import decision_answer
+from reshare.ledger import files, selectors
+from reshare.ledger.decisions import DESTROYED, LOST
+from reshare.ledger.intake import take
+from reshare.ledger.serializers import KeyLedgerAnswer, LedgerAnswer, ReceiptsFileAnswer, ReceiptsFileSerializer
+from vertex.openapi import refuses
+
+
+class Ledger(ApiView):
+    """GET /ledger"""
+
+    @extend_schema(parameters=[PageSerializer], responses=LedgerAnswer)
+    def get(self, request: Request) -> Response:
+        """List the keys of which old shares or copies remain. Users see their own, admins see all."""
+        seen = seen_by(principal_in(request), KeyShare.objects.filter(identity=OuterRef("pk")))
+        # The last key of the previous page may have no holdings any more.
+        after = valid(PageSerializer, request.query_params.dict()).get("after")
+        listed = Q(id__in=standing().values("key_id")) | Q(id__in=[after] if after else [])
+        page = paged(request, Key.objects.filter(listed, Exists(seen)), lambda key: {"id": key.id})
+        ledgers = selectors.ledgers_of_keys([each["id"] for each in page.data["results"]])
+        page.data["results"] = list(map(selectors.to_data, ledgers))
+        return page
+
+
+class KeyLedger(ApiView):
+    """GET /keys/{key_id}/ledger"""
+
+    @refuses("key_id_not_exists")
+    @extend_schema(responses=KeyLedgerAnswer)
+    def get(self, request: Request, key_id: str) -> Response:
+        """Get the old shares and copies of a key that still count."""
+        share = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        return Response(selectors.to_data(*selectors.ledgers_of_keys([share.identity_id])))
+
+
+class KeyReceiptsFile(ApiView):
+    """GET /keys/{key_id}/ledger/receipts"""
+
+    @refuses("key_id_not_exists")
+    @extend_schema(responses=ReceiptsFileAnswer)
+    def get(self, request: Request, key_id: str) -> Response:
+        """Get a key's receipts and declarations. Send them to a holder that is no peer."""
+        share = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        return Response(files.write(files.accounts_to_carry([share.identity_id])))
+
+
+class ReceiptsFile(ApiView):
+    """POST /ledger/receipts"""
+
+    @refuses("bad_receipt")
+    @extend_schema(request=ReceiptsFileSerializer, responses={200: ReceivedAnswer})
+    def post(self, request: Request) -> Response:
+        """Add another vertex's receipts and declarations. The parties have signed them, so anybody may send them."""
+        entries = files.entries_in(valid(ReceiptsFileSerializer, request.data))
+        return Response({"new": take(entries, actor=principal_in(request).actor)})
+
+
+def _decide(request: Request, kind: str, holding_id: str) -> Response:
+    holding = get_object_or_404(Holding.objects.all(), id=holding_id)
+    answer = operator_answer(request, valid(DecisionSerializer, request.data), acknowledged=True)
+    return Response(decision_answer(request, audit.decide(kind=kind, subject=str(holding.id), answer=answer)))
+
+
+class Destroyed(OperatorDecision):
+    """POST /ledger/{holding_id}/destroyed"""
+
+    @refuses("not_found", "policy_validation_failed")
+    @extend_schema(request=DecisionSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request, holding_id: str) -> Response:
+        """State that this vertex's copies are destroyed. If two operators must decide, this call only proposes it."""
+        return _decide(request, DESTROYED.name, holding_id)
+
+
+class Lost(OperatorDecision):
+    """POST /ledger/{holding_id}/lost"""
+
+    @refuses("not_found", "policy_validation_failed")
+    @extend_schema(request=DecisionSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request, holding_id: str) -> Response:
+        """Record a share as lost with its vertex. If two operators must decide, this call only proposes it."""
+        return _decide(request, LOST.name, holding_id)

@@ -1,0 +1,83 @@
+"""Tests that pages, API and metrics give one answer to the question what could still sign."""
+
+import pytest
+
+from audit.models import Holding
+from node.gauges.ledger import holdings
+from reshare.models import Reshare
+from tests.api import error_of
+from tests.audit.console import client_of
+from tests.console.cases import GID, holding, learn_peers, move, new_key
+from tests.console.pages import visible
+from tests.reshare.console import submit_decision
+
+OLD, OLDER = b"\x33" * 32, b"\x44" * 32
+TOO_LITTLE, QUORUM = "too little to sign", "An old quorum could still sign"
+# The holdings, the pages' verdict, and `could_sign`.
+CASES = {
+    "nothing": ([], "no old share, no parked share and no copy", False),
+    "a share and its own backup": ([("g", "share", OLD), ("g", "backup", OLD)], TOO_LITTLE, False),
+    "shares of two generations": ([("g", "share", OLD), ("b", "share", OLDER)], TOO_LITTLE, False),
+    "a share and another backup": ([("g", "share", OLD), ("a", "backup", OLD)], QUORUM, True),
+    "parked shares": ([("g", "parked", OLD), ("x", "parked", OLD)], QUORUM, True),
+    "present backups": ([("g", "backup", GID), ("a", "backup", GID)], "keep them apart", True),
+    "the whole key": ([("g", "export", GID)], "A copy of the whole key could sign", True),
+}
+
+
+def samples(name):
+    return {tuple(x.labels.values()): x.value for each in holdings() for x in each.samples if x.name == name}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_pages_api_and_metrics_agree(operators, admin, bob, case):
+    held, verdict, could_sign = CASES[case]
+    key, viewer = new_key("<i>Hot</i>"), client_of("viewer")
+    learn_peers()
+    for each in held:
+        holding(key, *each)
+    shown = admin.call(f"GET /keys/{key.id}/ledger").json()
+    assert (shown["could_sign"], shown["old_quorum"]) == (could_sign, verdict == QUORUM)
+    assert admin.call("GET /ledger").json()["results"] == [shown] * bool(held)
+    assert (samples("vertex_old_quorums"), sum(samples("vertex_holdings").values())) == (
+        {(): verdict == QUORUM},
+        len(held),
+    )
+    for page in ("/console/audit/deletion/?keys=9", f"/console/keys/keyshare/{key.id}/change/"):
+        text = visible(viewer.get(page))
+        assert verdict in text
+        assert not held or ("<i>Hot</i>" in text and f"gamma: {Holding.Kind(held[0][1]).label} since" in text)
+    assert ("1 old quorum could still sign" in visible(viewer.get("/console/"))) == (verdict == QUORUM)
+    assert bob.call("GET /ledger").json()["results"] == []
+    for route in ("ledger", "ledger/receipts"):
+        assert error_of(bob.call(f"GET /keys/{key.id}/{route}"))[1] == "key_id_not_exists"
+
+
+def test_approvers_of_a_move_see_what_could_remain(operators, admin, worker):
+    key = new_key()
+    learn_peers()
+    decision = move([key])
+    for name in "bg":
+        holding(key, name, "backup", GID)
+    [warning] = admin.call(f"GET /decisions/{decision.id}").json()["ledger_warnings"]
+    assert warning.endswith("2 old shares could remain, and 2 can sign: beta has a backup; gamma has a backup.")
+    assert warning in visible(client_of("approver").get(f"/console/audit/decision/about/move/{decision.subject}/"))
+
+
+@pytest.mark.check
+def test_lost_share_ends_the_overdue_alarm_but_counts_until_its_vertex_returns(sites, settings):
+    sites.generate("abc")
+    sites.down = {"c"}
+    sites.reshare("ab", confirming="ab")
+    sites.write_letters(1)
+    settings.VERTEX_TWO_PERSON, settings.VERTEX_CLEAN_BY = True, 0
+    for group, alarms in (("operator", ["deletions_overdue"]), ("approver", [])):
+        submit_decision(
+            sites.console("a", group), "/console/audit/decision/about/vertex_lost/holder:c/", acknowledged="on"
+        )
+        sites.run()
+        assert (sites.ledgers("a"), Reshare.objects.get().alarms) == (["c share"], alarms)
+    assert (Reshare.objects.get().state, samples("vertex_holdings")["c", "share", "lost"]) == ("complete", 1)
+    sites.down = set()
+    sites.write_letters()
+    assert sites.ledgers("abc") == []

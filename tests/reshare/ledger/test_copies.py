@@ -1,0 +1,154 @@
+"""Tests of copies in the ledger: each counts at all parties, until its holder states its destruction."""
+
+import pytest
+
+from audit import declarations
+from audit.declarations import Declaration
+from audit.models import Deletion, Holding
+from audit.prospects import warnings_about
+from keys.models import ShareExport
+from keys.shares.identities import identity_open
+from keystore import keystore
+from mpc.identity import Identity
+from mpc.importing import ImportedKey
+from mpc.secret import Secret
+from reshare.engine import deletion_ledger
+from reshare.ledger.decisions import declare_task
+from reshare.ledger.entries import Entry
+from reshare.ledger.intake import take
+from reshare.models import Reshare
+from reshare.services.decommission import why_kept
+from reshare.services.reconcile import reconcile
+from tests.decided import abort, decide
+from vertex.errors import ApiError
+
+pytestmark = pytest.mark.check
+IMPORTED = ImportedKey(Secret(bytes([7, *bytes(31)])), Secret(bytes(32)))
+
+
+def test_backup_of_a_restored_share_and_an_absent_share_are_an_old_quorum(sites):
+    sites.generate("abcd", 2)
+    sites.restore_share("a", sites.back_up("a"))
+    with pytest.raises(ApiError, match="counts until a refresh has erased that share"):
+        sites.state_destroyed("a", sites.holding("a", "a", "backup"))
+    sites.back_up("b")
+    sites.down = {"c"}
+    rows = sites.deal("abd")
+    sites.write_letters(1)
+    sites.become("a")
+    deletion = Deletion.objects.get(own=True)
+    assert [each["kind"] for each in deletion.statement["exports"]] == ["backup, restored"]
+    [[warning]] = warnings_about([("deletion", str(deletion.id), deletion.statement)]).values()
+    assert warning == (
+        "An old quorum could go on signing. 3 old shares could remain, and 2 can sign: "
+        "a has a backup; b has a backup; c takes no part."
+    )
+    sites.vote(rows, "abd")
+    assert sites.ledgers("abd") == ["c share"], "the operators of a and b have stated the destruction"
+
+
+def test_backups_of_parties_that_did_not_vote_count_after_a_clean_reshare(sites):
+    sites.generate("abc", 3)
+    sites.back_up("c")
+    sites.reshare("abd", confirming="a")
+    assert (sites.ledgers("abcd"), Reshare.objects.get().state) == (["c backup"], "clean")
+    assert "state it first" in why_kept(sites.at("c").share.identity)
+    with pytest.raises(ApiError, match="no copy of this vertex"):
+        sites.state_destroyed("a", sites.holding("a", "c", "backup"))
+    standing = sites.holding("c", "c", "backup")
+    earlier = Entry(standing.gid, declarations=[standing.declaration])
+    sites.state_destroyed("c", standing)
+    sites.write_letters()
+    assert (take([earlier], actor="admin"), sites.ledgers("abcd")) == (0, [])
+
+
+def test_receipt_alone_names_the_copies(sites, monkeypatch):
+    monkeypatch.setattr("reshare.protocol.session.messages_for", lambda row: [])
+    sites.generate("ab")
+    sites.back_up("b")
+    sites.reshare("ab", confirming="a")
+    assert sites.holding("a", "b", "backup").declaration is not None
+
+
+def test_statement_covers_no_later_backup_and_a_restored_database_forgets_none(sites):
+    sites.generate("ab")
+    before = sites.copy_database("a")
+    sites.back_up("a")
+    assert decide("copies_destroyed", sites.holding("a", "a", "backup").id, "admin", acknowledged=True)
+    stated = sites.copy_database("a")
+    sites.back_up("a")
+    for copy in (None, stated, before):
+        if copy:
+            sites.restore_database("a", copy)
+        declare_task()
+        assert (sites.holding("a", "a", "backup").count, ShareExport.objects.count()) == (2, 2)
+    sites.state_destroyed("a", sites.holding("a", "a", "backup"))
+    sites.restore_database("a", before)
+    sites.deal("ab")
+    assert (sites.ledgers("ba"), Deletion.objects.get(own=True).statement["exports"]) == ([], [])
+
+
+def test_imported_key_counts_through_reshares_until_the_importer_has_destroyed_it(sites):
+    sites.generate("ab", imported=IMPORTED)
+    assert sites.ledgers("ab") == ["a import"]
+    sites.reshare("bc", confirming="a")
+    sites.reshare("cd", confirming="b")
+    assert (sites.ledgers("abcd"), sites.exposure("d").could_sign) == (["a import"], True)
+    sites.state_destroyed("a", sites.holding("a", "a", "import"))
+    sites.write_letters()
+    assert sites.ledgers("abcd") == []
+
+
+def test_exported_key_counts_at_its_recipient(vertex):
+    a, b = vertex.keygen("ab", 2, "ed25519")
+    vertex.export([a, b], b)
+    expected = {(each.share.identity_id, b.identity, "export", None) for each in (a, b)}
+    for _ in range(2):
+        assert set(Holding.objects.values_list("key_id", "party", "kind", "ended_at")) == expected
+        forget_the_ledger()
+        reconcile()
+
+
+def test_only_the_holder_can_end_its_copy_and_only_parties_can_declare_one(sites):
+    sites.generate("ab", imported=IMPORTED)
+    a, share = sites.at("a"), sites.at("b").share
+    b, stranger = identity_open(share.identity), Identity(bytes(32))
+
+    def send(signer, **fields):
+        declared = Declaration(**{"gid": share.gid, "kind": "import", "since": 1, "serial": 1 << 60} | fields)
+        return take([Entry(share.gid, declarations=[declarations.issue(signer, declared)])], actor="admin")
+
+    with pytest.raises(ApiError, match="not signed by the party that it names"):
+        send(b, party=a.identity, destroyed_at=2)
+    with pytest.raises(ApiError, match="a witness may declare only"):
+        send(b, party=a.identity, destroyed_at=2, witness=b.public)
+    assert (send(stranger, party=stranger.public), send(b, party=b.public, gid=bytes(32))) == (0, 0)
+    assert sites.ledgers("b") == ["a import"]
+
+
+def forget_the_ledger():
+    """Leave only what release 0.2.0 would have stored."""
+    Holding.objects.all().delete()
+    for name in keystore().journal.list("declared/"):
+        keystore().journal.destroy(name)
+
+
+def test_upgrade_finds_what_an_earlier_release_has_left(sites, monkeypatch):
+    monkeypatch.setattr(deletion_ledger, "declarations_about", lambda key_id, gid: [])
+    sites.generate("ab", imported=IMPORTED)
+    sites.vote(sites.deal("ab"), "ab", abort)
+    sites.reshare("ab", confirming="a")
+    sites.back_up("a")
+    sites.back_up("b")
+    sites.reshare("ab", confirming="a")
+    for name in "ab":
+        sites.become(name)
+        forget_the_ledger()
+        reconcile()
+    assert sites.ledgers("a") == ["a import", "b backup", "b parked"]
+    assert all(each.is_old for each in sites.exposure("b").holdings)
+    sites.state_destroyed("b", sites.holding("b", "b", "backup"))
+    sites.write_letters()
+    sites.become("a")
+    reconcile()
+    assert sites.ledgers("ab") == ["a import", "b import"]

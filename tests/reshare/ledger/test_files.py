@@ -1,0 +1,90 @@
+"""Tests of the file of receipts, with which a leaver that is no peer erases its share."""
+
+import json
+
+import msgspec
+import pytest
+from django.core.files.uploadedfile import SimpleUploadedFile
+
+from console.pages.reshares import as_text
+from keys.models import Receipt
+from reshare.ledger import files
+from reshare.models import Reshare
+from reshare.services.receive_receipts import bundle_of
+from tests.console.pages import visible
+from tests.saved import saved_forms
+
+pytestmark = pytest.mark.check
+PAGE = "/console/audit/deletion/receipts/"
+
+
+def upload(client, data):
+    answer = client.post(PAGE, {"file": SimpleUploadedFile("receipts.json", data)}, follow=True)
+    return visible(answer, "body")
+
+
+def changed(data, **changes):
+    """Return a file whose last entry has other fields. Each change is a function of the field."""
+    *first, last = files.read(data)
+    entry = msgspec.structs.replace(last, **{name: change(getattr(last, name)) for name, change in changes.items()})
+    return msgspec.json.encode({"format": files.FORMAT, "entries": [*first, last, entry]})
+
+
+def flipped(data):
+    return data[:-1] + bytes([data[-1] ^ 1])
+
+
+def test_only_a_valid_file_erases_and_its_answer_completes_the_other_ledger(sites):
+    def file_of_a():
+        share_id = sites.at("a").key_id
+        return at_a.get(f"{PAGE}key/{share_id}/").content
+
+    at_a, at_c = sites.console("a"), sites.console("c")
+    sites.generate("ab")
+    sites.reshare("ab", confirming="a")
+    other = file_of_a()
+    sites.generate("abc")
+    sites.down = {"c"}
+    sites.reshare("ab", confirming="ab")
+    good = file_of_a()
+    bundle = bundle_of(Reshare.objects.latest("created_at").rid)
+    refused = {
+        b"": "is empty",
+        good[:-200]: "is cut off",
+        as_text(bundle).encode()[:-1]: "is cut off",
+        as_text(bundle).encode()[:-2]: "not a receipt",
+        b"\x89PNG": "not UTF-8",
+        b'{"a":' + b"[" * 100_000: "cut off or damaged",
+        b'{"err_type": "access_denied"}': "no file of receipts",
+        b'{"format": "vertex-moves/1"}': "a proof for auditors",
+        good.replace(b"receipts/1", b"receipts/2"): "newer format",
+        other: "a key of which this vertex has never had a share",
+        changed(good, receipts=lambda x: [flipped(x[0])]): "entry 2: the receipt is not signed by the party",
+        changed(good, receipts=lambda x: files.read(other)[0].receipts): "in neither quorum",
+        changed(good, receipts=lambda x: [bytes(300_000)]): "at most 262144 bytes",
+        changed(good, receipts=lambda x: [b"x"] * 1_001): "too many",
+        changed(good, preimage=flipped): "(preimage) is invalid",
+        changed(good, preimage=lambda x: None): "(preimage) is missing",
+        changed(good, gid=flipped): "another generation",
+        changed(good, declarations=lambda x: [b"x"]): "not a declaration",
+    }
+    sites.become("c")
+    stored = Receipt.objects.count()
+    for data, cause in refused.items():
+        assert cause in upload(at_c, data).partition("Nothing was stored or erased")[2]
+    too_large = at_c.post(PAGE, {"file": SimpleUploadedFile("x", bytes(3 << 20))})
+    assert b"longer than" in too_large.content
+    assert sites.console("c", "viewer").post(PAGE, {"file": SimpleUploadedFile("x", good)}).status_code == 403
+    sites.run_tasks()
+    assert (sites.at("c").state, Receipt.objects.count(), Reshare.objects.count()) == ("active", stored, 0)
+
+    for text in (good.decode(), as_text(bundle), json.dumps(bundle.to_data(), indent=2)):
+        for saved in saved_forms(text).values():
+            assert sorted(files.read(saved)[0].receipts) == sorted(bundle.receipts)
+    assert "All signatures are valid" in upload(at_c, good)
+    sites.run_tasks()
+    assert "old share here erased" in visible(at_c.get(PAGE))
+    answer = at_c.get(f"{PAGE}answer/").content
+    assert sites.ledgers("a") == ["c share"]
+    upload(at_a, answer)
+    assert sites.ledgers("ac") == []

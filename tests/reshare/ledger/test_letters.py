@@ -1,0 +1,94 @@
+"""Tests of the letters by which peers complete each other's ledgers."""
+
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+from django.db.models.functions import Now
+
+from audit.models import Deletion, Holding
+from audit.services.holdings import take_due
+from peers import ledger
+from peers.letters.kinds import Accounts
+from peers.models import Peer
+from reshare.models import Reshare
+from tests.console.cases import holding, new_key
+from tests.console.pages import visible
+from tests.decided import abort
+
+pytestmark = pytest.mark.check
+
+
+def test_leaver_erases_when_only_a_vertex_that_it_has_never_met_is_left(sites):
+    sites.generate("abc")
+    sites.down = {"c"}
+    sites.reshare("ab", confirming="ab")
+    sites.reshare("abd", confirming="a")
+    assert sites.ledgers("abd") == ["c share"]
+    sites.down = {"a", "b"}
+    sites.write_letters()
+    assert (sites.at("c").state, sites.ledgers("cd"), sites.ledgers("ab")) == ("erased", [], ["c share"])
+    sites.down = {"c"}
+    sites.write_letters()
+    for name in "abc":
+        assert sites.ledgers(name) == []
+        assert set(Deletion.objects.values_list("state", flat=True)) == {"erased"}
+        assert name == "c" or not Holding.objects.exclude(due_at=None).exists(), "no letter is due any more"
+
+
+def test_joiner_that_has_missed_its_activation_and_its_removal_erases(sites):
+    sites.generate("ab")
+    rows = sites.deal("abd")
+    sites.down = {"d"}
+    sites.vote(rows, "a")
+    sites.reshare("ab", confirming="ab")
+    assert (sites.at("d").state, sites.ledgers("ab")) == ("quarantined", ["d share"])
+    sites.down = set()
+    sites.write_letters()
+    assert (sites.at("d").state, sites.ledgers("abd")) == ("erased", [])
+
+
+def test_parked_shares_are_a_quorum_until_their_holders_have_destroyed_them(sites):
+    sites.generate("abc")
+    rows = sites.deal("abd")
+    sites.vote(rows, "ab", abort)
+    assert sites.ledgers("abcd") == ["a parked", "b parked", "d parked"]
+    assert sites.exposure("c").has_old_quorum
+    sites.down = {"d"}
+    assert "Destroy the parked share" in visible(sites.console("a").get("/console/audit/deletion/"))
+    sites.vote(rows, "c", lambda row: Reshare.objects.update(vote_by=0))  # its abort makes the vote unanimous
+    assert (sites.ledgers("abc"), sites.exposure("c").could_sign) == (["d parked"], False)
+    sites.down = set()
+    sites.write_letters()
+    assert (sites.at("d").state, sites.ledgers("abcd")) == ("discarded", [])
+
+
+def test_letters_reveal_nothing_to_an_outsider_and_involve_nobody_in_an_open_reshare(sites, monkeypatch):
+    sites.generate("abc")
+    sites.back_up("a")
+    sites.down = {"c"}
+    sites.deal("ab")
+    sites.down = set()
+    sites.write_letters()
+    assert (sites.ledgers("abc"), sites.at("c").state, Reshare.objects.count()) == (["a backup"], "active", 0)
+    gid = sites.at("a").share.gid.hex()
+
+    def answers_to(name):
+        sent = []
+        ledger.compare(SimpleNamespace(peer=Peer.objects.get(name=name), answer=sent.append), {gid: "other"})
+        return sent
+
+    assert answers_to("d") == [Accounts(1, {gid: ""})]
+    assert [len(entry.declarations) for entry in answers_to("b")[0].entries] == [1]
+    monkeypatch.setattr(ledger, "_A_MINUTE", 0)
+    assert answers_to("b") == []
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize(("quiet", "pause"), [(0, 4), (600, 60), (90 * 86_400, 3_600)])
+def test_letters_become_rarer_but_never_end(quiet, pause):
+    row = holding(new_key(), "g", "share")
+    Holding.objects.update(due_at=row.since - timedelta(hours=1), changed_at=Now() - timedelta(seconds=quiet))
+    assert (take_due(10), take_due(10)) == ([(row.key_id, row.gid)], [])
+    row.refresh_from_db()
+    assert (row.due_at - row.changed_at).total_seconds() - quiet == pytest.approx(pause, abs=3.5)
