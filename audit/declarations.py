@@ -32,7 +32,7 @@ class Declaration(msgspec.Struct, frozen=True, kw_only=True):
     """The statement that `party` has made `count` copies of one kind from the generation `gid`, or has a parked share.
 
     With `destroyed_at`, none of them exists any more. Times are Unix seconds. Of the declarations with the same party,
-    generation and kind, the one with the highest `serial` holds.
+    generation and kind, the one with the highest `serial` holds. Serials follow the clock, in milliseconds.
 
     The party signs it, or a `witness` that took part in an export or import. A witness can't state a destruction, and
     has serial 0, so each declaration of the party itself replaces that of a witness.

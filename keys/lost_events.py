@@ -65,7 +65,7 @@ HARMLESS = _by_kind(
         "The journal holds the vote. Without a vote, the deletion waits for a confirmation.": "deletion.confirmed",
         "The signers keep their receipts, and the journal holds what this party did because of them.": """
             receipts.received reshare.told""",
-        "The journal holds this vertex's declarations, and peers send theirs again.": """
+        "The journal holds this vertex's declarations, and no permission depends on those of others.": """
             holding.declared holding.destroyed""",
         "It shows the progress of a reshare, which follows from the journal and the receipts.": """
             reshare.began reshare.running reshare.voting reshare.committed reshare.complete reshare.clean

@@ -35,7 +35,7 @@ _TASK = "peers.ledger"
 _AT_ONCE = 40  # holdings of one sweep
 _LAST_TURN = 3  # a leaver asks for the receipts, gets them, and sends its DELETED
 _LETTER_BYTES = 650_000  # of JSON, which the letter's signature encodes once more
-_A_MINUTE = 5_000  # digests and entries that this vertex reads from one peer
+_A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a digest or an entry
 
 
 def sweep() -> None:
@@ -70,7 +70,8 @@ def _name_holders(account: Account, holders: Mapping[bytes, str | None]) -> None
 
 def compare(received: Received, digests: Mapping[str, str], entries: Sequence[Entry] = (), *, turn: int = 0) -> None:
     """Store a peer's entries, and answer with this vertex's evidence about the generations that still differ."""
-    if not (digests or entries) or not reconciled() or _is_flood(received.peer, len(digests) + len(entries)):
+    work = 10 * len(digests) + sum(10 + len(each.receipts) + len(each.declarations) for each in entries)
+    if not work or not reconciled() or _is_flood(received.peer, work):
         return
     take_in_worker(entries, actor=received.peer.actor)
     if turn < _LAST_TURN:
@@ -97,7 +98,7 @@ def _differences(peer: Peer, digests: Mapping[str, str], turn: int) -> Iterator[
 
 
 def _may_read(peer: Peer, account: Account) -> bool:
-    """Return whether a peer may get an account. A leaver can't know later holders, but only they can name its `gid`."""
+    """Return whether a peer may get an account. A leaver can't know later holders, so it answers all its peers."""
     return bool(held_by(peer.name, account.audience())) or present_share(account.key_id).state in KeyShare.ENDED
 
 

@@ -1,5 +1,6 @@
 """Changes of the ledger's holdings. Callers verify receipts and declarations, and hold the transaction."""
 
+import time
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import NamedTuple
@@ -12,6 +13,7 @@ from audit.services.events import record
 
 # Seconds between two comparisons of a holding with peers. Most old shares are erased before the first one.
 SHORTEST_PAUSE, LONGEST_PAUSE = 4.0, 3_600.0
+_MOST_AHEAD = 100 * 365 * 86_400  # seconds
 
 
 class Generation(NamedTuple):
@@ -32,6 +34,8 @@ def store_shares(generation: Generation, *, since: datetime, ends: Mapping[bytes
 
 def store_declaration(generation: Generation, encoded: bytes, declared: Declaration, *, holder: str = "") -> bool:
     """Record a declaration and its event. Return False if the same or a later one is stored."""
+    if declared.serial > (time.time() + _MOST_AHEAD) * 1_000:  # it would leave no serials for later declarations
+        return False
     row = Holding(
         party=declared.party,
         holder=holder,

@@ -65,7 +65,7 @@ def parse(encoded: bytes) -> Receipt:
     try:
         signed = msgspec.msgpack.decode(encoded, type=_Signed)
         receipt = msgspec.msgpack.decode(signed.payload, type=Receipt)
-    except (msgspec.DecodeError, msgspec.ValidationError, RecursionError) as error:
+    except (msgspec.DecodeError, msgspec.ValidationError, UnicodeError, RecursionError) as error:
         raise BadReceipt("these bytes are not a receipt") from error
     if receipt.version != 1 or receipt.kind not in KINDS:
         raise BadReceipt("unknown version or kind of receipt")

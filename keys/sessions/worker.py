@@ -258,6 +258,7 @@ def _exchange(session: ProtocolSession, handler: SessionHandler, lease: Lease, *
         raise Parked from error
     new = [handler.receive_statement(session, statement) for statement in exchanged.statements]
     for message in exchanged.entries:
+        lease.renew()
         handler.receive_ledger_message(message)
     for notice in exchanged.notices:
         if notice.signed and handler.call_needs_receipt_of(session, notice.party):

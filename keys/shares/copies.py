@@ -59,17 +59,21 @@ def declare_destroyed(identity: PartyIdentity, holding: Holding, *, at: datetime
     """Declare that this party's copies are destroyed, unless it has made another since `holding` was read."""
     gid, kind = bytes(holding.gid), msgspec.convert(holding.kind, Kind)
     last = _last_locked(identity, gid, kind)
-    if Holding.objects.filter(id=holding.id, serial=holding.serial, ended_at=None).exists():
+    generation = Generation(identity.id, gid, gid, holding.threshold, holding.is_old)
+    # A restored database may lack the last declaration.
+    if last is not None and last.witness is None and last.serial > holding.serial and last.count >= holding.count:
+        _declare(identity, generation, last)
+    elif Holding.objects.filter(id=holding.id, serial=holding.serial, ended_at=None).exists():
         declared = Declaration(
             party=bytes(identity.public),
             gid=gid,
             kind=kind,
-            count=max(holding.count, last.count if last else 1),
+            count=holding.count,
             since=int(holding.since.timestamp()),
             destroyed_at=int(at.timestamp()),
             serial=_serial_after(last),
         )
-        _declare(identity, Generation(identity.id, gid, gid, holding.threshold, holding.is_old), declared)
+        _declare(identity, generation, declared)
 
 
 def read_record(name: str) -> Record | None:

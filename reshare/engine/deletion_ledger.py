@@ -166,7 +166,7 @@ def attestation(
     if deletion is not None and deletion.exports_destroyed and len(deletion.statement["exports"]) >= exports:
         destroyed, exports = True, len(deletion.statement["exports"])
         with transaction.atomic(), audit.recorded_last():
-            for each in standing().filter(key_id=row.identity_id, gid=gid, party=me, kind__in=("backup", "export")):
+            for each in standing().filter(key_id=row.identity_id, gid=gid, party=me, kind="backup"):
                 declare_destroyed(row.identity, each, at=deletion.decided_at or deletion.created_at)
     known = {encoded: declarations.parse(encoded) for encoded in declarations_about(row.identity_id, gid)}
     own = [encoded for encoded, each in known.items() if (each.signer, each.gid) == (me, gid)]

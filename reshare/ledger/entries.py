@@ -3,11 +3,11 @@
 An entry proves itself, so its carrier needs no trust. `reshare.ledger.intake` verifies it.
 """
 
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import accumulate
 from typing import Annotated
 from uuid import UUID
 
@@ -26,7 +26,7 @@ from reshare.models import Reshare
 from reshare.rule import facts
 from vertex.errors import ApiError
 
-MAX_RECEIPT_BYTES = 300_000  # of one entry. The longest receipts are left out, so that no party can make it too large
+MAX_RECEIPT_BYTES = 300_000  # of one entry, so that no party can make it too large for a letter
 _DECISIVE = (receipts.DELETED, receipts.ABORTED, receipts.FAILED)
 _Signed = Annotated[list[bytes], Meta(max_length=receipts.MAX_RECEIPTS)]
 
@@ -119,10 +119,30 @@ class Account:
 
 def _entry_of(row: Reshare) -> Entry:
     rid, gid, parties = bytes(row.rid or b""), bytes(row.gid or b""), {*row.old_parties, *row.new_parties}
-    fitting = (encoded for encoded, each in receipts.find(rid) if each.gid == gid and each.party.hex() in parties)
-    found = sorted(fitting, key=lambda encoded: (len(encoded), encoded))[: receipts.MAX_RECEIPTS]
-    room = sum(size <= MAX_RECEIPT_BYTES for size in accumulate(map(len, found)))
-    return Entry(gid, preimages.stored_preimage(rid), found[:room])
+    fitting = {encoded: each for encoded, each in receipts.find(rid) if each.gid == gid and each.party.hex() in parties}
+    chosen, room = [], MAX_RECEIPT_BYTES
+    for encoded in _by_weight(fitting, bytes(row.digest or b""))[: receipts.MAX_RECEIPTS]:
+        if len(encoded) <= room:
+            chosen.append(encoded)
+            room -= len(encoded)
+    return Entry(gid, preimages.stored_preimage(rid), chosen)
+
+
+def _by_weight(signed: dict[bytes, receipts.Receipt], digest: bytes) -> list[bytes]:
+    """Sort receipts so that no party's surplus precedes those that prove the outcome.
+
+    Of each signer and kind, the receipt for the ballot with the most signers comes first.
+    """
+    ballots = Counter(
+        (kind, k) for kind, k, _ in {(x.kind, x.k, x.party) for x in signed.values() if x.digest == digest}
+    )
+    taken, ranked = Counter[tuple[bytes, str]](), []
+    for encoded, each in sorted(
+        signed.items(), key=lambda x: (x[1].digest != digest, -ballots[x[1].kind, x[1].k], len(x[0]), x[0])
+    ):
+        ranked.append((taken[each.party, each.kind], each.kind != receipts.DELETED, len(encoded), encoded))
+        taken[each.party, each.kind] += 1
+    return [encoded for *_, encoded in sorted(ranked)]
 
 
 def accounts_of(gid: bytes) -> list[Account]:

@@ -3,6 +3,7 @@
 Nothing here erases a share. Verified receipts are stored, and the commit rule decides what follows from them.
 """
 
+from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
@@ -13,12 +14,14 @@ from django.db import transaction
 from audit import declarations
 from audit import services as audit
 from audit.declarations import Declaration
+from audit.holdings import standing
 from audit.models import Holding
 from audit.queries import mark_replaced_later
 from audit.services.holdings import Generation, store_declaration
 from keys import clock
-from keys.models import KeyShare
+from keys.models import KeyShare, PartyIdentity, Statement
 from keys.receipts.receipts import Bundle
+from keys.receipts.signed import ABORTED, Receipt
 from mpc.shares import chain_code_hash
 from mpc.statements import ReshareStatement
 from reshare.engine import holdings
@@ -56,7 +59,7 @@ def take(entries: Sequence[Entry], *, actor: str) -> int:
             text = f"entry {number}: {error}" if len(entries) > 1 else str(error)
             audit.record_refusal(action="receipts.refused", actor=actor, subject="ledger", data={"error": text})
             raise ApiError("bad_receipt", text) from error
-    return sum(_store(each, actor) for each in verified)
+    return sum(_store(each, actor) for each in _merged(verified))
 
 
 def _verify(entry: Entry, earlier: Sequence[_Verified]) -> _Verified:
@@ -71,10 +74,43 @@ def _verify(entry: Entry, earlier: Sequence[_Verified]) -> _Verified:
         if attempt.old.gid != entry.gid:
             raise ApiError("bad_receipt", "the description (preimage) is about another generation of shares")
         row = preimages.unsaved_row(attempt)
-        for encoded in entry.receipts:
-            check_receipt(parse_receipt(encoded), row)
+        signed = list(map(parse_receipt, entry.receipts))
+        for receipt in signed:
+            check_receipt(receipt, row)
+        _check_agreed(attempt, signed)
         key_ids = _keys_of(attempt)
     return _Verified(entry, attempt, declared, key_ids)
+
+
+def _check_agreed(attempt: ReshareStatement, signed: Sequence[Receipt]) -> None:
+    """Refuse a new description unless enough parties have signed its digest, or have aborted.
+
+    One participant can make a second valid description. This vertex would keep it, and ignore the true receipts.
+    """
+    about = [each for each in signed if each.subject == attempt.rid]
+    signers = {each.party for each in about if each.digest == attempt.digest}
+    aborted = {each.party for each in about if each.kind == ABORTED}.intersection(attempt.old.identities)
+    if len(signers) >= min(attempt.old.t, len(attempt.new_identities)) or len(aborted) >= attempt.old.t:
+        return
+    if not Statement.objects.filter(digest=attempt.digest).exists():
+        raise ApiError(
+            "bad_receipt", "too few parties have signed this description of the reshare: receipts are missing"
+        )
+
+
+def _merged(verified: Sequence[_Verified]) -> list[_Verified]:
+    """Return one entry for each description and generation, with only the last declaration about each holding."""
+    groups = defaultdict[tuple[bytes, bytes | None], list[_Verified]](list)
+    for each in verified:
+        if each.attempt is not None or each.declared:
+            groups[each.entry.gid, each.entry.preimage].append(each)
+    merged = []
+    for (gid, preimage), same in groups.items():
+        declared = sorted((pair for each in same for pair in each.declared.items()), key=lambda pair: pair[1].serial)
+        last = dict({(x.gid, x.party, x.kind): (encoded, x) for encoded, x in declared}.values())
+        entry = Entry(gid, preimage, sorted({encoded for each in same for encoded in each.entry.receipts}))
+        merged.append(same[-1]._replace(entry=entry, declared=last))
+    return merged
 
 
 def _keys_of(attempt: ReshareStatement) -> set[UUID]:
@@ -100,9 +136,20 @@ def _store(verified: _Verified, actor: str) -> int:
         with transaction.atomic(), audit.recorded_last():
             store_outcomes(account)
             for encoded, declared in verified.declared.items():
-                if (generation := _generation_of(declared, account)) is not None:
+                if (generation := _generation_of(declared, account)) is not None and not _ends_own_copy(declared):
                     new += store_declaration(generation, encoded, declared)
     return new
+
+
+def _ends_own_copy(declared: Declaration) -> bool:
+    """Return whether a declaration would end a copy of this vertex. Only its operators may do that.
+
+    A backup contains the party's identity key, so the backup's reader can sign such a declaration.
+    """
+    if declared.destroyed_at is None or declared.kind == "parked":
+        return False
+    own = PartyIdentity.objects.filter(public=declared.party).values("id")
+    return standing().filter(key_id__in=own, gid=declared.gid, party=declared.party, kind=declared.kind).exists()
 
 
 def store_outcomes(account: Account) -> None:

@@ -13,7 +13,7 @@ from audit import services as audit
 from audit.holdings import standing
 from audit.models import Deletion, Event, Holding
 from audit.services.holdings import Generation, store_declaration
-from keys.models import KeyShare, PartyIdentity, ShareExport
+from keys.models import KeyShare, PartyIdentity, ShareExport, Stop
 from keys.shares import copies
 from keys.shares.storage import ShareUnusable
 from keystore import keystore
@@ -42,8 +42,11 @@ def restore_copies() -> None:
 def _unchanging() -> set[str]:
     """Return the records that need no reading, which takes minutes in a large Vault.
 
-    A later record can't add to a copy that counts anyway, and nobody can copy a share that was replaced.
+    These copies count anyway, or are of shares that nobody can copy any more. But a restore that has lost a backup or a
+    decision stops the vertex, and then all records are read.
     """
+    if Stop.objects.exists():
+        return set()
     signer = Subquery(PartyIdentity.objects.filter(id=OuterRef("key_id")).values("public"))
     rows = Holding.objects.filter(Q(ended_at=None, stated_at=None) | Q(is_old=True)).exclude(declaration=None)
     named = rows.annotate(signer=signer).values_list("signer", "gid", "kind", "party")
@@ -89,10 +92,8 @@ def _declare_exports_of(share: KeyShare, exports: list[ShareExport]) -> None:
     own, is_new = held.filter(party=share.identity.public), False
     whole = [each for each in exports if each.kind == ShareExport.WHOLE_KEY]
     backups = [each for each in exports if each not in whole]
-    if whole and not held.filter(kind="export").exists():
-        events = Event.objects.filter(action="key.exported", subject=str(share.id))
-        for recipient in {bytes.fromhex(each.data["recipient"]) for each in events} or [bytes(share.identity.public)]:
-            copies.declare_copy(share, "export", at=recipient, made=whole[0].created_at)
+    for recipient in _undeclared_recipients(share) if whole else ():
+        copies.declare_copy(share, "export", at=recipient, made=whole[0].created_at)
         # The DELETED receipt of an earlier release doesn't tell exports from backups.
         is_new, backups = True, exports if share.state == KeyShare.State.ERASED else backups
     if backups and not own.filter(kind="backup", count__gte=len(backups)).exists():
@@ -102,6 +103,16 @@ def _declare_exports_of(share: KeyShare, exports: list[ShareExport]) -> None:
     for deletion in stated.filter(decided_at__gt=exports[-1].created_at)[:1] if is_new else ():
         for holding in own.filter(kind__in=("backup", "export")):
             copies.declare_destroyed(share.identity, holding, at=deletion.decided_at or deletion.created_at)
+
+
+def _undeclared_recipients(share: KeyShare) -> set[bytes]:
+    """Return the recipients of exports that the ledger lacks. Without their events, this party stands for them."""
+    held = Holding.objects.filter(key_id=share.identity_id, gid=share.gid, kind="export")
+    known = set(map(bytes, held.values_list("party", flat=True)))
+    events = Event.objects.filter(action="key.exported", subject=str(share.id))
+    return (
+        {bytes.fromhex(each.data["recipient"]) for each in events} or known or {bytes(share.identity.public)}
+    ) - known
 
 
 def _declare_imports() -> None:

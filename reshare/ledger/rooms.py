@@ -18,19 +18,19 @@ def messages_for(row: Reshare) -> list[bytes]:
     """Return the declarations about an attempt's old and parked shares, each as a message."""
     gid = bytes(row.gid or b"")
     declared = declarations_about(row.identity_id, gid)
-    return [msgspec.msgpack.encode([Entry(gid, declarations=[each])]) for each in declared]
+    return [msgspec.msgpack.encode(Entry(gid, declarations=[each])) for each in declared]
 
 
 def inheritance_of(row: Reshare) -> list[bytes]:
-    """Return a message for each earlier generation with holdings, which the parties that join must know."""
+    """Return the entries about earlier generations with holdings, which the parties that join must know."""
     if row.old_share_id is None or set(row.new_parties) <= set(row.old_parties):
         return []
     origins = queries.earlier_origins(row)
-    messages = (msgspec.msgpack.encode(list(Account(row.identity_id, gid).entries())) for gid in origins)
+    messages = (msgspec.msgpack.encode(entry) for gid in origins for entry in Account(row.identity_id, gid).entries())
     return [each for each in messages if len(each) <= _MAX_BYTES]
 
 
 def receive_message(message: bytes) -> None:
-    """Store the entries in another party's message, if they are valid."""
+    """Store the entry in another party's message, if it is valid."""
     with suppress(msgspec.MsgspecError, UnicodeError, RecursionError, ApiError):
-        take(msgspec.msgpack.decode(message[:_MAX_BYTES], type=list[Entry]), actor="system")
+        take([msgspec.msgpack.decode(message[:_MAX_BYTES], type=Entry)], actor="system")

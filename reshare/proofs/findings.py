@@ -18,7 +18,7 @@ Place = tuple[bytes, bytes, str]  # party, gid and kind
 
 @dataclass(frozen=True)
 class Remnant:
-    """A party's old share, parked share, or copies of one kind. `is_claimed`: only the ledger shows that it exists."""
+    """A party's old share, parked share, or copies of one kind. `is_claimed`: only a ledger or witness names it."""
 
     party: bytes
     gid: bytes
@@ -44,7 +44,9 @@ def remnants_of(key: Key) -> dict[Place, Remnant]:
     # Of two declarations with one serial, the one without a destruction holds.
     for declared in sorted(key.declarations, key=_rank):
         if declared.kind != "parked" or declared.gid not in activated | replaced:
-            found[declared.party, declared.gid, declared.kind] = _declared(declared)
+            found[declared.party, declared.gid, declared.kind] = replace(
+                _declared(declared), is_claimed=declared.witness is not None
+            )
     for copies in _undeclared(key):
         if copies.place not in found or found[copies.place].count < copies.count:
             found[copies.place] = copies

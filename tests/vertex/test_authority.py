@@ -43,6 +43,7 @@ DECIDED_AT_THE_CONSOLE = {
     "audit.Decision about_view",
     "audit.Decision change_view",
     "audit.Deletion change_view",
+    "audit.Deletion changelist_view",
     "keys.ApiUser make_key",
     "keys.KeyShare add_view",
     "keys.KeyShare change_view",

@@ -1,12 +1,17 @@
 """Tests of copies in the ledger: each counts at all parties, until its holder states its destruction."""
 
+import re
+
 import pytest
 
 from audit import declarations
 from audit.declarations import Declaration
 from audit.models import Deletion, Holding
 from audit.prospects import warnings_about
+from keys.backup_container import Container
 from keys.models import ShareExport
+from keys.services.backup import parse_content
+from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keystore import keystore
 from mpc.identity import Identity
@@ -20,6 +25,7 @@ from reshare.models import Reshare
 from reshare.services.decommission import why_kept
 from reshare.services.reconcile import reconcile
 from tests.decided import abort, decide
+from tests.reshare.proofs.made import Made, public, verdict_on
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
@@ -115,7 +121,7 @@ def test_only_the_holder_can_end_its_copy_and_only_parties_can_declare_one(sites
     b, stranger = identity_open(share.identity), Identity(bytes(32))
 
     def send(signer, **fields):
-        declared = Declaration(**{"gid": share.gid, "kind": "import", "since": 1, "serial": 1 << 60} | fields)
+        declared = Declaration(**{"gid": share.gid, "kind": "import", "since": 1, "serial": 1 << 41} | fields)
         return take([Entry(share.gid, declarations=[declarations.issue(signer, declared)])], actor="admin")
 
     with pytest.raises(ApiError, match="not signed by the party that it names"):
@@ -152,3 +158,39 @@ def test_upgrade_finds_what_an_earlier_release_has_left(sites, monkeypatch):
     sites.become("a")
     reconcile()
     assert sites.ledgers("ab") == ["a import", "b import"]
+
+
+def test_reader_of_a_backup_cannot_end_it_at_its_vertex_or_use_up_its_serials(sites):
+    sites.generate("ab")
+    content, share = parse_content(Container.parse(sites.back_up("a")).body)
+    serial = sites.holding("a", "a", "backup").serial
+
+    def send(*changes):
+        fields = {"party": share.identity, "gid": share.gid, "kind": "backup", "since": 1}
+        signed = [declarations.issue(Identity(content.identity), Declaration(**fields | each)) for each in changes]
+        return take([Entry(share.gid, declarations=[each]) for each in signed], actor="admin")
+
+    assert (send({"serial": serial + 1, "destroyed_at": 2}), send({"serial": (1 << 62) - 1})) == (0, 0)
+    assert send(*({"serial": serial + each} for each in range(1, 9))) == 1, "only the last one is stored"
+    assert sites.ledgers("a") == ["a backup"]
+
+
+def test_confirmed_deletion_ends_only_the_backups_that_operators_were_shown(sites):
+    sites.generate("ab")
+    sites.back_up("a")
+    declare_copy(sites.at("a").share, "export")
+    sites.back_up("b")
+    copy = sites.copy_database("b")
+    sites.back_up("b")
+    sites.restore_database("b", copy)
+    sites.reshare("ab", confirming="ab")
+    assert sites.ledgers("ab") == ["a export", "b backup"]
+
+
+def test_report_marks_the_word_of_a_witness_as_a_claim():
+    made, stranger = Made(), Identity(bytes(32))
+    said = Declaration(
+        party=public("a"), gid=made.about.old.gid, kind="export", since=1, serial=0, witness=stranger.public
+    )
+    text = verdict_on(made.proof(declared=[declarations.issue(stranger, said)]))[1]
+    assert re.search(r"exported whole key .*\[the writer's ledger\]", text)

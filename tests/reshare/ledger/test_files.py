@@ -63,6 +63,8 @@ def test_only_a_valid_file_erases_and_its_answer_completes_the_other_ledger(site
         changed(good, receipts=lambda x: files.read(other)[0].receipts): "in neither quorum",
         changed(good, receipts=lambda x: [bytes(300_000)]): "at most 262144 bytes",
         changed(good, receipts=lambda x: [b"x"] * 1_001): "too many",
+        changed(good, receipts=lambda x: x[:1]): "too few parties have signed this description",
+        changed(good, receipts=lambda x: [x[0].replace(b"DELETED", b"\xff" * 7)]): "not a receipt",
         changed(good, preimage=flipped): "(preimage) is invalid",
         changed(good, preimage=lambda x: None): "(preimage) is missing",
         changed(good, gid=flipped): "another generation",

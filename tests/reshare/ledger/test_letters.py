@@ -8,6 +8,8 @@ from django.db.models.functions import Now
 
 from audit.models import Deletion, Holding
 from audit.services.holdings import take_due
+from keys.receipts import receipts
+from keys.shares.identities import identity_open
 from peers import ledger
 from peers.letters.kinds import Accounts
 from peers.models import Peer
@@ -19,10 +21,22 @@ from tests.decided import abort
 pytestmark = pytest.mark.check
 
 
-def test_leaver_erases_when_only_a_vertex_that_it_has_never_met_is_left(sites):
+def pad_receipts(sites):
+    """Let b fill both vertices' stores with short receipts, which must not displace the true ones."""
+    b, row = identity_open(sites.at("b").share.identity), Reshare.objects.get()
+    about = {"kind": "COMPLETED", "subject": row.rid, "gid": row.gid, "k": row.k, "digest": row.digest}
+    padding = [receipts.issue(b, **about, body={"number": each}) for each in range(40)]
+    for name in "ab":
+        sites.become(name)
+        receipts.store_all({each: receipts.parse(each) for each in padding})
+
+
+def test_leaver_erases_when_only_a_vertex_that_it_has_never_met_is_left(sites, monkeypatch):
+    monkeypatch.setattr("reshare.ledger.entries.MAX_RECEIPT_BYTES", 7_000)
     sites.generate("abc")
     sites.down = {"c"}
     sites.reshare("ab", confirming="ab")
+    pad_receipts(sites)
     sites.reshare("abd", confirming="a")
     assert sites.ledgers("abd") == ["c share"]
     sites.down = {"a", "b"}
