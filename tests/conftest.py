@@ -15,6 +15,7 @@ from tests.api import admin, alice, anonymous, bob, new_operator, new_user  # no
 from tests.audit.console import operators  # noqa: F401
 from tests.life import vertex  # noqa: F401
 from tests.locks.fixtures import lock_faults, locks_are_in_order  # noqa: F401
+from tests.migrated import share_migrations_of_test_database, shared_migrations  # noqa: F401
 from tests.shortcuts import shortcuts  # noqa: F401
 from tests.skips import (  # noqa: F401
     pytest_collectreport,
@@ -43,6 +44,7 @@ def django_db_modify_db_settings(django_db_modify_db_settings: None) -> None:
     """Empty the pool before the test database is made. Its connections lead to the database of the settings."""
     connection.close()
     connection.close_pool()
+    share_migrations_of_test_database()
 
 
 @pytest.fixture(scope="session")

@@ -67,7 +67,9 @@ def without_scans(db: None) -> Iterator[None]:
         cursor.execute("RESET enable_seqscan")
 
 
-def test_requests_read_few_rows(parties: list[Party], without_scans: None, settings: Any) -> None:
+def test_requests_and_periodic_work_read_few_rows(
+    parties: list[Party], without_scans: None, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     ids = examples(connection.connection, str(parties[0].key_id))
     _, token = api_key_create(user_id=parties[0].user.id, actor="admin")
     headers = {"user": token, "admin": settings.VERTEX_ADMIN_TOKEN}
@@ -82,10 +84,6 @@ def test_requests_read_few_rows(parties: list[Party], without_scans: None, setti
                 read[f"{caller} {path}"] = rows.read
     assert {path: number for path, number in read.items() if number > MOST} == {}
 
-
-def test_periodic_work_reads_few_rows(
-    parties: list[Party], without_scans: None, monkeypatch: pytest.MonkeyPatch
-) -> None:
     monkeypatch.setattr(sweep, "reconciled", lambda: True)
     sweep.sweep_once()
     sweep.clean_once()

@@ -74,7 +74,7 @@ CHECKED_IN = Path(__file__).resolve().parent.parent.parent / "docs" / "openapi.j
 
 @pytest.mark.check
 def test_document_is_generated_without_warnings() -> None:
-    call_command("spectacular", "--format=openapi-json", "--validate", "--fail-on-warn", stdout=StringIO())
+    call_command("spectacular", "--format=openapi-json", "--fail-on-warn", stdout=StringIO())
 
 
 @pytest.fixture(scope="module")

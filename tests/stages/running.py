@@ -18,6 +18,7 @@ from cluster.rundir import RunDir
 from tests.stages.table import CHECKOUT, Stage, files_of
 
 OK, EMPTY = pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED
+SHARED_FOLDER = "STAGES_SHARED_FOLDER"  # the variable with a folder that all stages of one run share
 
 
 def usual_jobs() -> int:
@@ -29,11 +30,11 @@ def run_all(chosen: dict[Stage, Collection[str]], jobs: int, options: Sequence[s
     """Run the tests of each stage's targets. Return the names of the stages that failed. `options` are pytest's."""
 
     def run(stage: Stage) -> int:
-        return _run(stage, chosen[stage], options)
+        return _run(stage, chosen[stage], options, shared)
 
     alone = [stage for stage in chosen if stage.heavy and "long" in chosen[stage]]
     together = [stage for stage in chosen if stage not in alone]
-    with ThreadPoolExecutor(jobs) as threads:
+    with tempfile.TemporaryDirectory(prefix="vertex-stages-") as shared, ThreadPoolExecutor(jobs) as threads:
         codes = dict(zip(together + alone, [*threads.map(run, together), *map(run, alone)], strict=True))
     if OK not in codes.values():
         return [stage.name for stage in chosen]
@@ -42,11 +43,14 @@ def run_all(chosen: dict[Stage, Collection[str]], jobs: int, options: Sequence[s
     return [stage.name for stage, code in codes.items() if code != OK and not (code == EMPTY and stage in optional)]
 
 
-def _run(stage: Stage, targets: Collection[str], options: Sequence[str]) -> int:
+def _run(stage: Stage, targets: Collection[str], options: Sequence[str], shared: str) -> int:
     """Run a stage, and return pytest's exit code. Print its whole output if that has failures, skips or warnings."""
     command = [sys.executable, "-m", "pytest", "-q", *(f"--target={target}" for target in targets)]
+    if stage.name != "fuzz":
+        command += ["-p", "no:schemathesis"]  # its import is slow
     # Without cached bytecode, each stage would compile the tests and pytest's plugins again.
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+    environment[SHARED_FOLDER] = shared
     begun = time.monotonic()
     with ExitStack() as stack:
         on_disk = folder = Path(tempfile.mkdtemp(prefix=f"vertex-{stage.name}-"))

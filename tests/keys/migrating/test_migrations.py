@@ -147,6 +147,8 @@ def test_way_back_restores_the_first_release_and_leads_forward_again(upgrade: Up
         users.operator_token_create(operator=anna, actor="system", scope=scope)
     limited = ApiKey.objects.get(scope="read").pk
     Policy.objects.update(callers=[new_peer("beta").name], callers_sign_anything=True)
+    store_statement(1, "reshare")  # the first release can read these two, so they allow the way back
+    store_statement(2, "keygen")
 
     go_back()
     assert schema() == upgrade.schema
@@ -198,11 +200,3 @@ def test_unsafe_way_back_is_refused_before_any_change(prepare: Any, reason: str)
     with pytest.raises(CommandError, match=reason):
         go_back()
     assert schema() == before
-
-
-def test_statements_that_the_first_release_can_read_allow_the_way_back() -> None:
-    store_statement(1, "reshare")
-    store_statement(2, "keygen")
-    before = schema()
-    go_back()
-    assert schema() != before
