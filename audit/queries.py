@@ -10,7 +10,7 @@ from uuid import UUID
 from django.db import connection
 from psycopg import sql
 
-from audit.models import Deletion, Holding
+from audit.models import Deletion, Event, Holding
 from vertex.postgres.rows import (
     database_time,
     execute,
@@ -39,6 +39,20 @@ def append_events_later(action: str, actor: str, subject: str, data: list[str]) 
 def last_event() -> tuple[int, bytes] | None:
     """Return the number and hash of the last event in the database, or None if it has none."""
     return next(iter(fetch("SELECT seq, hash FROM audit_event ORDER BY seq DESC LIMIT 1")), None)
+
+
+def last_events(subjects: list[str], limit: int) -> list[Event]:
+    """Return at most `limit` events about these subjects, the newest first. Only these are read from the table."""
+    # With `subject = wanted`, PostgreSQL may walk back through the whole log. Only `event_by_subject` has this order.
+    newest = """
+        seq = ANY(ARRAY(
+            SELECT last.seq FROM unnest(%s::text[]) AS wanted, LATERAL (
+                SELECT seq FROM audit_event WHERE subject BETWEEN wanted AND wanted
+                 ORDER BY subject DESC, seq DESC LIMIT %s
+            ) AS last ORDER BY last.seq DESC LIMIT %s
+        )) ORDER BY seq DESC
+    """
+    return select(Event, newest, [subjects, limit, limit])
 
 
 def last_sealed_event() -> tuple[int, bytes] | None:

@@ -50,7 +50,7 @@ def current_head() -> AuditHead | None:
 def events(*, after: int = 0, limit: int = 100, action: str = "", subject: str = "") -> list[Event]:
     """Return at most `limit` events whose `seq` is above `after`, in order.
 
-    `action` and `subject` may be spelled as people paste them. Each spelling has its own query, as in `last_events`.
+    `action` and `subject` may be spelled as people paste them. Each spelling has its own query, which can use an index.
     """
     found = Event.objects.filter(seq__gt=after).order_by("seq")
     if action:
@@ -60,12 +60,8 @@ def events(*, after: int = 0, limit: int = 100, action: str = "", subject: str =
 
 
 def last_events(*, subjects: Collection[str], limit: int) -> list[Event]:
-    """Return at most `limit` events about these subjects, the newest first.
-
-    Make one query for each subject, because PostgreSQL would read the whole log for one query about several subjects.
-    """
-    found = [event for each in subjects for event in Event.objects.filter(subject=each).order_by("-seq")[:limit]]
-    return sorted(found, key=lambda event: event.seq, reverse=True)[:limit]
+    """Return at most `limit` events about these subjects, the newest first."""
+    return queries.last_events(list(subjects), limit)
 
 
 def deletions(*, attempt: str) -> QuerySet[Deletion]:

@@ -114,7 +114,14 @@ def wait_for_names(share: Share) -> None:
     wait_until(all_named, f"the names of a key's parties at {share.vertex.name}")
 
 
-def allow(share: Share, callers: Sequence[str], rules: Mapping[str, Any], *, sign_anything: bool = False) -> str:
+def allow(
+    share: Share,
+    callers: Sequence[str],
+    rules: Mapping[str, Any],
+    *,
+    sign_anything: bool = False,
+    confirms_deletion: bool = False,
+) -> str:
     """Attach a new policy to a share, under which these peers may ask for signatures. Return the policy's id.
 
     `rules` has the parameters of each built-in rule, by its kind. `sign_anything` is the waiver, which `callers` need
@@ -124,6 +131,7 @@ def allow(share: Share, callers: Sequence[str], rules: Mapping[str, Any], *, sig
     bodies = [{"name": f"{kind} for {name}", "kind": kind, "parameters": given} for kind, given in rules.items()]
     rule_ids = [call(vertex, "POST /admin/policies/add-built-in-rule", body)["rule_id"] for body in bodies]
     grants = {"callers": [peer for peer in callers if peer != vertex.name], "callers_sign_anything": sign_anything}
+    grants["confirms_deletion"] = confirms_deletion
     policy = call(vertex, "POST /admin/policies/create-policy", {"name": name, "rules": rule_ids, **grants})
     call(
         vertex, "POST /admin/policies/attach-policy-to-key", {"key_id": share.key_id, "policy_id": policy["policy_id"]}

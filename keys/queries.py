@@ -8,6 +8,14 @@ from keys.key_ids import PublicKey
 from keys.models import KeyShare, PartyIdentity
 from vertex.postgres.rows import attach, database_time, execute, fetch, fetch_each
 
+# Two endings of a query for a key's shares. The second sorts all generations, so use it only if the first finds none.
+NOT_GONE = "AND share.state NOT IN ('erased', 'discarded')"
+OR_LAST_GONE = """
+    ORDER BY share.state = 'discarded', share.state = 'erased',
+             CASE WHEN share.state IN ('erased', 'discarded') THEN share.created_at END DESC
+    FETCH FIRST ROW WITH TIES
+"""
+
 
 def now() -> datetime:
     """Return the database's current time, with its time zone. It advances within a transaction too."""
@@ -32,19 +40,18 @@ def shares_with(public_keys: Sequence[PublicKey], *, user_id: UUID | None, schem
     """Return for each public key its shares that are neither erased nor discarded, with the parties' identities.
 
     If there are none, return the newest erased share, or else the newest discarded one. `user_id` and `scheme` narrow
-    the search if they are given. All public keys take one round trip together.
+    the search if they are given. All public keys take one round trip together, or two in that case.
     """
     query = """
         SELECT {share}, {identity} FROM keys_keyshare AS share
           JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
          WHERE share.public_key = ANY(%s) AND share.scheme = ANY(%s)
            AND share.user_id = COALESCE(%s, share.user_id) AND share.scheme = COALESCE(%s, share.scheme)
-         ORDER BY share.state = 'discarded', share.state = 'erased',
-                  CASE WHEN share.state IN ('erased', 'discarded') THEN share.created_at END DESC
-         FETCH FIRST ROW WITH TIES
     """
     parameters = [[each.stored_forms, each.schemes, user_id, scheme] for each in public_keys]
-    found = fetch_each(query, parameters, share=KeyShare, identity=PartyIdentity)
+    found = fetch_each(query + NOT_GONE, parameters, share=KeyShare, identity=PartyIdentity)
+    if not all(found):
+        found = fetch_each(query + OR_LAST_GONE, parameters, share=KeyShare, identity=PartyIdentity)
     for rows in found:
         for key, identity in rows:
             attach(key, identity=identity)

@@ -12,6 +12,7 @@ from cluster.bench import (
     company,
     cpu,
     delay,
+    generations,
     growth,
     metrics,
     move,
@@ -36,6 +37,7 @@ IN_ORDER: dict[str, Any] = {
     "bitcoin": bitcoin,
     "pause": pause,
     "refresh": refresh,
+    "generations": generations,
 }
 ALONE: dict[str, Any] = {"delay": delay, "growth": growth, "company": company, "vault": vault_start}
 
@@ -67,6 +69,7 @@ def main() -> int:
             "bitcoin": bitcoin,
             "pause": pause,
             "refresh": refresh,
+            "generations": generations,
         }
         parties = modules.get(arguments.only, rest).PARTIES
         with (

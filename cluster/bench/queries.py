@@ -54,6 +54,12 @@ def undecided_moves(connection: Connection, since: datetime) -> list[str]:
     return [move_id for (move_id,) in connection.execute(query, [since])]
 
 
+def undecided_calls(connection: Connection) -> list[str]:
+    """Return the ids of the decisions for which calls wait."""
+    query = "SELECT id::text FROM audit_decision WHERE kind = 'call' AND state = 'proposed'"
+    return [decision_id for (decision_id,) in connection.execute(query)]
+
+
 def active_keys(connection: Connection) -> set[str]:
     """Return the public keys (hex) of a vertex's shares that can sign."""
     query = "SELECT encode(public_key, 'hex') FROM keys_keyshare WHERE state = 'active'"

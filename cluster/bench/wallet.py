@@ -82,12 +82,13 @@ def _turn(sign: Callable[[], None], idle: Mapping[str, float]) -> Cost:
 
 
 class Key:
-    """A new 2-of-3 key with these rules at all vertices. Each call signs a token's transfer with a new nonce."""
+    """A new 2-of-n key with these rules at all vertices. Each call signs a token's transfer with a new nonce."""
 
-    def __init__(self, vertices: Sequence[Vertex], rules: Mapping[str, Any]) -> None:
-        shares = make_key(vertices)
+    def __init__(self, vertices: Sequence[Vertex], rules: Mapping[str, Any], **grants: bool) -> None:
+        self.shares = shares = make_key(vertices)
+        callers = [vertex.name for vertex in vertices]
+        self.policy_ids = [allow(share, callers, rules, sign_anything=not rules, **grants) for share in shares]
         for share in shares:
-            allow(share, [vertex.name for vertex in vertices], rules, sign_anything=not rules)
             wait_for_names(share)
         self._key_id, self._address = shares[0].key_id, address_of(bytes.fromhex(shares[0].public_key))
         self._caller = Caller(vertices[0].url, shares[0].api_key)

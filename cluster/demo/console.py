@@ -53,6 +53,10 @@ class Operator:
     def _get(self, path: str) -> str:
         return self._client.get(path).raise_for_status().text
 
+    def key_page(self, key_id: str) -> str:
+        """Return the HTML of a key's page."""
+        return self._get(f"/console/keys/keyshare/{key_id}/change/")
+
     def deletion_page(self, reshare_id: str) -> str:
         """Return the address of the page on which operators decide to delete this vertex's old share."""
         return self._link(f"/console/reshare/reshare/{reshare_id}/change/", "/audit/deletion/[^/]+/change/")

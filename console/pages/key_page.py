@@ -1,12 +1,13 @@
 """The content of a key's page: its holders, its limits, its last signatures, and its generations."""
 
+import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db.models import Q
-from django.http import HttpRequest
+from django.http import Http404, HttpRequest
 from django.utils.safestring import SafeString
 
 from audit.names import TypedName, names_of
@@ -45,7 +46,7 @@ _MEANING = {
     "discarded": "The share was destroyed before it was ever used.",
 }
 _HISTORY = 200  # number of latest audit events that a key's page searches for events about the key
-_GENERATIONS, _WITH_EVENTS = 30, 5  # the newest shares that the page lists, and those whose events it reads
+_NEWEST, _OLDER = 5, 100  # the shares that the page lists at first, with their events, and on each further page
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,8 +90,8 @@ def shown_share(named: KeyShare) -> KeyShare:
 
 def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
     """Return the variables of the page of this share's key."""
-    shares = list(generations_of(share)[: _GENERATIONS + 1])
-    newest = list(dict.fromkeys(each.pk for each in (share, *shares)))[:_WITH_EVENTS]
+    shares = list(generations_of(share)[: _NEWEST + 1])
+    newest = list(dict.fromkeys(each.pk for each in (share, *shares)))[:_NEWEST]
     reshares = Reshare.objects.filter(Q(old_share__in=newest) | Q(new_share__in=newest)).values_list("id", flat=True)
     events = last_events(subjects=list(map(str, (*newest, *reshares))), limit=_HISTORY)
     ended = (event for event in events if event.action in ("sign.done", "sign.failed"))
@@ -112,9 +113,8 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "unverified": [each for each in parties if not each.verified],
         "names": names,
         "ring": ring(share.threshold, [(x.number, x.tone, plain_name(x.keygen_id, names)) for x in parties]),
-        "generations": _generations(shares[:_GENERATIONS]),
+        **_listed_generations(request, share, shares),
         "open_reshare": reshares.filter(state__in=Reshare.OPEN).order_by("created_at").last(),
-        "has_older": len(shares) > _GENERATIONS,
         "has_left": share.state in KeyShare.ENDED,
         "exports": ShareExport.objects.filter(share__in=generations_of(share))
         .select_related("share")
@@ -149,6 +149,17 @@ def parties_of(share: KeyShare, banned: Collection[str]) -> list[PartyRow]:
     ids = [encode_keygen_id(bytes.fromhex(party)) for party in share.parties] or [here]
     names = names_of(ids)
     return [PartyRow(n, each, names.get(each, ""), each == here, each in banned) for n, each in enumerate(ids, 1)]
+
+
+def _listed_generations(request: HttpRequest, share: KeyShare, newest: list[KeyShare]) -> dict[str, Any]:
+    """Return the variables of the list of generations. The query's `skip` is the number of newer ones to leave out."""
+    text = request.GET.get("skip", "0")
+    if not re.fullmatch("[0-9]{1,9}", text):
+        raise Http404
+    skip, size, shares = int(text), _NEWEST, newest
+    if skip:
+        size, shares = _OLDER, list(generations_of(share)[skip : skip + _OLDER + 1])
+    return {"generations": _generations(shares[:size]), "skip_to_older": skip + size if shares[size:] else None}
 
 
 def _generations(shares: Sequence[KeyShare]) -> list[Generation]:

@@ -49,6 +49,7 @@ def present_shares(shares: QuerySet[KeyShare]) -> QuerySet[KeyShare]:
     in_line = better.filter(identity=OuterRef("identity"))
     is_present = Case(  # in this order, so that most rows need no search
         When(state__in=(State.ACTIVE, State.CREATED), then=True),
+        When(Exists(in_line.filter(predecessor=OuterRef("id"))), then=False),  # one row instead of all generations
         When(Exists(in_line), then=False),
         When(state__in=KeyShare.ENDED, then=~Exists(rejoined)),
         default=True,

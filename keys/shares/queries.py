@@ -1,12 +1,14 @@
 """The SQL for key shares and their states for oblivious transfers (`PairState`)."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 from uuid import UUID
 
 from django.db.models import Model
 
 from keys.models import ApiUser, KeyShare, PairState, PartyIdentity
+from keys.queries import NOT_GONE, OR_LAST_GONE
 from vertex.postgres.rows import attach, execute, fetch, insert, select, update
 
 
@@ -43,11 +45,9 @@ def last_shares(key_id: UUID) -> list[KeyShare]:
         SELECT {share:-sealed_share}, {identity}, {owner} FROM keys_keyshare AS share
           JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
           JOIN keys_apiuser AS owner ON owner.id = share.user_id WHERE share.identity_id = %s
-         ORDER BY share.state = 'discarded', share.state = 'erased',
-                  CASE WHEN share.state IN ('erased', 'discarded') THEN share.created_at END DESC
-         FETCH FIRST ROW WITH TIES
     """
-    rows = fetch(query, [key_id], share=KeyShare, identity=PartyIdentity, owner=ApiUser)
+    read = partial(fetch, parameters=[key_id], share=KeyShare, identity=PartyIdentity, owner=ApiUser)
+    rows = read(query + NOT_GONE) or read(query + OR_LAST_GONE)
     for share, identity, user in rows:
         attach(share, identity=identity, user=user)
     return [share for share, _, _ in rows]

@@ -79,7 +79,7 @@ def answer_question(received: Received, asked: WhichParties) -> None:
     shares = KeyShare.objects.filter(identity__public__in=list(map(bytes.fromhex, asked.proofs))).exclude(
         chain_code=None
     )
-    for share in shares.select_related("identity").defer("sealed_share", "parties"):
+    for share in shares.distinct("identity", "chain_code").select_related("identity").defer("sealed_share", "parties"):
         party = bytes(share.identity.public)
         if hmac.compare_digest(asked.proofs[party.hex()], _proof(bytes(share.chain_code or b""), party, asking)):
             with suppress(ShareUnusable):  # the party has left its key

@@ -9,6 +9,7 @@ from cluster.bench import (
     bitcoin,
     company,
     delay,
+    generations,
     growth,
     metrics,
     move,
@@ -186,6 +187,13 @@ def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
     assert compared.bar == pytest.approx(compared.more["single"] / rest.GAIN)
     assert compared.more["ratio"] == pytest.approx(compared.more["single"] / compared.value)
     assert [figure.bar for figure in figures] == [8.0, 2000.0, 120.0, None, compared.bar, 4000.0, 3000.0, rest.LIST_BAR]
+
+
+def test_key_with_many_generations_is_compared_with_a_new_one(cluster: Cluster) -> None:
+    with patch.multiple(generations, GENERATIONS=7, REAL=4, TURNS=1, WARM_UPS=0):
+        figures = list(generations.measure(cluster))
+    assert [figure.value for figure in figures] == [figure.more["7 ms"] / figure.more["1 ms"] for figure in figures]
+    assert [figure.bar for figure in figures] == [1.2] * 5
 
 
 def test_vertex_with_a_filled_vault_signs_after_each_start(cluster: Cluster) -> None:

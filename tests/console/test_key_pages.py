@@ -6,7 +6,9 @@ import re
 from typing import Any
 
 import pytest
+from django.db import connection
 from django.test import Client
+from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils import timezone
 
@@ -231,6 +233,26 @@ def test_page_of_a_share_lists_all_generations_of_its_key() -> None:
     page = client_of("viewer").get(url(KeyShare, "change", second.pk)).content.decode()
     assert re.findall(r"generation (\d):", page) == ["3", "2", "1"]
     assert all(str(row.pk) in page for row in (first, second, third))
+
+
+def test_old_generations_cost_the_page_no_query_and_links_lead_to_all(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("console.pages.key_page._OLDER", 4)
+    user, _ = user_create(name="treasury", owner=None, actor="admin")
+    client, last, queries = client_of("viewer"), None, []
+    for number in range(1, 14):
+        last = share(user, state="erased", generation=number, predecessor=last, gid=bytes([number] * 32))
+        if number in (1, 13):
+            with CaptureQueriesContext(connection) as made:
+                client.get(path := url(KeyShare, "change", last.pk))
+            queries.append(len(made))
+    assert queries[1] <= queries[0]
+    links, listed = [""], []
+    while links:
+        page = client.get(path + links[0]).content.decode()
+        listed.append(list(map(int, re.findall(r"generation (\d+):", page))))
+        links = re.findall(r'href="(\?skip=\d+)#generations"', page)
+    assert listed == [[13, 12, 11, 10, 9], [8, 7, 6, 5], [4, 3, 2, 1]]
+    assert {client.get(path, {"skip": text}).status_code for text in ("-1", "x", "9" * 30)} == {404}
 
 
 def test_page_of_a_policy_links_to_its_rules() -> None:

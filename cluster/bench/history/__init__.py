@@ -1,0 +1,1 @@
+"""The history of the key in the benchmark `generations`."""
