@@ -11,6 +11,7 @@ from django.utils import timezone
 from audit.models import Holding
 from keys import vertex_identity
 from keys.models import KeyShare, Operator, Receipt
+from keys.shares.copies import declare_copy
 from reshare.engine import own_outcome
 from reshare.models import Move, Reshare
 from reshare.proofs.reading import read
@@ -66,7 +67,7 @@ def test_leaver_that_rejected_signs_its_rejection_when_it_erases_later(vertex, o
     assert not any(b"approver" in bytes(each.encoded) for each in Receipt.objects.all()), "the relay reads receipts"
 
 
-def test_report_of_a_key_has_its_refreshes_and_parked_shares(vertex, old, admin):
+def test_report_of_a_key_has_its_refreshes_parked_shares_and_backups(vertex, old, admin):
     parties = new_parties(old, refresh(vertex, old))
     refreshed = report(admin, f"key_id={old[0].key_id}")
     assert refreshed["verdict"] == "1 of 1 keys have new shares, and all their old shares are erased"
@@ -83,6 +84,13 @@ def test_report_of_a_key_has_its_refreshes_and_parked_shares(vertex, old, admin)
     ]
     assert len(re.findall("voted against +the admin token rejected the deletion", aborted["text"])) == 2
     assert re.search("May still exist: parked share at .* may exist to sign", aborted["text"])
+
+    declare_copy(parties[2].share, "backup")
+    assert "Backups of the current shares exist: 1" in report(admin)["text"]
+    for row in reshare(vertex, parties, [], 3)[:2]:
+        confirm(row)
+    vertex.run()
+    assert re.findall("May still exist: (.*?) at", report(admin)["text"]) == ["backup of a share"]
 
 
 def test_report_says_that_older_releases_sign_no_outcome(vertex, old, admin, monkeypatch):
