@@ -18,8 +18,9 @@ FIELD = "declarations"  # the field of a DELETED receipt with its signer's decla
 MAX_BYTES = 1_024
 MAX_CARRIED = 40
 WHOLE_KEY = ("export", "import")
+SHARE_COPIES = ("backup", "restored")  # they are not due for destruction while their generation is the present one
 
-Kind = Literal["backup", "export", "import", "parked"]
+Kind = Literal["backup", "export", "import", "parked", "restored"]
 _Id = Annotated[bytes, Meta(min_length=32, max_length=32)]
 _Seconds = Annotated[int, Meta(ge=0, lt=1 << 36)]
 

@@ -12,7 +12,7 @@ from uuid import UUID
 
 from django.db.models import Case, Count, F, Min, QuerySet, Value, When
 
-from audit.declarations import WHOLE_KEY
+from audit.declarations import SHARE_COPIES, WHOLE_KEY
 from audit.models import Holding
 
 
@@ -123,7 +123,7 @@ def totals() -> QuerySet[Holding, dict[str, Any]]:
     """
     state = Case(
         When(lost_at__isnull=False, then=Value("lost")),
-        When(is_old=False, kind=Holding.Kind.BACKUP, then=Value("present")),
+        When(is_old=False, kind__in=SHARE_COPIES, then=Value("present")),
         default=Value("due"),
     )
     groups: Any = standing().values("holder", "kind", state=state)

@@ -21,7 +21,7 @@ class Migration(migrations.Migration):
                 ('is_old', models.BooleanField()),
                 ('party', models.BinaryField(max_length=32)),
                 ('holder', models.CharField(blank=True, db_default='', max_length=64)),
-                ('kind', models.CharField(choices=[('share', 'old share'), ('parked', 'parked share'), ('backup', 'backup of a share'), ('export', 'whole key, exported'), ('import', 'whole key, imported')], max_length=6)),
+                ('kind', models.CharField(choices=[('share', 'old share'), ('parked', 'parked share'), ('backup', 'backup of a share'), ('restored', 'share restored from a backup'), ('export', 'whole key, exported'), ('import', 'whole key, imported')], max_length=8)),
                 ('count', models.PositiveIntegerField(db_default=1)),
                 ('declaration', models.BinaryField(null=True)),
                 ('serial', models.BigIntegerField(db_default=-1)),

@@ -20,6 +20,7 @@ class Holding(models.Model):
         SHARE = "share", "old share"
         PARKED = "parked", "parked share"
         BACKUP = "backup", "backup of a share"
+        RESTORED = "restored", "share restored from a backup"
         EXPORT = "export", "whole key, exported"
         IMPORT = "import", "whole key, imported"
 
@@ -34,7 +35,7 @@ class Holding(models.Model):
     is_old = models.BooleanField()  # false for a copy of the present generation
     party = models.BinaryField(max_length=32)
     holder = models.CharField(max_length=64, db_default="", blank=True)  # the name of the party's vertex, once verified
-    kind = models.CharField(max_length=6, choices=Kind.choices)
+    kind = models.CharField(max_length=8, choices=Kind.choices)
     count = models.PositiveIntegerField(db_default=1)
     declaration = models.BinaryField(null=True)
     serial = models.BigIntegerField(db_default=-1)  # of the declaration

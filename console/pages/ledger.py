@@ -11,6 +11,7 @@ from django.http import HttpRequest
 from django.template.defaultfilters import pluralize
 
 from audit import holdings
+from audit.declarations import SHARE_COPIES
 from audit.holdings import Remains
 from audit.models import Holding
 from audit.names import names_of
@@ -44,7 +45,7 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
     if exposure.could_sign:
         return "The backups of the present shares could sign together, so keep them apart.", "warn"
     if exposure.generations:
-        return "What remains is too little to sign.", "busy"
+        return "What exists besides the present shares is too little to sign.", "busy"
     return "The ledger has no old share, no parked share and no copy of this key.", "good"
 
 
@@ -127,4 +128,4 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
 
 def remain_of(key_ids: Any) -> bool:
     """Return whether anything but backups of present shares remains of these `Key`s. A query can give the ids."""
-    return holdings.standing().filter(key_id__in=key_ids).exclude(kind=Holding.Kind.BACKUP, is_old=False).exists()
+    return holdings.standing().filter(key_id__in=key_ids).exclude(kind__in=SHARE_COPIES, is_old=False).exists()

@@ -14,6 +14,7 @@ _ONE = {
     "share": "an old share of the key {}",
     "parked": "a parked share of the key {}",
     "backup": "all backups of one share of the key {}",
+    "restored": "a restored share of the key {}",
     "export": "the exported private key of {}",
     "import": "the private key that was imported as {}",
 }
@@ -29,10 +30,15 @@ def destroyed_summary(case: Case) -> Summary:
 
 def lost_summary(case: Case) -> Summary:
     """Return the summary of the decision that another vertex's holdings are lost with it."""
-    holder = vertex_label(case.names.get(case.statement["holdings"][0]["party"]))
+    holder = vertex_label(_names(case).get(case.statement["holdings"][0]["party"]))
     wish = format_html("record {} as lost with {}", _what(case), holder)
     final = "No alarm then reminds you of its deletion, which can't be taken back."
     return Summary(wish, final, facts=_facts(case), replaces=_REPLACED)
+
+
+def _names(case: Case) -> dict[str, str]:
+    """Return the parties' names. The ledger has kept those of removed peers."""
+    return {**case.names, **{each["party"]: each["holder"] for each in case.statement["holdings"] if each["holder"]}}
 
 
 def _what(case: Case) -> Text:
@@ -43,7 +49,7 @@ def _what(case: Case) -> Text:
 def _facts(case: Case) -> Iterator[Fact]:
     listed = case.statement["holdings"]
     for each in listed:
-        holder, made = party_label(each["party"], case.names), f" ({each['count']} were made)" * (each["count"] > 1)
+        holder, made = party_label(each["party"], _names(case)), f" ({each['count']} were made)" * (each["count"] > 1)
         text = format_html("{} at {}, since {}{}", quoted(each["key"]), holder, each["since"], made)
         yield str(Holding.Kind(each["kind"]).label), text
     if more := case.statement["number"] - len(listed):

@@ -10,6 +10,7 @@ from keys.request_fields import (
     NameField,
     Paged,
     QueryIntegerField,
+    StrictBooleanField,
     StrictCharField,
     StrictIntegerField,
     StrictUUIDField,
@@ -86,3 +87,9 @@ class DecisionSerializer(RequestSerializer):
 
     reason = StrictCharField(required=False, allow_blank=True, max_length=1000, default="")
     statement_hash = HexField(required=False, allow_null=True)
+
+
+class ConfirmationSerializer(DecisionSerializer):
+    """An operator's approval. That of a move or a deletion needs `exports_destroyed` if the old shares have backups."""
+
+    exports_destroyed = StrictBooleanField(required=False, default=False)

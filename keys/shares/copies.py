@@ -76,6 +76,14 @@ def declare_destroyed(identity: PartyIdentity, holding: Holding, *, at: datetime
         _declare(identity, generation, declared)
 
 
+def declare_erased(share: KeyShare) -> None:
+    """Declare that a share from a backup is erased. The DELETED of its party could be that of the original vertex."""
+    if share.backed_up_at is not None:
+        own = Holding.objects.filter(key_id=share.identity_id, gid=share.gid, party=share.identity.public)
+        for holding in own.filter(kind=Holding.Kind.RESTORED, ended_at=None):
+            declare_destroyed(share.identity, holding, at=clock.now())
+
+
 def read_record(name: str) -> Record | None:
     """Return the journal's record with this name, or None."""
     data = keystore().journal.read(name)

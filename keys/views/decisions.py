@@ -21,7 +21,7 @@ from keys.policies.as_approval import approval_of, approvals
 from keys.request_fields import PageSerializer
 from keys.selectors import fields_of, seen_by
 from keys.serializers.decisions import DecisionDetailAnswer, DecisionListAnswer, ReasonSerializer, StopAnswer
-from keys.serializers.people import DecisionSerializer
+from keys.serializers.people import ConfirmationSerializer, DecisionSerializer
 from keys.views.approvals import ApprovalAnswer
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, ReaderView, operator_answer, paged, valid
@@ -126,7 +126,7 @@ class Approve(OperatorDecision):
 
     def post(self, request: Request, decision_id: str) -> Response:
         """Approve a request or a proposal. If two operators must decide, the second one does it at the console."""
-        fields = valid(DecisionSerializer, request.data)
+        fields = valid(ConfirmationSerializer, request.data)
         return self.approve(request, open_decision(request, decision_id), fields)
 
     @staticmethod
@@ -136,6 +136,12 @@ class Approve(OperatorDecision):
         is_approval = approvals().filter(id=decision.id).exists()
         if is_approval and fields.get("statement_hash") == bytes.fromhex(approval_of(decision)["statement_hash"]):
             fields = {**fields, "statement_hash": bytes(decision.statement_hash)}
+        has_copies = any(map(decision.statement.get, ("exports", "keys_with_exported_copies")))
+        if has_copies and not fields["exports_destroyed"]:
+            text = (
+                "approving states that all backups of the old shares are destroyed: if they are, send exports_destroyed"
+            )
+            raise ApiError("bad_request_params", text)
         answer = operator_answer(request, fields, acknowledged=True)
         taken = audit.decide(kind=decision.kind, subject=decision.subject, answer=answer, arguments=decision.arguments)
         return Response(decision_answer(request, taken) | ({"approval": approval_of(taken)} if is_approval else {}))

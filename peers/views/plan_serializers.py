@@ -21,7 +21,7 @@ from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers import calls
 from keys.serializers.answer_fields import Hex
 from keys.serializers.answers import KeyIdAnswer
-from keys.serializers.people import DecisionSerializer
+from keys.serializers.people import ConfirmationSerializer
 from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, QuorumField
 from peers.plans.terms import MAX_KEYS_A_DAY
 from reshare import serializers as rooms
@@ -185,7 +185,7 @@ class ContinueSerializer(_Absent):
     pass
 
 
-class ApproveSerializer(DecisionSerializer):
+class ApproveSerializer(ConfirmationSerializer):
     """An operator's approval. The other fields are the terms on which this vertex takes a share of a peer's keys."""
 
     synonyms = {"user_id": "owner owner_id"}

@@ -12,6 +12,7 @@ from keys.models import KeyShare
 from keys.policies.content import decode_rules
 from keys.receipts import audit_heads, receipts
 from keys.receipts.storage_proofs import prove_possession
+from keys.shares.copies import declare_erased
 from keys.shares.erasure import share_erase
 from keys.shares.identities import identity_open
 from keys.shares.storage import journal_entry, share_open, share_read, share_row_from_journal, share_store
@@ -218,6 +219,8 @@ class StepRunner:
         # once that key is destroyed.
         if [name for name in failed if name != "no_session_key_left"]:
             raise ErasureFailed(f"share {step.gid.hex()} left traces. Find out why checks failed: {', '.join(failed)}")
+        if self._snapshot.old_share is not None:
+            declare_erased(self._snapshot.old_share)
 
     def _drop(self, step: Drop) -> None:
         row = self._row(step.rid)

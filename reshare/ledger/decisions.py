@@ -85,6 +85,7 @@ def _statement(rows: list[Holding]) -> dict[str, Any]:
                 "key": keys[row.key_id].title if row.key_id in keys else "a key",
                 "gid": bytes(row.gid).hex(),
                 "party": row.keygen_id,
+                "holder": row.holder,
                 "kind": row.kind,
                 "count": row.count,
                 "is_old": row.is_old,
@@ -105,17 +106,11 @@ class CopiesDestroyed(HoldingDecision):
     )
     done = "Stated. This vertex signs the statement, and sends it to its peers."
     condition = "state that every one of these copies is destroyed"
-    refusal = (
-        "this is no copy of this vertex that still counts, or its destruction is stated already. The backup of a"
-        " restored share counts until a refresh has erased that share"
-    )
+    refusal = "this is no copy of this vertex that still counts, or its destruction is stated already"
 
     def candidates(self) -> QuerySet[Holding]:
-        # A restored share may be one whose erasure the lost vertex has signed. Only its backup's row then counts it.
-        restored = KeyShare.objects.filter(identity=OuterRef("key_id"), gid=OuterRef("gid"), backed_up_at__isnull=False)
         signs = PartyIdentity.objects.filter(id=OuterRef("key_id"), public=OuterRef("party")).exclude(data_key=None)
-        copies = standing().filter(Exists(signs), kind__in=Holding.COPIES, stated_at=None)
-        return copies.exclude(Exists(restored.exclude(state=KeyShare.State.ERASED)), kind=Holding.Kind.BACKUP)
+        return standing().filter(Exists(signs), kind__in=Holding.COPIES, stated_at=None)
 
     def apply(self, rows: list[Holding]) -> None:
         Holding.objects.filter(id__in=[row.id for row in rows]).update(stated_at=Now())

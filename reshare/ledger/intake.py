@@ -149,6 +149,12 @@ def _ends_own_copy(declared: Declaration) -> bool:
     if declared.destroyed_at is None or declared.kind == "parked":
         return False
     own = PartyIdentity.objects.filter(public=declared.party).values("id")
+    if declared.kind == "restored":  # the party's share may have been restored at another vertex
+        return (
+            KeyShare.objects.filter(identity__in=own, gid=declared.gid, erased_at=None)
+            .exclude(backed_up_at=None)
+            .exists()
+        )
     return standing().filter(key_id__in=own, gid=declared.gid, party=declared.party, kind=declared.kind).exists()
 
 

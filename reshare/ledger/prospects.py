@@ -18,7 +18,7 @@ from reshare.models import MovedKey
 from reshare.services.move_keys import UNSIGNED
 
 Statements = Mapping[str, Mapping[str, Any]]  # by the subjects of their decisions
-_UNNAMED = "a vertex that is no peer"
+_UNNAMED = "another holder"
 
 
 class _Change(NamedTuple):
@@ -87,5 +87,7 @@ def _sentences(change: _Change, backups: set[str], names: Mapping[str, str]) -> 
     causes = sorted(
         f"{names.get(party, _UNNAMED)} {'has a backup' if party in backups else 'takes no part'}" for party in left
     )
-    figure = f"{len(left)} old share{'s' * (len(left) > 1)} could remain, and {change.threshold} can sign"
+    if not change.gid:
+        causes.append("backups would add to that, and this vertex learns of them only when it has joined")
+    figure = f"{len(left)} old share{'s' * (len(left) > 1)} could remain, and signing takes {change.threshold}"
     yield f"{'An old quorum could go on signing. ' * (len(left) >= change.threshold)}{figure}: {'; '.join(causes)}."

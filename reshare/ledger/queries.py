@@ -7,13 +7,14 @@ from vertex.postgres.rows import fetch
 
 
 def earlier_origins(row: Reshare) -> list[bytes]:
-    """Return the generations before an attempt's of which holdings stand."""
+    """Return the generations with holdings that stem from before an attempt."""
     query = """
-        SELECT DISTINCT origin FROM audit_holding WHERE key_id = %s AND ended_at IS NULL AND is_old AND origin <> %s
+        SELECT DISTINCT origin FROM audit_holding WHERE key_id = %s AND ended_at IS NULL AND is_old
+           AND (origin <> %s OR (kind = 'parked' AND gid IS DISTINCT FROM %s))
            AND NOT EXISTS (SELECT FROM keys_keyshare WHERE identity_id = key_id AND keys_keyshare.gid = origin
                                                        AND created_at > %s)
     """
-    return [origin for (origin,) in fetch(query, [row.identity_id, row.gid, row.created_at])]
+    return [origin for (origin,) in fetch(query, [row.identity_id, row.gid, row.new_gid, row.created_at])]
 
 
 def unaccounted_generations() -> list[tuple[UUID, bytes]]:

@@ -35,6 +35,13 @@ def restore_copies() -> None:
     restored = KeyShare.objects.filter(backed_up_at__isnull=False, exports=None).values_list("id", flat=True)
     for share_id in restored:
         ShareExport.objects.create(share_id=share_id, caller="system", kind=ShareExport.RESTORED)
+    declared = Holding.objects.filter(
+        key_id=OuterRef("identity"), party=OuterRef("identity__public"), gid=OuterRef("gid")
+    )
+    living = _shares().filter(backed_up_at__isnull=False, erased_at=None)
+    for share in living.exclude(Exists(declared.filter(kind=Holding.Kind.RESTORED))):
+        with suppress(ShareUnusable):
+            copies.declare_copy(share, "restored", made=share.created_at)
     _declare_exports()
     _declare_imports()
 

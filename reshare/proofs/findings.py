@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from audit import declarations
-from audit.declarations import WHOLE_KEY, Declaration
+from audit.declarations import SHARE_COPIES, WHOLE_KEY, Declaration
 from keys.receipts import signed as receipts
 from reshare.proofs.evidence import Key
 from reshare.proofs.lines import Kind
@@ -56,7 +56,9 @@ def remnants_of(key: Key) -> dict[Place, Remnant]:
         found[claimed.place] = replace(known, since=known.since or held.since, lost_at=held.lost_at or known.lost_at)
     old = replaced | {bytes.fromhex(each.gid) for each in key.held if each.is_old}
     present = {bytes.fromhex(each.gid) for each in key.held} - old
-    return {at: replace(each, is_current=each.kind == "backup" and each.gid in present) for at, each in found.items()}
+    return {
+        at: replace(each, is_current=each.kind in SHARE_COPIES and each.gid in present) for at, each in found.items()
+    }
 
 
 def open_quorums(key: Key, remnants: list[Remnant]) -> list[bytes]:

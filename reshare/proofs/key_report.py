@@ -14,6 +14,7 @@ _KINDS = {
     "share": "old share",
     "parked": "parked share",
     "backup": "backup of a share",
+    "restored": "share restored from a backup",
     "export": "exported whole key",
     "import": "imported whole key",
 }

@@ -19,7 +19,7 @@ MAX_RESHARES = 2_000  # of one proof that a vertex writes
 
 Hex = Annotated[str, Meta(pattern=r"\A[0-9a-f]*\Z")]
 Id = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
-Kind = Literal["share", "parked", "backup", "export", "import"]
+Kind = Literal["share", "parked", "backup", "restored", "export", "import"]
 
 
 class NewerProof(Exception):

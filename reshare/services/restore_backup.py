@@ -36,7 +36,7 @@ from reshare.engine.executor import advance
 from reshare.engine.lock import exclusively
 from reshare.engine.status import RESTORED
 from reshare.evidence import acceptor_record
-from reshare.models import SharingOrder
+from reshare.models import Reshare, SharingOrder
 from reshare.orders import sharing_orders
 from vertex.celery import app
 from vertex.errors import ApiError
@@ -162,7 +162,9 @@ def _keep(user: ApiUser, operation: Operation, content: Content, share: Share, r
 
 def _recorded(operation: Operation, content: Content, key: KeyShare) -> KeyShare:
     ShareExport.objects.create(share=key, caller=operation.caller, kind=ShareExport.RESTORED)
-    declare_copy(key, "backup", made=content.time)
+    with audit.recorded_last():
+        declare_copy(key, "backup", made=content.time)
+        declare_copy(key, "restored")
     audit.record(
         action="share.restored",
         actor=operation.caller,
@@ -189,6 +191,7 @@ def _check_may_return(identity: bytes, share: Share, generation: int) -> None:
     later = here.filter(generation__gt=generation, public_key=share.public_key)
     if (
         record.accepted
+        or Reshare.objects.filter(gid=share.gid, completed_at__isnull=False).exists()
         or (known and known.state == State.SUPERSEDED)
         or later.exclude(state__in=[State.CREATED, State.QUARANTINED, State.PARKED, State.DISCARDED]).exists()
     ):

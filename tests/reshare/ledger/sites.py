@@ -31,12 +31,13 @@ from peers.letters.sending import channel_to
 from peers.models import Peer, PeerParty
 from peers.own_keys import own_keys
 from reshare.models import Reshare
+from reshare.services.delete_share import delete_request
 from reshare.services.reconcile import reconcile
 from reshare.services.start_reshare import departing_request, existing_request, joining_request
 from tests.audit.console import PASSWORD, client_of
 from tests.backups import export, restore
 from tests.conftest import WRITTEN_BY_MIGRATE, empty_tables
-from tests.decided import confirm, decide
+from tests.decided import confirm, decide, with_approval
 from tests.life import RELAY, Party, Vertex
 from tests.peers.made import new_peer
 from tests.reshare.requests import new_quorum, request_fields
@@ -45,7 +46,7 @@ from vertex.liveness import set_reconciled
 from vertex.postgres.pool import Pool
 
 NAMES = "abcd"
-TASKS = ("reshare.advance", "reshare.agreed", "reshare.declare", "peers.ledger")
+TASKS = ("reshare.advance", "reshare.agreed", "reshare.declare", "reshare.delete", "peers.ledger")
 
 
 @pytest.fixture(scope="session")
@@ -240,6 +241,12 @@ class Sites:
 
     def back_up(self, name):
         return export(self.vertex, self.at(name))["key_share"]
+
+    def delete_share(self, name):
+        party = self.at(name)
+        about = {"user": party.user, "operation": self.vertex.operation(party), "key_id": party.key_id}
+        with_approval(lambda: delete_request(**about, scheme="ed25519"))
+        self.run_tasks()
 
     def restore_share(self, name, backup):
         """Replace a vertex by a new one, which gets its share from a backup."""

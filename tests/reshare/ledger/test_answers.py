@@ -3,6 +3,7 @@
 import pytest
 
 from audit.models import Holding
+from keys.models import ShareExport
 from node.gauges.ledger import holdings
 from reshare.models import Reshare
 from tests.api import error_of
@@ -56,12 +57,16 @@ def test_pages_api_and_metrics_agree(operators, admin, bob, case):
 def test_approvers_of_a_move_see_what_could_remain(operators, admin, worker):
     key = new_key()
     learn_peers()
+    ShareExport.objects.create(share=key, caller="admin", kind="backup")
     decision = move([key])
     for name in "bg":
         holding(key, name, "backup", GID)
     [warning] = admin.call(f"GET /decisions/{decision.id}").json()["ledger_warnings"]
-    assert warning.endswith("2 old shares could remain, and 2 can sign: beta has a backup; gamma has a backup.")
+    assert warning.endswith("2 old shares could remain, and signing takes 2: beta has a backup; gamma has a backup.")
     assert warning in visible(client_of("approver").get(f"/console/audit/decision/about/move/{decision.subject}/"))
+    approve = f"POST /decisions/{decision.id}/approve"
+    assert "send exports_destroyed" in admin.call(approve, {}).json()["err_msg"]
+    assert "exports_destroyed" not in admin.call(approve, {"exports_destroyed": True}).content.decode()
 
 
 @pytest.mark.check

@@ -24,6 +24,7 @@ from reshare.ledger.intake import take
 from reshare.models import Reshare
 from reshare.services.decommission import why_kept
 from reshare.services.reconcile import reconcile
+from tests.backups import restore
 from tests.decided import abort, decide
 from tests.reshare.proofs.made import Made, public, verdict_on
 from vertex.errors import ApiError
@@ -35,8 +36,6 @@ IMPORTED = ImportedKey(Secret(bytes([7, *bytes(31)])), Secret(bytes(32)))
 def test_backup_of_a_restored_share_and_an_absent_share_are_an_old_quorum(sites):
     sites.generate("abcd", 2)
     sites.restore_share("a", sites.back_up("a"))
-    with pytest.raises(ApiError, match="counts until a refresh has erased that share"):
-        sites.state_destroyed("a", sites.holding("a", "a", "backup"))
     sites.back_up("b")
     sites.down = {"c"}
     rows = sites.deal("abd")
@@ -46,7 +45,7 @@ def test_backup_of_a_restored_share_and_an_absent_share_are_an_old_quorum(sites)
     assert [each["kind"] for each in deletion.statement["exports"]] == ["backup, restored"]
     [[warning]] = warnings_about([("deletion", str(deletion.id), deletion.statement)]).values()
     assert warning == (
-        "An old quorum could go on signing. 3 old shares could remain, and 2 can sign: "
+        "An old quorum could go on signing. 3 old shares could remain, and signing takes 2: "
         "a has a backup; b has a backup; c takes no part."
     )
     sites.vote(rows, "abd")
@@ -194,3 +193,18 @@ def test_report_marks_the_word_of_a_witness_as_a_claim():
     )
     text = verdict_on(made.proof(declared=[declarations.issue(stranger, said)]))[1]
     assert re.search(r"exported whole key .*\[the writer's ledger\]", text)
+
+
+def test_share_restored_at_another_vertex_counts_until_that_vertex_erases_it(sites):
+    sites.generate("ab")
+    backup = sites.back_up("a")
+    sites.restore_share("d", backup)
+    sites.write_letters(2)
+    sites.down = {"d"}
+    sites.reshare("ab", confirming="a")
+    assert sites.ledgers("ab") == ["a restored"]
+    assert restore(sites.vertex, sites.at("b"), backup).result["err_type"] == "share_superseded"
+    sites.delete_share("d")
+    sites.down = set()
+    sites.write_letters(2)
+    assert sites.ledgers("ab") == []

@@ -106,3 +106,11 @@ def test_letters_become_rarer_but_never_end(quiet, pause):
     assert (take_due(10), take_due(10)) == ([(row.key_id, row.gid)], [])
     row.refresh_from_db()
     assert (row.due_at - row.changed_at).total_seconds() - quiet == pytest.approx(pause, abs=3.5)
+
+
+def test_joiner_learns_in_its_room_of_a_parked_share_from_an_earlier_attempt(sites):
+    sites.generate("abc")
+    sites.vote(sites.deal("ac"), "ab", abort)
+    sites.down = {"c"}
+    sites.reshare("bd", confirming="ab")
+    assert sites.ledgers("bd") == ["c parked", "c share"]

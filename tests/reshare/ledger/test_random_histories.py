@@ -14,6 +14,8 @@ from keystore import keystore
 from mpc.ed25519 import ED25519
 from mpc.sharing import lagrange
 from reshare.ledger.decisions import DESTROYED, LOST
+from reshare.models import Reshare
+from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, decide
 from tests.reshare.ledger.sites import NAMES
 
@@ -44,8 +46,8 @@ class History:
     def holder(self):
         return self.random.choice(self.sites.holders)
 
-    def back_up(self):
-        share = share_in(text := self.sites.back_up(self.holder()))
+    def back_up(self, name=None):
+        share = share_in(text := self.sites.back_up(name or self.holder()))
         self.backups[share.identity, share.gid] = text
 
     def destroy_backups(self, names=None):
@@ -70,12 +72,11 @@ class History:
         party = self.sites.at(self.holder())
         if (backup := self.backups.get((party.identity, party.share.gid))) is None:
             return False
+        if Reshare.objects.filter(gid=party.share.gid).exists():
+            return False  # its forgotten votes would suspend it in the next reshare (lifecycle.md, step 8)
         self.sites.restore_share(party.name, backup)
         self.copies.clear()  # they have the old card
-        self.sites.write_letters()
-        if (share := self.sites.at(party.name).share).suspended:  # peers have sent it receipts of its own
-            decide("let_act", share.id, "admin", acknowledged=True)
-        return self.sites.run_tasks()
+        return self.sites.write_letters()
 
     def _choose(self, *, is_refresh):
         """Choose the next quorum, and perhaps take a leaver down. Return it with the holders that can vote."""
@@ -100,6 +101,25 @@ class History:
             party = sites.at(name)
             self.backups.pop((party.identity, party.share.gid), None)  # its operators state that
         sites.reshare(new, t, confirming=confirming)
+
+    def delete_and_leave(self):
+        """Let a holder delete its share but keep a backup. Its vertex then confirms without any statement."""
+        sites = self.sites
+        if len(sites.holders) == sites.threshold:
+            return False
+        leaver, voter, other = self.random.sample(sites.holders, 3)
+        self.back_up(leaver)
+        sites.delete_share(leaver)
+        sites.holders = "".join(sorted([voter, other]))
+        rows, party = sites.deal(sites.holders), sites.at(voter)
+        self.backups.pop((party.identity, party.share.gid), None)
+        rid = Reshare.objects.get(id=rows[voter]).rid
+        for name in (leaver, voter):
+            bundle = bundle_of(rid)
+            sites.become(name)
+            receive(rid=rid, bundle=bundle, actor="admin")
+            sites.run_tasks()
+        return sites.vote(rows, voter)
 
     def refresh(self):
         self.move(is_refresh=True)
@@ -151,7 +171,7 @@ class History:
 
 
 WEIGHTS = {"back_up": 5, "move": 4, "refresh": 2, "abort": 2, "copy_database": 2, "restore_database": 3}
-WEIGHTS |= {"lose_vertex": 3, "destroy_backups": 1, "record_lost": 1, "come_back": 1}
+WEIGHTS |= {"delete_and_leave": 2, "lose_vertex": 3, "destroy_backups": 1, "record_lost": 1, "come_back": 1}
 
 
 @pytest.mark.parametrize("seed", [pytest.param(x, marks=() if x in IN_CI else pytest.mark.long) for x in range(60)])

@@ -82,7 +82,7 @@ def test_leaver_erases_two_generations_later_although_the_relay_has_lost_its_dat
     with cluster.killed("c"):
         first = users.reshare(key, "ab", absent=["c"])
         [warning] = cluster.admins["b"].ok(f"GET /decisions/{first.decision('b')}")["ledger_warnings"]
-        assert warning == "1 old share could remain, and 2 can sign: c takes no part."
+        assert warning == "1 old share could remain, and signing takes 2: c takes no part."
         first.decide("ab")
         first.result()
         first.until_ended()

@@ -94,6 +94,9 @@ def approve(
     keys_a_day: Annotated[
         int | None, typer.Option(help="Also approve this many such new keys a day, in a standing approval")
     ] = None,
+    exports_destroyed: Annotated[
+        bool, typer.Option("--exports-destroyed", help="State that all backups of the old shares are destroyed")
+    ] = False,
     statement_hash: Annotated[
         str | None, typer.Option(help="Approve only the statement with this hash, which `decisions show` prints")
     ] = None,
@@ -116,6 +119,7 @@ def approve(
             callers=[] if no_callers else None if callers is None else names("--callers", [callers]),
             callers_sign_anything=callers_sign_anything or None,
             keys_a_day=keys_a_day,
+            exports_destroyed=exports_destroyed or None,
         )
         if not yes:  # the vertex then approves only the statement that was shown
             shown = _ask(vertex, decision, "Approve it?")

@@ -225,6 +225,7 @@ class PolicyRoutes:
         reason: str | None = None,
         statement_hash: str | None = None,
         approval_id: str | None = None,
+        exports_destroyed: bool | None = None,
         **terms: Unpack[Terms],
     ) -> Call[Decision]:
         """Approve a decision (admin). If the vertex requires two people, another operator must approve it too.
@@ -232,7 +233,8 @@ class PolicyRoutes:
         `terms` are for a decision by which this vertex gets a share. Other terms make a new decision, with a new id.
         With `approval_id` instead of `decision_id`, approve a call from `approvals`. The answer is then a plain dict.
         """
-        body = without_none(reason=reason, statement_hash=statement_hash) | _terms(terms)
+        body = without_none(reason=reason, statement_hash=statement_hash, exports_destroyed=exports_destroyed)
+        body |= _terms(terms)
         if decision_id is not None and approval_id is None:
             return Call("POST", path("decisions", decision_id, "approve"), read_approved, body, as_admin=True)
         if approval_id is not None and decision_id is None:
