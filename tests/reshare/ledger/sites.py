@@ -146,11 +146,12 @@ class Sites:
         dealers = [name for name in self.holders if name not in self.down]
         parties = {x: self.at(x) if x in dealers else self.new_party(x) for x in sorted({*dealers, *names})}
         room, quorum = self.vertex.room(len(parties)), new_quorum([parties[name] for name in names], threshold)
-        rows = {}
+        rows, public_key = {}, self.at(dealers[0]).share.public_key
         for name, party in parties.items():
             self.become(name)
             ask = joining_request if name not in dealers else existing_request if name in names else departing_request
-            rows[name] = ask(**request_fields(self.vertex, party, room), **quorum).id
+            expected = {} if name in dealers else {"expected_pubkey": public_key}
+            rows[name] = ask(**request_fields(self.vertex, party, room), **quorum, **expected).id
         self.run()
         return rows
 

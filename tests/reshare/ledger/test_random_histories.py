@@ -21,7 +21,7 @@ from tests.reshare.ledger.sites import NAMES
 
 pytestmark = pytest.mark.check
 STEPS = 10
-IN_CI = (1, 2, 3)
+IN_CI = (0, 1)
 
 
 def gives_the_key(shares):
@@ -177,13 +177,20 @@ WEIGHTS |= {"delete_and_leave": 2, "lose_vertex": 3, "destroy_backups": 1, "reco
 @pytest.mark.parametrize("seed", [pytest.param(x, marks=() if x in IN_CI else pytest.mark.long) for x in range(60)])
 def test_ledger_counts_every_share_that_still_exists(sites, seed):
     history, steps = History(sites, seed), []
+    if seed % 4 == 0:  # chance alone rarely leaves an old quorum
+        for name in "abc":
+            history.back_up(name)
+        history.delete_and_leave()
+    elif seed % 4 == 1:
+        sites.vote(sites.deal("abd"), "ab", abort)
+    history.check()
+    assert list(history.seen) == [["old"], ["parked"], [], []][seed % 4]
     while len(steps) < STEPS:
         [step] = history.random.choices(list(WEIGHTS), list(WEIGHTS.values()))
         print(step, sites.holders, sites.threshold, sorted(sites.down))
         if getattr(history, step)() is not False:
             steps.append(step)
             history.check()
-    print("SEEN", seed, dict(history.seen), steps)
     history.refresh()
     history.come_back()
     history.destroy_backups(NAMES)
