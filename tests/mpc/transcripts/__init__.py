@@ -148,7 +148,8 @@ def _as_json(value: Any) -> Any:
         return value
     if isinstance(value, Exception):
         return {"error": repr(value)}
-    return {field: _as_json(getattr(value, field)) for field in value.__dataclass_fields__}
+    # The released recordings lack `importer`, which repeats a role from the hello frames.
+    return {field: _as_json(getattr(value, field)) for field in value.__dataclass_fields__ if field != "importer"}
 
 
 def failures(transcript: dict[str, Any]) -> list[str]:
