@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from audit.holdings import old_quorums, totals
+from audit.models import Holding
 from node.gauges.families import age, gauge
 from vertex import metrics
 
@@ -17,7 +18,8 @@ def holdings() -> Iterator[Metric]:
     numbers = GaugeMetricFamily("vertex_holdings", "Old shares, parked shares and copies", labels=_LABELS)
     ages = GaugeMetricFamily("vertex_oldest_holding_seconds", "Age of the oldest of them, or 0", labels=_LABELS)
     found = {(x["holder"] or metrics.OTHER, x["kind"], x["state"]): (x["number"], x["oldest"]) for x in totals()}
-    for labels, (number, oldest) in ({(metrics.OTHER, "share", "due"): (0, None)} | found).items():
+    empty = {(metrics.OTHER, kind, "due"): (0, None) for kind in Holding.Kind.values}
+    for labels, (number, oldest) in (empty | found).items():
         numbers.add_metric(labels, number)
         ages.add_metric(labels, age(oldest))
     yield from (numbers, ages)

@@ -5,7 +5,7 @@ from typing import Any
 from rest_framework import serializers
 
 from audit.models import Holding
-from keys.request_fields import StrictBooleanField, StrictCharField, StrictListField
+from keys.request_fields import StrictBooleanField, StrictCharField, StrictDictField, StrictListField
 from keys.request_names import RequestSerializer
 from keys.serializers.answer_fields import Hex, KeygenId
 from reshare.ledger.files import FORMAT, MAX_ENTRIES
@@ -58,4 +58,4 @@ class ReceiptsFileSerializer(RequestSerializer):
 
     format = StrictCharField(max_length=100)
     is_whole = StrictBooleanField(required=False)
-    entries = StrictListField(child=serializers.DictField(), max_length=MAX_ENTRIES)
+    entries = StrictListField(child=StrictDictField(), max_length=MAX_ENTRIES)

@@ -40,7 +40,7 @@ def open_deletion(page: Page, vertex: Vertex, reshare: dict[str, Any]) -> None:
     """
     page.goto(f"{vertex.url}/console/reshare/reshare/{reshare['reshare_id']}/change/")
     expect(page.locator("h1", has_text="the threshold goes from 2 to 3")).to_be_visible()
-    page.click("a.vx-button")
+    page.click("main a.vx-button")
     confirm = page.locator("button", has_text="Confirm deletion")
     for _ in range(240):
         if confirm.count():
@@ -64,7 +64,7 @@ def test_deletions_are_confirmed_in_the_browser(
         page = signed_in(browser, vertex)
         open_deletion(page, vertex, reshare_of(party))
         expect(page.locator("#ids [data-copy]").first).to_have_attribute("data-copy", party.key_id)
-        expect(page.get_by_text("None was ever exported.")).to_be_visible()
+        expect(page.get_by_text("None, or all are stated as destroyed.")).to_be_visible()
 
         page.fill("textarea[name=reason]", "the quorum changes")
         page.fill("input[name=password]", "not the password")

@@ -3,12 +3,14 @@
 import re
 import uuid
 from collections.abc import Callable, Iterator
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
 
 import pytest
 from coincurve import PublicKey as Point
 from django.db import transaction
+from django.utils import timezone
 from rest_framework import serializers
 
 from audit.models import Decision, Event
@@ -171,7 +173,9 @@ def test_every_field_for_a_key_id_takes_a_public_key() -> None:
     assert others == []
 
 
-def test_every_route_answers_a_public_key_like_its_shares_id(alice: Api, admin: Api) -> None:
+def test_every_route_answers_a_public_key_like_its_shares_id(alice: Api, admin: Api, monkeypatch) -> None:
+    now = timezone.now()  # a report states when it was written
+    monkeypatch.setattr("reshare.services.write_proof.clock", SimpleNamespace(now=lambda: now))
     # Erased shares end each call before a protocol begins.
     keys = {scheme: generations(alice, "erased", "erased", scheme=scheme)[-1] for scheme in STORED}
     for route in ROUTES:
