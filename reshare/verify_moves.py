@@ -22,7 +22,6 @@ from vertex_input.inputs import MAX_PIPED, Lines, is_json, not_json
 from vertex_input.values import unquoted
 
 HELP = "Check a proof for auditors. Print who left, joined, approved and erased, and which shares may still exist."
-_MARKS = ('"move_id"', '"vertex-moves/', '"preimage"')  # a file without any of these is no proof
 
 
 def add_arguments(parser: ArgumentParser) -> None:
@@ -70,8 +69,7 @@ def _verified(file: Path) -> Evidence:
         lines = Lines(file)
         if file.is_file() and file.stat().st_size > MAX_PIPED:
             raise InputError(f"{file} is larger than the limit of {MAX_PIPED:,} bytes: ask for a shorter period")
-        if not lines.contains(*_MARKS):
-            cause = "is not a proof of moves" if next(iter(lines), None) else "is empty"
+        if cause := _why_no_proof(lines):
             raise InputError(f"{lines.name} {cause}: name a proof from the console or `vertex-client report`")
     except InputError as error:
         raise _unchecked(error) from error
@@ -86,6 +84,16 @@ def _verified(file: Path) -> Evidence:
         raise Failed(visible(f"the file is not correct: {error}")) from error
     readable.refuse_damage()
     return result
+
+
+def _why_no_proof(lines: Lines) -> str | None:
+    if lines.contains('"move_id"', '"vertex-moves/'):
+        return None
+    if lines.contains('"vertex-receipts/'):
+        return "is a file of receipts for a vertex"
+    if lines.contains('"preimage"'):
+        return None
+    return "is not a proof of moves" if next(iter(lines), None) else "is empty"
 
 
 class _JsonLines:

@@ -14,6 +14,7 @@ from django.contrib.sessions.middleware import SessionMiddleware
 from django.http import HttpRequest, HttpResponse, HttpResponsePermanentRedirect
 from django.middleware.common import CommonMiddleware
 from django.middleware.csrf import CsrfViewMiddleware
+from django.template.loader import render_to_string
 from django.utils.deprecation import MiddlewareMixin
 
 from vertex import metrics
@@ -89,6 +90,8 @@ def _refused(request: HttpRequest) -> HttpResponse | None:
     if not (length.isascii() and length.isdigit()):
         return json_error(ApiError("bad_request_params", "Content-Length is not a number"))
     if len(length) > 18 or int(length) > settings.VERTEX_MAX_BODY:
+        if request.path_info.startswith(CONSOLE):
+            return HttpResponse(render_to_string("too_large.html", {"limit": settings.VERTEX_MAX_BODY}), status=413)
         message = f"the body is longer than {settings.VERTEX_MAX_BODY} bytes"
         return json_error(ApiError("bad_request_params", message, http_status=413))
     return None

@@ -8,6 +8,7 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 
 from console.pages.reshares import as_text
 from keys.models import Receipt
+from reshare import verify_moves
 from reshare.ledger import files
 from reshare.models import Reshare
 from reshare.services.receive_receipts import bundle_of
@@ -75,7 +76,7 @@ def test_only_a_valid_file_erases_and_its_answer_completes_the_other_ledger(site
     for data, cause in refused.items():
         assert cause in upload(at_c, data).partition("Nothing was stored or erased")[2]
     too_large = at_c.post(PAGE, {"file": SimpleUploadedFile("x", bytes(3 << 20))})
-    assert b"longer than" in too_large.content
+    assert (too_large.status_code, b"<p>Nothing was stored, because the file" in too_large.content) == (413, True)
     assert sites.console("c", "viewer").post(PAGE, {"file": SimpleUploadedFile("x", good)}).status_code == 403
     sites.run_tasks()
     assert (sites.at("c").state, Receipt.objects.count(), Reshare.objects.count()) == ("active", stored, 0)
@@ -90,3 +91,9 @@ def test_only_a_valid_file_erases_and_its_answer_completes_the_other_ledger(site
     assert sites.ledgers("a") == ["c share"]
     upload(at_a, answer)
     assert sites.ledgers("ac") == []
+
+
+def test_verifier_does_not_call_a_file_of_receipts_a_forged_proof(tmp_path, capsys):
+    (file := tmp_path / "receipts.json").write_text(json.dumps({"format": files.FORMAT, "entries": [{"preimage": ""}]}))
+    assert verify_moves.main([str(file)]) == 2
+    assert "is a file of receipts" in capsys.readouterr().err

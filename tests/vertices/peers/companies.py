@@ -45,7 +45,7 @@ class Companies(Cluster):
         """Run a statement in a vertex's database, and return its rows."""
         with psycopg.connect(self.owner_url(name), autocommit=True) as owner:
             cursor = owner.execute(statement, parameters or None)
-            return cursor.fetchall() if cursor.description else []
+            return [] if cursor.description is None else cursor.fetchall()
 
     def accept(self, name: str, peer: str) -> None:
         """Let a vertex accept the card of another."""

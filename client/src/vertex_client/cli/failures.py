@@ -39,7 +39,7 @@ NEXT_STEPS = {
     "executor_result": "no share was changed: repeat the command once all parties answer",
     "key_id_not_exists": "list the keys: vertex-client keys",
     "may_be_signed": "another party may have the signature: repeat exactly this command, and sign nothing in its place",
-    "not_found": "check the rid (vertex-client status lists the open reshares), or the vertex's url",
+    "not_found": "check the id or period (vertex-client status lists the open reshares), or the vertex's url",
     "not_ready": "wait until the vertex is ready: its /health/ready names what is missing",
     "policy_validation_failed": "if operators must approve the call, repeat the command once they have",
     "vertex_stopped": "ask the vertex's operators, who have stopped it",
