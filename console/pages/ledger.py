@@ -18,6 +18,7 @@ from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.summaries.reshares import signed_names
+from console.toolkit.parties import vertex_label
 from keys.models import KeyShare
 from reshare.ledger.decisions import DESTROYED, HOLDER, LOST
 from reshare.ledger.selectors import KeyLedger, ledgers_of, ledgers_of_keys
@@ -56,18 +57,23 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
     claimed = signed_names(Reshare.objects.filter(gid__in=[row.origin for row in unnamed])).values()
     names = {party: name for each in claimed for party, name in each.items()}
     names |= names_of(row.keygen_id for row in unnamed) if unnamed else {}
+    names |= ledgers[0].names if ledgers else {}
     return [
         {
             "share": ledger.share,
             "verdict": verdict_of(ledger),
-            "names": names | ledger.names,
             "generations": [
-                (_title(each, ledger), each, [(row, actions.get(row.id)) for row in each.holdings])
+                (_title(each, ledger), each, [(row, _holder(row, names), actions.get(row.id)) for row in each.holdings])
                 for each in ledger.exposure.generations
             ],
         }
         for ledger in ledgers
     ]
+
+
+def _holder(row: Holding, names: dict[str, str]) -> str:
+    """Return the words for a holder. An absent peer can't prove its parties, so an unverified one may be a peer."""
+    return vertex_label(names.get(row.keygen_id), unknown="an unverified vertex")
 
 
 def _title(remains: Remains, ledger: KeyLedger) -> str:

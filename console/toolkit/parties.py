@@ -28,14 +28,14 @@ def is_verified(name: str | None) -> bool:
     return name is not None and not isinstance(name, TypedName)
 
 
-def vertex_label(name: str | None, number: int = 1) -> SafeString:
+def vertex_label(name: str | None, number: int = 1, *, unknown: str = NO_PEER) -> SafeString:
     """Return the words for the vertex with this name, or for `number` parties that have it. None is no name."""
     if name is None:
-        return _marked(NO_PEER if number == 1 else f"{number} vertices that are no peers")
+        return _marked(unknown if number == 1 else f"{number} vertices that are no peers")
     times = f" with {number} shares" if number > 1 else ""
     if isinstance(name, TypedName):
         remark = f"it calls itself “{name}”" if isinstance(name, ClaimedName) else f"“{name}”, unverified"
-        return format_html("{}{}", _marked(f"{NO_PEER} ({remark})"), times)
+        return format_html("{}{}", _marked(f"{unknown} ({remark})"), times)
     return format_html("{}{}{}", bold(name), " (this vertex)" if name == settings.VERTEX_NAME else "", times)
 
 

@@ -47,6 +47,7 @@ def test_pages_api_and_metrics_agree(operators, admin, bob, case):
     for page in ("/console/audit/deletion/?keys=9", f"/console/keys/keyshare/{key.id}/change/"):
         text = visible(viewer.get(page))
         assert verdict in text
+        assert ("an unverified vertex: parked share" in text) == (case == "parked shares")
         assert not held or ("<i>Hot</i>" in text and f"gamma: {Holding.Kind(held[0][1]).label} since" in text)
     assert ("1 old quorum could still sign" in visible(viewer.get("/console/"))) == (verdict == QUORUM)
     assert bob.call("GET /ledger").json()["results"] == []
