@@ -11,6 +11,7 @@ import msgspec
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.hashes import SHA256
 
+from keys.cards.signed import der_of
 from keys.services import party_lists
 from mpc.hashing import TH
 from mpc.identity import Identity
@@ -88,7 +89,7 @@ class LiarsPlan(Plan):
     def new_seat(self, claims: str = LIAR) -> Seat:
         """Return a seat that the liar has signed for a new party of its own, which claims to belong to this vertex."""
         party = Identity(secrets.token_bytes(32))
-        membership = party.sign(party_lists._TAG, party_lists._der(self.initiator.pems[claims]))
+        membership = party.sign(party_lists._TAG, der_of(self.initiator.pems[claims]))
         return self._seat(party.public, membership.hex())
 
     def _by_vertex(self, by_name: dict[str, Any]) -> dict[str, Any]:
