@@ -2,13 +2,11 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from typing import Any
 
+from keys.chains.ethereum import read_ethereum
+from keys.chains.table import family_for, family_of, is_recognised
 from keys.models import KeyShare
-from keys.reading import read_ethereum, read_request
-from keys.shares.addresses import account_address
-from transactions.chains import BITCOIN
 from transactions.effects import Effect, Reading, Unreadable
 
 _MAX_LABEL = 100  # stored characters of a text that the caller has chosen, so that all effects fit into an event
@@ -22,15 +20,11 @@ def reading_of(request: Mapping[str, Any], key: KeyShare | None = None) -> Readi
     `msg` is bytes or hex. Only Ethereum's messages can be read without the `key`. Raise Unreadable if a PSBT or an
     Ethereum message can't be read. Ed25519 signs for many chains, so anything but a Solana transaction gives None.
     """
-    if key is not None and "psbt" in request:
-        return read_request(key, request)
-    if "msg" not in request:
+    if "msg" not in request and "psbt" not in request:
         return None
-    if key is not None and key.scheme == "ed25519":
-        with suppress(Unreadable):
-            return reading if (reading := read_request(key, request)).form == "transaction" else None
-        return None
-    return read_ethereum(request) if request.get("hash_algo") == "keccak256" else None
+    if key is None:
+        return read_ethereum(request) if "msg" in request and request.get("hash_algo") == "keccak256" else None
+    return family_for(key.scheme, request).recorded(key, request) if is_recognised(key.scheme, request) else None
 
 
 def is_unlimited(effect: Effect) -> bool:
@@ -65,8 +59,7 @@ def effect_params(request: Mapping[str, Any], key: KeyShare | None = None) -> di
 def effects_for_log(key: KeyShare, params: Mapping[str, Any], path: Iterable[int]) -> dict[str, Any]:
     """Return `effects`, `sender` and `recipient_path` for an event. `params` contain a result of `effect_params`."""
     data = {name: params[name] for name in ("effects", "recipient_path") if name in params}
-    is_bitcoin = any(effect.get("chain") == BITCOIN for effect in data.get("effects", ()))  # each input has an address
-    if data and not is_bitcoin and (sender := account_address(key, tuple(path))):
+    if (effects := effects_in(data)) and (sender := family_of(effects[-1].chain).account(key, tuple(path))):
         data["sender"] = sender
     return data
 

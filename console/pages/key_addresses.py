@@ -8,8 +8,8 @@ from django.utils.html import format_html
 from solders.pubkey import Pubkey
 
 from console.toolkit.labels import Fact, whole
+from keys.chains.table import account_address
 from keys.models import ApiUser, KeyShare
-from keys.shares.addresses import account_address
 from keys.shares.wallet_facts import wallet_facts
 from transactions import solana
 from transactions.chains import BITCOIN

@@ -11,12 +11,12 @@ from console.toolkit.labels import Fact, Text, bold, whole
 from console.toolkit.phrases import callers_box, html
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, Summary
-from keys.address_book.phrases import capitalized
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
+from keys.chains.phrases import capitalized
+from keys.chains.table import read_request
 from keys.effects import effects_in, reading_of
 from keys.models import KeyShare, Scheme
-from keys.reading import read_request
 from transactions.amounts import smallest_units
 from transactions.chains import BITCOIN, CHAINS, SOLANA, chain_name
 from transactions.effects import Effect, Unreadable

@@ -13,9 +13,9 @@ from audit.models import Decision, Event
 from audit.names import uuids_in
 from console.pages.payments import effects_of
 from console.toolkit.phrases import html
-from keys.address_book.phrases import capitalized
 from keys.address_book.vocabulary import vocabularies
 from keys.address_book.wording import Wording
+from keys.chains.phrases import capitalized
 from keys.effects import effects_for_log, effects_in
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.signing_requests import items_of

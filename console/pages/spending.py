@@ -10,15 +10,14 @@ from console.toolkit.day_totals import day_total
 from console.toolkit.labels import Text
 from console.toolkit.phrases import html
 from keys.address_book.book import Book
-from keys.address_book.phrases import capitalized
 from keys.address_book.vocabulary import Vocabulary
 from keys.address_book.wording import Wording
+from keys.chains.phrases import capitalized
+from keys.chains.table import family_of
 from keys.models import KeyShare, Rule
 from keys.policies.claims import Limit
-from keys.policies.conflicts import FAMILIES
 from keys.policies.spent import used_limits
 from peers.day_holders import DayHolders, day_holders
-from transactions.addresses import family_of
 from transactions.chains import ETHEREUM, amount, chain_name
 from transactions.effects import ChainId, Effect
 
@@ -61,7 +60,7 @@ def _asset_limits(day: _Day, rules: Sequence[Rule]) -> Iterator[Text]:
     """Yield a heading and the totals for each of the key's assets that all of these rules `transfers` list."""
     listed = [{(each["chain"], each.get("contract", "")): each for each in rule.parameters["assets"]} for rule in rules]
     common = [asset for asset in (listed[0] if listed else ()) if all(asset in each for each in listed)]
-    assets = [asset for asset in common if family_of(asset[0]) in FAMILIES[day.share.scheme]]
+    assets = [asset for asset in common if day.share.scheme in family_of(asset[0]).schemes]
     if common and not assets:
         yield "nothing, because its rules list only assets that a key of this scheme can't hold"
     decimals = {asset: {each[asset]["decimals"] for each in listed} for asset in assets if asset[1]}

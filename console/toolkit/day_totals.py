@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from console.toolkit.labels import Fact
+from keys.chains.allowed import Asset
 from keys.policies.builtin import KINDS
 from keys.policies.received_rules import why_unusable
-from keys.policies.transfers.allowed import Asset
 from transactions.chains import amount
 
 _DIGITS = 5

@@ -4,7 +4,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from console.toolkit.labels import Text, bold, whole
-from keys.address_book.phrases import Address, InBrackets, Name, Phrase, Quoted, made_visible
+from keys.chains.phrases import Address, InBrackets, Name, Phrase, Quoted, made_visible
 
 
 def html(phrase: Phrase) -> SafeString:

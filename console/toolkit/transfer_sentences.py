@@ -9,7 +9,8 @@ from django.conf import settings
 from console.toolkit.assets import Asset
 from console.toolkit.kind_sentences import ONCE, Labelled, Listing, Parameters, counted_listing, joined
 from keys.address_book.book import Book
-from keys.policies.transfers.allowed import Allowed
+from keys.chains.allowed import Allowed
+from keys.chains.table import families_in
 from transactions.addresses import ETHEREUM_FAMILY, family_of_address
 from transactions.bitcoin import networks_of
 from transactions.chains import BITCOIN, CHAINS, SOLANA, chain_name
@@ -25,7 +26,7 @@ _TEXTS = {
 
 def transfer_sentences(parameters: Parameters, book: Book) -> Iterator[str]:
     """Yield all that a rule with these valid parameters enforces. `book` has the names of its addresses."""
-    assets, families = parameters["assets"], Allowed.of(parameters).families
+    assets, families = parameters["assets"], [each.name for each in families_in(Allowed.of(parameters))]
     chains = list(dict.fromkeys(each["chain"] for each in assets))
     per = "for all keys with this rule together" if parameters.get("daily_limit_of") == "policy" else "for each key"
     for stored in assets:

@@ -7,9 +7,10 @@ from django.db import IntegrityError, transaction
 
 from audit import services as audit
 from keys.address_book.names import name_problem, skeleton
+from keys.chains.table import FAMILIES, named_chains
 from keys.models import NamedAddress
-from transactions.addresses import ETHEREUM_FAMILY, canonical_address
-from transactions.chains import BITCOIN, chain_name
+from transactions.addresses import canonical_address
+from transactions.chains import chain_name
 from transactions.effects import ChainId, Unreadable
 from vertex.errors import ApiError
 
@@ -35,8 +36,9 @@ def address_add(
     except Unreadable as error:
         raise ApiError("bad_request_params", f"address: {error}") from error
     chain = _fitting_chain(chain, family)
-    if decimals is not None and chain == BITCOIN:
-        raise ApiError("bad_request_params", "decimals: Bitcoin has no tokens. Leave them out to name a recipient")
+    if decimals is not None and not FAMILIES[family].tokens:
+        problem = f"{FAMILIES[family].title} has no tokens. Leave them out to name a recipient"
+        raise ApiError("bad_request_params", f"decimals: {problem}")
     if decimals is not None and not 0 <= decimals <= MAX_DECIMALS:
         raise ApiError("bad_request_params", f"decimals: it must be a number from 0 to {MAX_DECIMALS}")
     if decimals is not None and chain is None:
@@ -63,7 +65,7 @@ def address_remove(*, address_id: UUID, actor: str) -> None:
 
 def _fitting_chain(chain: ChainId | None, family: str) -> ChainId | None:
     """Return the chain of an entry whose address is of this family. Raise ApiError if `chain` contradicts it."""
-    if family != ETHEREUM_FAMILY:
+    if family in named_chains():
         if chain not in (None, family):
             problem = f"the address is one of {chain_name(family)}. Write {family}, or leave the chain out"
             raise ApiError("bad_request_params", f"chain: {problem}")

@@ -1,4 +1,4 @@
-"""The owners of Solana token accounts that a message names without their owner.
+"""The owners of token accounts that a message names without their owner.
 
 The address of an associated token account is a hash of its owner and its mint, so only a known owner can be found.
 """
@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, islice
 
+from keys.chains.family import Family
+from keys.chains.table import family_of
 from keys.models import NamedAddress
-from transactions import solana
-from transactions.chains import SOLANA
 from transactions.effects import Effect, Unreadable
 
 MAX_TRIES = 2_000  # derivations for one page or message. An owner that is not found by then is shown as unknown
@@ -26,22 +26,24 @@ def owners_of(effects: Sequence[Effect], recipients: Iterable[str]) -> dict[str,
 
     Make at most one query.
     """
-    wanted: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
+    wanted: defaultdict[tuple[Family, str, str], set[str]] = defaultdict(set)
     for effect in effects:
-        wanted[effect.asset, effect.contract].add(effect.token_account)
+        wanted[family_of(effect.chain), effect.asset, effect.contract].add(effect.token_account)
     if not wanted:
         return {}
     found: dict[str, str] = {}
+    named = _named({str(effect.chain) for effect in effects})
     # Lazy, so that a mint costs no more tries once all of its accounts are found.
-    tries = ((owner, token) for owner in chain(recipients, _named()) for token in wanted if wanted[token])
+    tries = ((owner, token) for owner in chain(recipients, named) for token in wanted if wanted[token])
     for owner, token in islice(tries, MAX_TRIES):
+        family, mint, program = token
         with suppress(Unreadable):  # a recipient on another chain
-            if (account := solana.token_account(owner, *token)) in wanted[token]:
+            if (account := family.token_account(owner, mint, program)) in wanted[token]:
                 found[account] = owner
                 wanted[token].remove(account)
     return found
 
 
-def _named() -> Iterator[str]:
-    entries = NamedAddress.objects.filter(chain=SOLANA, decimals=None).order_by("created_at")
+def _named(chains: set[str]) -> Iterator[str]:
+    entries = NamedAddress.objects.filter(chain__in=chains, decimals=None).order_by("created_at")
     yield from entries.values_list("address", flat=True)[:MAX_TRIES]

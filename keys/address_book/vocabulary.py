@@ -8,9 +8,8 @@ from typing import Any, NamedTuple, Self
 from audit.names import uuids_in
 from keys.address_book.book import Book
 from keys.address_book.token_accounts import hides_owner, owners_of
+from keys.chains.table import account_address
 from keys.models import KeyShare, Rule
-from keys.shares.addresses import account_address
-from transactions.chains import SOLANA
 from transactions.effects import ChainId, Effect
 
 Decimals = Mapping[tuple[ChainId | None, str], set[int]]  # by chain and contract; several values if rules disagree
@@ -52,7 +51,9 @@ def vocabularies(
     own = _own_addresses({key_id for key_id, _ in senders})
     unproven = [(key_id, effect) for key_id, effect in pairs if hides_owner(effect)]
     its_rules = (rule for key_id in dict(unproven) for rule in rules.get(key_id, ()))
-    owners = owners_of([effect for _, effect in unproven], _solana_recipients(its_rules))
+    owners = owners_of(
+        [effect for _, effect in unproven], _recipients(its_rules, {effect.chain for _, effect in unproven})
+    )
     addresses = [address for _, each in pairs for address in (each.asset, each.to, each.owner, each.contract)]
     book = Book.of([*addresses, *owners.values(), *(sender for _, sender in senders)])
     found = {
@@ -91,8 +92,8 @@ def _decimals(rules: Iterable[_Listed]) -> Decimals:
     return found
 
 
-def _solana_recipients(rules: Iterable[_Listed]) -> Iterator[str]:
-    """Yield the recipients of the rules that list a Solana asset. They may be of other chains too."""
+def _recipients(rules: Iterable[_Listed], chains: set[ChainId | None]) -> Iterator[str]:
+    """Yield the recipients of the rules that list an asset of these chains. They may be of other chains too."""
     for rule in rules:
-        if any(asset["chain"] == SOLANA for asset in rule.assets):
+        if any(asset["chain"] in chains for asset in rule.assets):
             yield from rule.recipients

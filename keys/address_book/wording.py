@@ -3,20 +3,22 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from typing import Any
 
 from django.utils import timezone
 from msgspec.structs import replace
 
-from keys.address_book.phrases import Address, InBrackets, Name, Phrase, capitalized, joined, plain, quoted
 from keys.address_book.token_accounts import hides_owner
 from keys.address_book.vocabulary import Vocabulary
+from keys.chains.family import Tokens
+from keys.chains.phrases import Address, InBrackets, Name, Phrase, capitalized, joined, plain, quoted
+from keys.chains.table import family_of
 from keys.effects import is_unlimited
 from keys.models import NamedAddress
 from transactions.amounts import number, smallest_units
-from transactions.chains import BITCOIN, CHAINS, SOLANA, amount
+from transactions.chains import CHAINS, amount
 from transactions.effects import ChainId, Effect
-from transactions.solana import KNOWN_PROGRAMS
 
 RECENT = timedelta(days=7)  # an approver is warned of a younger name
 MAX_LISTED = 3  # a sentence counts its payments or calls if there are more, and so do the warnings of new names
@@ -110,7 +112,9 @@ class Wording:
             return ("create a contract", *code)
         if effect.kind == "text":
             return ("sign a text",) if self.text is None else ("sign the caller's text ", quoted(self.text))
-        return self._instruction(effect) if effect.chain == SOLANA else self._other(effect)
+        if _is_message(effect):
+            return ("sign data that is no readable text",)
+        return family_of(effect.chain).other_deed(effect, partial(self.party, chain=effect.chain))
 
     def _totals(self) -> Iterator[Phrase]:
         """Yield the sum of each asset's payments, and then the other deeds or their number."""
@@ -133,31 +137,12 @@ class Wording:
         if self.text and not any(map(_is_message, self.effects)):
             yield ("with the caller's memo ", quoted(self.text))
 
-    def _instruction(self, effect: Effect) -> Phrase:
-        data = (" with data that begins ", Address(effect.selector)) if effect.selector.removeprefix("0x") else ()
-        account = (", giving it the signer's account",) if effect.owner else ()
-        known = f"{KNOWN_PROGRAMS[effect.contract]} " if effect.contract in KNOWN_PROGRAMS else ""
-        return (f"call the {known}program ", *self.party(effect.contract, effect.chain), *data, *account)
-
-    def _other(self, effect: Effect) -> Phrase:
-        contract = ("the contract ", *self.party(effect.contract, effect.chain))
-        account = (" as the account ", *self.party(effect.owner, effect.chain)) if effect.owner else ()
-        if _is_message(effect):
-            return ("sign data that is no readable text",)
-        if effect.selector:
-            return ("call the function ", Address(effect.selector), " of ", *contract, *account)
-        if not effect.type:
-            return ("call ", *contract, *account)
-        domain = (" in the domain ", quoted(effect.domain)) if effect.domain else ()
-        verifier = (" for ", *contract) if effect.contract else ()
-        return ("sign typed data that the caller names ", quoted(effect.type), *domain, *verifier, *account)
-
     def _fee(self, effect: Effect) -> Phrase:
         to = (" to ", *self.party(effect.to, effect.chain)) if effect.to else ()
         is_rollup = not effect.owner and effect.chain in CHAINS and CHAINS[effect.chain].rollup
         data = " plus the chain's fee for data" if is_rollup else ""
         return (
-            "fee " if effect.chain == BITCOIN else "fee at most ",
+            "fee " if family_of(effect.chain).has_exact_fee else "fee at most ",
             *self.amount(effect),
             *self._source(effect),
             *to,
@@ -194,48 +179,28 @@ class Wording:
             if effect.asset and (symbol := self._symbol(effect)):
                 yield (Name(symbol), " is the token ", Address(effect.asset))
             elif effect.asset and not self._listed(effect):
-                doubt = "its decimals are unknown" if effect.chain == SOLANA else "it may not be an ERC-20"
-                yield (f"no rule lists the token, so {doubt}",)
+                yield (f"no rule lists the token, so {_tokens(effect).doubt}",)
 
     def _warnings(self, effect: Effect) -> Iterator[Phrase]:
         token = ("the token ", Address(effect.asset))
         if effect.chain is None and not _is_message(effect):
             yield ("This message names no chain, so it is valid on every chain that accepts it.",)
         if effect.asset and not self._listed(effect):
-            doubt = "" if effect.chain == SOLANA else " If it is no ERC-20, the call can do something else."
-            yield ("No rule of this key lists ", *token, f".{doubt}")
+            yield ("No rule of this key lists ", *token, f". {_tokens(effect).risk}".rstrip())
         elif effect.asset and self._decimals(effect) is None:
             yield ("This key's rules or the address book disagree about the decimals of ", *token, ".")
         if is_unlimited(effect):
             yield ("The spender can take all of ", *token, ", now and later, without another signature.")
         if effect.kind == "transfer" and effect.asset and effect.to == effect.asset:
-            own = "mint" if effect.chain == SOLANA else "contract"
-            yield (f"The recipient is the token's own {own}, where tokens are usually lost.",)
-        yield from self._of_solana(effect) if effect.chain == SOLANA else self._of_calls(effect)
-
-    def _of_solana(self, effect: Effect) -> Iterator[Phrase]:
-        if hides_owner(effect) and not self._owner(effect) and not self.vocabulary.book.entry(effect.to, SOLANA):
+            yield (f"The recipient is the token's own {_tokens(effect).address}, where tokens are usually lost.",)
+        if hides_owner(effect) and not self._owner(effect) and not self.vocabulary.book.entry(effect.to, effect.chain):
             yield ("The message doesn't show who owns a token account that it pays to.",)
-        if effect.kind == "durable_nonce":
-            until = ("until the nonce in the account ", *self.party(effect.contract, SOLANA), " is advanced.")
-            yield ("The transaction never expires. Anyone who has it can send it at any time, ", *until)
-        if effect.kind == "other" and effect.owner:
-            yield ("A program gets the signer's account for an unread instruction. It can take all of its assets.",)
-        elif effect.kind == "other":
-            yield ("This vertex can't read an instruction that doesn't get the signer's account.",)
-
-    def _of_calls(self, effect: Effect) -> Iterator[Phrase]:
-        if effect.trailing:
-            yield ("The call has data after its arguments. An ordinary token ignores that data.",)
-        if effect.kind == "other" and effect.owner and effect.owner == effect.contract:
-            yield ("The account calls itself. If it is a Safe, this can change its owners.",)
-        if effect.kind == "other":
-            yield ("This vertex can't read what the data does. It can move tokens or grant rights.",)
+        yield from family_of(effect.chain).warnings(effect, partial(self.party, chain=effect.chain))
 
     def _high_fee(self) -> Iterator[Phrase]:
         fees = [each for each in self.effects if each.kind == "fee" and not each.asset]
         if fees and {(each.kind, each.asset) for each in self.deeds} == {("transfer", "")}:
-            verb = "is" if fees[0].chain == BITCOIN else "can be"
+            verb = "is" if family_of(fees[0].chain).has_exact_fee else "can be"
             if fees[0].amount > sum(each.amount for each in self.deeds):
                 yield (f"The fee {verb} ", *self.amount(fees[0]), ", which is more than the amount.")
 
@@ -252,6 +217,10 @@ class Wording:
 def _is_message(effect: Effect) -> bool:
     """Return whether an effect is that of a text or an EIP-191 message, which belong to no chain."""
     return effect.kind == "text" or effect == Effect(kind="other", type="eip191")
+
+
+def _tokens(effect: Effect) -> Tokens:
+    return family_of(effect.chain).tokens or Tokens("address", "its decimals are unknown")
 
 
 def _unknown_chain(chain: ChainId | None) -> str:

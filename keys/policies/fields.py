@@ -9,9 +9,10 @@ from zoneinfo import available_timezones
 
 from rest_framework import serializers
 
+from keys.chains.table import named_chains
 from keys.request_fields import HexField, StrictCharField, StrictChoiceField, StrictIntegerField, StrictListField
 from transactions.addresses import canonical_address
-from transactions.chains import BITCOIN, CHAINS, SOLANA
+from transactions.chains import CHAINS
 from transactions.effects import ChainId, Unreadable
 from transactions.ethereum import checksum_address
 from vertex_input.names import near_miss
@@ -75,16 +76,18 @@ class ChainField(serializers.Field[ChainId, Any, ChainId, Any]):
 
     default_error_messages = {
         "meant": 'Write "{chain}". It stands for all of its networks, because a signature names none.',
-        "unknown": 'It must be "bitcoin", "solana" or the number of a chain like Ethereum, such as 1 for Ethereum.',
+        "unknown": "It must be {named} or the number of a chain like Ethereum, such as 1 for Ethereum.",
     }
 
     def to_internal_value(self, data: Any) -> ChainId:
         if not isinstance(data, str) or data.strip().isdecimal():
             return int(StrictIntegerField(min_value=1, max_value=MAX_CHAIN).run_validation(data))
-        if data not in (BITCOIN, SOLANA):
+        if data not in named_chains():
             words = set(re.split("[^a-z]", data.lower()))
-            meant = next((each for each in (BITCOIN, SOLANA) if words & {each, CHAINS[each].coin.lower()}), None)
-            self.fail("meant" if meant else "unknown", chain=meant)
+            meant = next((each for each in named_chains() if words & {each, CHAINS[each].coin.lower()}), None)
+            self.fail(
+                "meant" if meant else "unknown", chain=meant, named=", ".join(f'"{each}"' for each in named_chains())
+            )
         return data
 
     def to_representation(self, value: ChainId) -> ChainId:

@@ -8,10 +8,11 @@ from uuid import UUID
 
 import msgspec
 
+from keys.chains.bitcoin import spend_of
+from keys.chains.family import Family
+from keys.chains.table import family_for
 from keys.message_digest import HASH_ALGOS, digest_of
 from keys.models import KeyShare
-from keys.reading import read_request, spend_of
-from keys.shares.addresses import account_address
 from mpc.hashing import TH
 from mpc.schemes import scheme_of
 from transactions.effects import Reading, Unreadable
@@ -193,11 +194,16 @@ class GuardedCall:
         """The hash algorithm of an ECDSA signature. None for other calls."""
         return "sha256d" if self.is_psbt and self.key.scheme == "ecdsa" else self.request.get("hash_algo")
 
+    @cached_property
+    def family(self) -> Family:
+        """The only family of chains as whose message the call can be read. It raises Unreadable if there is none."""
+        return family_for(self.key.scheme, self.request)
+
     def read(self) -> Reading:
         """Return what the call's signatures can cause. Raise Unreadable with the reason if that is unknown."""
         if self.action != "sign":
             raise Unreadable("the call signs nothing")
-        return read_request(self.key, self.request)
+        return self.family.read(self.key, self.request)
 
     @cached_property
     def reading(self) -> Reading | None:
@@ -209,9 +215,12 @@ class GuardedCall:
 
     @cached_property
     def sender(self) -> str:
-        """The address of the Ethereum or Solana account that signs. Empty for a PSBT, and if there is no account."""
-        return "" if self.is_psbt else self.address_at(self.request.get("derivation_path") or ())
+        """The address of the account that signs. Empty for a PSBT, and if there is no account."""
+        return self.address_at(self.request.get("derivation_path") or ())
 
     def address_at(self, path: Sequence[int]) -> str:
-        """Return the Ethereum or Solana address at a derivation path below the key, or empty text if it has none."""
-        return account_address(self.key, path)
+        """Return the family's account at a derivation path below the key, or empty text if it has none."""
+        try:
+            return self.family.account(self.key, path)
+        except Unreadable:
+            return ""

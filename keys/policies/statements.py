@@ -10,10 +10,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from keys.chains.bitcoin import spend_of
 from keys.effects import reading_of, stored_effects
 from keys.models import KeyShare
 from keys.policies.request import GuardedCall
-from keys.reading import spend_of
 from keys.selectors import public_key_hex
 from transactions.effects import Unreadable
 from transactions.ethereum import NotATransaction, Unsigned, describe, parse_transaction

@@ -7,14 +7,14 @@ from rest_framework import serializers
 
 from keys.address_book.names import MAX_NAME
 from keys.address_book.services import MAX_CHAIN, MAX_DECIMALS
+from keys.chains.table import named_chains
 from keys.policies.fields import ChainField
 from keys.request_fields import StrictCharField, StrictIntegerField
 from keys.request_names import RequestSerializer
-from transactions.chains import BITCOIN, SOLANA
 
 
 @extend_schema_field(
-    {"oneOf": [{"type": "integer", "minimum": 1, "maximum": MAX_CHAIN}, {"type": "string", "enum": [BITCOIN, SOLANA]}]}
+    {"oneOf": [{"type": "integer", "minimum": 1, "maximum": MAX_CHAIN}, {"type": "string", "enum": named_chains()}]}
 )
 class BookChainField(ChainField):
     """A chain as rules name it, with its schema."""

@@ -7,9 +7,8 @@ from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from keys.chains.bitcoin import bitcoin_wallet, spend_of
 from keys.models import KeyShare
-from keys.reading import spend_of
-from keys.shares.addresses import bitcoin_wallet
 from mpc.batch import NOT_AGREED, Result
 from mpc.errors import Abort
 from mpc.schemes import scheme_of

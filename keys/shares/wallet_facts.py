@@ -1,12 +1,10 @@
 """The public facts with which wallets use a key: its addresses, and for Bitcoin its extended key and descriptors."""
 
+from contextlib import suppress
 from typing import Any
 
-from keys.models import KeyShare, Scheme
-from keys.shares.addresses import account_address, bitcoin_wallet
-
-FIRST_RECEIVING = (0, 0)  # a watch-only wallet doesn't see coins at the address of the key itself
-_ACCOUNT_CHAINS: dict[str, str] = {Scheme.ECDSA: "ethereum", Scheme.ED25519: "solana"}
+from keys.chains.table import families_of
+from keys.models import KeyShare
 
 
 def wallet_facts(key: KeyShare) -> dict[str, Any]:
@@ -17,14 +15,11 @@ def wallet_facts(key: KeyShare) -> dict[str, Any]:
     facts: dict[str, Any] = {"addresses": {}, "xpub": None, "zpub": None, "descriptors": None}
     if _is_unfinished(key):
         return facts
-    if address := account_address(key, ()):
-        facts["addresses"][_ACCOUNT_CHAINS[key.scheme]] = address
-    try:
-        wallet = bitcoin_wallet(key)
-        facts["addresses"]["bitcoin"] = wallet.address(FIRST_RECEIVING)
-    except ValueError:
-        return facts
-    return facts | {"xpub": wallet.xpub, "zpub": wallet.zpub, "descriptors": list(wallet.descriptors)}
+    for family in families_of(key.scheme):
+        with suppress(ValueError):
+            facts["addresses"][family.name], more = family.wallet_facts(key)
+            facts |= more
+    return facts
 
 
 def _is_unfinished(key: KeyShare) -> bool:

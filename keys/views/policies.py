@@ -13,12 +13,12 @@ from keys import selectors
 from keys.address_book.vocabulary import vocabulary_of
 from keys.address_book.wording import Wording
 from keys.calls import performing
+from keys.chains.table import is_recognised, read_request
 from keys.effects import stored_effects
 from keys.key_ids import parse_public_key
 from keys.models import KeyShare, Policy, Rule, Scheme
 from keys.policies import attaching, editing, received_rules, schedules
 from keys.policies.check import explain
-from keys.reading import read_request
 from keys.selectors import fields_of
 from keys.serializers.policies import (
     BuiltInRuleSerializer,
@@ -289,9 +289,8 @@ def _serializer_of(key: KeyShare, asked: dict[str, Any]) -> type[Serializer[Any]
 
 
 def _described(key: KeyShare, asked: dict[str, Any], for_user: bool) -> dict[str, Any]:
-    """Return the effects of a PSBT or of an Ethereum or Solana message, also in words, or why it is unreadable."""
-    is_ethereum = key.scheme == Scheme.ECDSA and asked.get("hash_algo") == "keccak256"
-    if not (is_ethereum or key.scheme == Scheme.ED25519 or "psbt" in asked):
+    """Return the effects of a known chain's message, also in words, or why it is unreadable."""
+    if not is_recognised(key.scheme, asked):
         return {}
     try:
         reading = read_request(key, asked)

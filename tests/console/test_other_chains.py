@@ -12,10 +12,11 @@ from audit import services as audit
 from audit.models import Decision, Refusal
 from keys.address_book.services import address_add
 from keys.calls import operations
+from keys.chains.bitcoin import bitcoin_wallet
+from keys.chains.solana import solana_address
 from keys.models import KeyShare, Operation, WebhookEndpoint
 from keys.policies.check import policy_check
 from keys.services.signing import signed_data
-from keys.shares.addresses import bitcoin_wallet, solana_address
 from tests.api import Api
 from tests.audit.console import client_of
 from tests.console.pages import visible

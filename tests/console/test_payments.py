@@ -12,13 +12,13 @@ from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision, Refusal
+from keys.chains.ethereum import ethereum_address
 from keys.effects import effect_params
 from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Policy, ProtocolSession
 from keys.policies.check import policy_check
 from keys.services.signing import signed_data
 from keys.sessions.signing_requests import params_without_messages
-from keys.shares.addresses import ethereum_address
 from tests.audit.console import client_of
 from tests.console.pages import visible
 from tests.console.test_key_pages import SEALED, share, url

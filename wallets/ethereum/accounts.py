@@ -9,10 +9,10 @@ from dataclasses import dataclass
 
 from django.db.models import Count, Min, Q, QuerySet
 
+from keys.chains.ethereum import ethereum_address
 from keys.key_ids import PublicKey
 from keys.models import ApiUser, KeyShare
 from keys.selectors import key_of
-from keys.shares.addresses import ethereum_address
 from keys.shares.permissions import require
 from transactions.ethereum import address_of
 from vertex.errors import ApiError

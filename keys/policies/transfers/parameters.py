@@ -6,6 +6,7 @@ from typing import Any
 
 from rest_framework import serializers
 
+from keys.chains.table import family_at, family_of, named_chains
 from keys.policies.fields import (
     MAX_CHAIN,
     MAX_LIST,
@@ -26,11 +27,9 @@ from keys.request_fields import (
     StrictListField,
 )
 from keys.request_names import RequestSerializer
-from transactions.addresses import FAMILY_NAMES, family_of, family_of_address
-from transactions.chains import BITCOIN, CHAINS, ETHEREUM, SOLANA, chain_name, coin_decimals
+from transactions.chains import CHAINS, chain_name, coin_decimals
 
 MAX_DECIMALS = 36
-_MAX_SELECTOR = 8  # bytes of a Solana instruction's data
 _ZEROS = ("0x" + "0" * 40, "1" * 32)  # the addresses that some programs use for a chain's own coin
 
 
@@ -61,7 +60,7 @@ class _Asset(_Item):
     max_fee = AmountField(required=False)
 
     def to_internal_value(self, data: Any) -> Any:
-        if isinstance(data, Mapping) and data.get("chain") in (BITCOIN, SOLANA) and "contract" not in data:
+        if isinstance(data, Mapping) and data.get("chain") in named_chains() and "contract" not in data:
             coin = CHAINS[data["chain"]]
             for name, field in self.fields.items():
                 if isinstance(field, AmountField) and "." in str(data.get(name)):
@@ -72,8 +71,8 @@ class _Asset(_Item):
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         if "contract" not in attrs:
             return self._coin(attrs)
-        if attrs["chain"] == BITCOIN:
-            raise serializers.ValidationError({"contract": "Bitcoin has no tokens. Leave it out."})
+        if not (family := family_of(attrs["chain"])).tokens:
+            raise serializers.ValidationError({"contract": f"{family.title} has no tokens. Leave it out."})
         _check_contract(attrs)
         if attrs["contract"] in _ZEROS:
             raise serializers.ValidationError({"contract": "For the chain's own coin, leave it out."})
@@ -90,10 +89,10 @@ class _Asset(_Item):
         decimals = coin_decimals(chain)
         if attrs.get("decimals", decimals) != decimals:
             coin = CHAINS[chain].coin if isinstance(chain, str) else "A chain's own coin"
-            advice = "Leave it out." if chain == BITCOIN else "For a token, add its `contract`."
+            advice = "For a token, add its `contract`." if family_of(chain).tokens else "Leave it out."
             raise serializers.ValidationError({"decimals": f"{coin} has {decimals}. {advice}"})
         if "max_fee" not in attrs:
-            unit = CHAINS.get(chain, CHAINS[ETHEREUM]).unit
+            unit = family_of(chain).unit
             text = f"It is required for a chain's own coin, because a fee could take all. Give it in {unit}."
             raise serializers.ValidationError({"max_fee": text})
         return attrs | {"decimals": decimals}
@@ -105,21 +104,17 @@ class _Call(_Item):
     selector = HexField()
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        if attrs["chain"] == BITCOIN:
-            raise serializers.ValidationError({"chain": "Bitcoin has no calls. Leave this item out."})
+        if not (family := family_of(attrs["chain"])).has_calls:
+            raise serializers.ValidationError({"chain": f"{family.title} has no calls. Leave this item out."})
         _check_contract(attrs)
-        length = len(attrs["selector"])
-        if attrs["chain"] == SOLANA and not 1 <= length <= _MAX_SELECTOR:
-            text = f"It must be the first 1 to {_MAX_SELECTOR} bytes of the instruction's data."
-            raise serializers.ValidationError({"selector": text})
-        if attrs["chain"] != SOLANA and length != 4:
-            raise serializers.ValidationError({"selector": "It must have 4 bytes, which are 8 hex digits."})
+        if fault := family.selector_fault(attrs["selector"]):
+            raise serializers.ValidationError({"selector": fault})
         return attrs | {"selector": f"0x{attrs['selector'].hex()}"}
 
 
 def _check_contract(attrs: Mapping[str, Any]) -> None:
-    if (family := family_of_address(attrs["contract"])) != family_of(attrs["chain"]):
-        text = f"This is an address of {FAMILY_NAMES[family]}, but `chain` is {chain_name(attrs['chain'])}."
+    if (family := family_at(attrs["contract"])) != family_of(attrs["chain"]):
+        text = f"This is an address of {family.title}, but `chain` is {chain_name(attrs['chain'])}."
         raise serializers.ValidationError({"contract": text})
 
 

@@ -3,11 +3,9 @@
 from collections.abc import Iterator
 from itertools import chain
 
+from keys.chains.allowed import Allowed
 from keys.policies.request import GuardedCall
-from keys.policies.transfers.allowed import Allowed
-from transactions import solana
 from transactions.addresses import family_of_address
-from transactions.chains import BITCOIN, SOLANA
 from transactions.effects import Effect
 
 
@@ -20,8 +18,7 @@ def recipient_faults(call: GuardedCall, allowed: Allowed, effect: Effect, role: 
     what = f"the {role} {effect.to or 'can be anybody, and'} is not in `recipients`"
     if effect.token_account == effect.to != "":
         what = f"the token account {effect.to} is not in `recipients`, nor the associated account of a recipient"
-    own = "marked as the key's change" if effect.chain == BITCOIN else "the key's account at `recipient_path`"
-    yield f"{what}, nor {own}" if allowed.own_accounts else what
+    yield f"{what}, nor {call.family.own_account}" if allowed.own_accounts else what
 
 
 def _own(call: GuardedCall, allowed: Allowed) -> Iterator[str]:
@@ -32,8 +29,8 @@ def _own(call: GuardedCall, allowed: Allowed) -> Iterator[str]:
 
 
 def _is_account_of_recipient(call: GuardedCall, allowed: Allowed, effect: Effect) -> bool:
-    """Return whether a Solana token goes to a listed token account, or to the associated one of an allowed owner."""
+    """Return whether a token goes to a listed token account, or to the associated one of an allowed owner."""
     listed = allowed.recipients or []
-    owners = chain(_own(call, allowed), (each for each in listed if family_of_address(each) == SOLANA))
-    accounts = (solana.token_account(owner, effect.asset, effect.contract) for owner in owners)
+    owners = chain(_own(call, allowed), (each for each in listed if family_of_address(each) == call.family.name))
+    accounts = (call.family.token_account(owner, effect.asset, effect.contract) for owner in owners)
     return effect.token_account in listed or effect.token_account in accounts

@@ -3,16 +3,14 @@
 from datetime import datetime
 from typing import Any
 
+from keys.chains.allowed import Allowed, Asset
 from keys.policies.claims import DAY, Approval, Claim, Count, Limit, asset_subject
 from keys.policies.request import GuardedCall
 from keys.policies.rule_kind import BuiltIn
-from keys.policies.transfers.allowed import Allowed, Asset
 from keys.policies.transfers.judging import Judgement
 from keys.policies.transfers.mistakes import mistakes
 from keys.policies.transfers.parameters import TransfersParameters
-from transactions.addresses import ETHEREUM_FAMILY, FAMILY_NAMES
-from transactions.chains import BITCOIN, SOLANA
-from transactions.effects import Reading, Unreadable
+from transactions.effects import Unreadable
 
 
 class Transfers(BuiltIn):
@@ -27,15 +25,15 @@ class Transfers(BuiltIn):
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
         if call.action != "sign":
             return None
-        allowed, family = Allowed.of(parameters), _family(call)
-        if family not in allowed.families:
-            return _unlisted(family, allowed)
+        allowed = Allowed.of(parameters)
         try:
+            if not call.family.is_listed(allowed):
+                return call.family.why_unlisted(allowed)
             reading = call.reading or call.read()
         except Unreadable as error:
             return str(error)
-        if not call.sender and family != BITCOIN:
-            return f"the key has no {FAMILY_NAMES[family]} account at this derivation path"
+        if call.family.has_sender and not call.sender:
+            return f"the key has no {call.family.title} account at this derivation path"
         return next(Judgement(call, reading, allowed).faults(), None)
 
     def claims(self, call: GuardedCall, parameters: dict[str, Any]) -> list[Claim]:
@@ -44,7 +42,7 @@ class Transfers(BuiltIn):
         judgement = Judgement(call, call.reading or call.read(), Allowed.of(parameters))
         # Under a common limit each key has its own count too, which a later rule of that key takes over.
         holders = [call.subject] if parameters["daily_limit_of"] == "key" else ["", call.subject]
-        slot = _slot(call, judgement.reading)
+        slot = call.family.slot(judgement.reading, call.sender)
         claims: list[Claim] = [
             Count(DAY, amount, limit, limit_text=asset.text(limit), subject=_subject(holder, asset), slot=slot)
             for asset, amount in judgement.amounts(fees=True).items()
@@ -74,25 +72,5 @@ class Transfers(BuiltIn):
         return True
 
 
-def _family(call: GuardedCall) -> str:
-    """Return the only family of chains as whose message a call to sign can be read."""
-    if call.is_psbt or call.key.scheme == "bip340":
-        return BITCOIN
-    return SOLANA if call.key.scheme == "ed25519" else ETHEREUM_FAMILY
-
-
-def _unlisted(family: str, allowed: Allowed) -> str:
-    if family == ETHEREUM_FAMILY and BITCOIN in allowed.families:
-        return "`assets` has nothing of Ethereum, and a Bitcoin payment passes only as a PSBT"
-    return f"this is a signature for {FAMILY_NAMES[family]}, but `assets` has nothing of {FAMILY_NAMES[family]}"
-
-
 def _subject(holder: str, asset: Asset) -> str:
     return asset_subject(holder, asset.chain, asset.contract)
-
-
-def _slot(call: GuardedCall, reading: Reading) -> bytes:
-    """Return the bytes that are equal for transactions of which a chain runs only one. Other messages have none."""
-    if reading.coin:
-        return f"{reading.chain} {reading.coin}".encode()
-    return b"" if reading.nonce is None else f"{reading.chain} {call.sender} {reading.nonce}".encode()

@@ -10,13 +10,13 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Decision, Event
 from keys.calls import operations
+from keys.chains.ethereum import ethereum_address
 from keys.models import KeyShare, Operation, WebhookEndpoint
 from keys.policies.approvals import arguments_of, subject_of
 from keys.policies.request import GuardedCall, plain
 from keys.services.sign_handler import release
 from keys.services.signing import check_request
 from keys.sessions.lease import Lease
-from keys.shares.addresses import ethereum_address
 from mpc.protocol import Release
 from peers.models import SigningRequest
 from peers.signing.history import History

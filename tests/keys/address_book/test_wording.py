@@ -8,9 +8,9 @@ from django.utils.html import strip_tags
 
 from console.toolkit.phrases import html
 from keys.address_book.book import Book
-from keys.address_book.phrases import made_visible, plain, quoted
 from keys.address_book.vocabulary import Vocabulary, vocabulary_of
 from keys.address_book.wording import Wording
+from keys.chains.phrases import made_visible, plain, quoted
 from keys.effects import reading_of
 from keys.models import KeyShare, NamedAddress, Policy
 from tests.keys.address_book.messages import (

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from coincurve import PrivateKey
 
+from keys.chains.ethereum import ethereum_address
 from keys.models import KeyShare, PartyIdentity
-from keys.shares.addresses import ethereum_address
 from tests.api import Api
 from tests.keys.policed import Fields
 from transactions.ethereum import PERMIT2, Unsigned, checksum_address, text_message, typed_data_message

@@ -6,11 +6,11 @@ from datetime import UTC, datetime
 import pytest
 from solders.hash import Hash
 
+from keys.chains.table import account_address
 from keys.models import CountedRequest, RuleCount
 from keys.policies.builtin import KINDS
 from keys.policies.claims import Approval
 from keys.policies.request import GuardedCall
-from keys.shares.addresses import account_address
 from tests.api import Api
 from tests.keys.policed import Fields, bind, rule
 from tests.keys.policies import messages as ethereum

@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
+from keys.chains.table import account_address
 from keys.policies.admission import check_new_key
 from keys.policies.builtin import KINDS
 from keys.policies.conflicts import conflict
 from keys.policies.received_rules import why_unusable
-from keys.shares.addresses import account_address
 from tests.api import Api
 from tests.keys.policed import Fields, bind, policy_of, rule
 from tests.keys.policies.chains import BTC, SOL, SPL, message, psbt, stored_key

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from transactions import chains
-from transactions.addresses import ETHEREUM_FAMILY, family_of
 from transactions.amounts import amount_text
 from transactions.effects import ChainId
 
@@ -69,28 +68,6 @@ class Allowed:
             durable_nonces=parameters.get("durable_nonces", False),
         )
 
-    @property
-    def families(self) -> set[str]:
-        """The families of chains whose messages can pass. Bitcoin and Solana need a listed asset."""
-        listed = {family_of(chain) for chain, _ in self.assets}
-        return listed | {ETHEREUM_FAMILY} if self.typed_data or not listed else listed
-
-    @property
-    def ethereum_assets(self) -> list[Asset]:
-        """The listed assets of all chains like Ethereum."""
-        return [each for each in self.assets.values() if isinstance(each.chain, int)]
-
-    def tokens_on(self, chain: ChainId | None) -> set[str]:
-        """Return the listed tokens that an Ethereum signature for this chain can move. Without one, these are all."""
-        return {each.contract for each in self.ethereum_assets if each.contract and chain in (each.chain, None)}
-
-    @property
-    def transaction_chains(self) -> set[ChainId | None]:
-        """The chains on which an Ethereum transaction can pass, because its fee has a limit."""
-        return {each.chain for each in self.ethereum_assets if not each.contract}
-
-    @property
-    def typed_data_chains(self) -> set[ChainId | None]:
-        """The chains for which typed data can pass, with None for a domain that names no chain."""
-        named = {each[0] for each in self.calls if each[0] != chains.SOLANA} | {each[0] for each in self.typed_data}
-        return named | {each.chain for each in self.ethereum_assets}
+    def calls_on(self, chain: ChainId) -> list[tuple[str, str]]:
+        """Return the contract and the selector of each allowed call on a chain, in order."""
+        return sorted((contract, selector) for its, contract, selector in self.calls if its == chain)

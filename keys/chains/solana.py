@@ -1,0 +1,134 @@
+"""Solana, whose networks are one chain, because a signature names none of them."""
+
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
+
+from keys.chains.allowed import Allowed
+from keys.chains.family import Family, Judged, Key, Party, Request, Tokens, message_of
+from keys.chains.phrases import Address, Phrase
+from keys.chains.rule_sets import RuleSet, common_prefixes, names, under_both
+from mpc.derive import child
+from mpc.schemes import scheme_of
+from transactions import solana
+from transactions.chains import CHAINS, SOLANA
+from transactions.effects import Effect, Reading, Unreadable
+
+# A Solana transaction begins with its number of signatures, or with its version.
+_TRANSACTIONS = {f"{first:02x}" for first in range(0x01, 0x82)}
+_TOKEN_TRANSFERS = ("0x03", "0x0c")  # Transfer and TransferChecked of Solana's token programs
+_MAX_SELECTOR = 8  # bytes of an instruction's data
+
+
+class Solana(Family):
+    """The family of the transactions and texts that Ed25519 keys sign."""
+
+    name, title, schemes = SOLANA, "Solana", ("ed25519",)
+    unit = CHAINS[SOLANA].unit
+    tokens = Tokens("mint", "its decimals are unknown")
+    has_calls = True
+
+    def recognises(self, scheme: str, request: Request) -> bool:
+        return scheme in self.schemes and "psbt" not in request
+
+    def read(self, key: Key, request: Request) -> Reading:
+        try:
+            signer = ed25519_child(key.public_key or b"", key.chain_code or b"", request.get("derivation_path") or ())
+        except ValueError:
+            raise Unreadable("the key has no Solana account at this derivation path") from None
+        return solana.read(message_of(request), signer)
+
+    def recorded(self, key: Key, request: Request) -> Reading | None:
+        """Return None for anything but a transaction, because Ed25519 keys sign for many chains."""
+        try:
+            reading = self.read(key, request)
+        except Unreadable:
+            return None
+        return reading if reading.form == "transaction" else None
+
+    def address(self, key: Key, path: Sequence[int]) -> str:
+        return solana_address(key.public_key or b"", key.chain_code or b"", path)
+
+    def text_faults(self, judged: Judged) -> Iterator[str]:
+        if judged.allowed.texts == "none":
+            yield "the message is a text, and `texts` is none"
+
+    def other_faults(self, judged: Judged, effect: Effect) -> Iterator[str]:
+        if effect.kind == "durable_nonce":
+            if not judged.allowed.durable_nonces:
+                yield "the transaction has a durable nonce, so it never expires: only `durable_nonces` true allows it"
+        elif effect.kind == "other":
+            yield from _instruction_faults(judged.allowed, effect)
+        else:
+            yield from super().other_faults(judged, effect)
+
+    def may_be_free(self, reading: Reading) -> bool:
+        return True  # another account can pay
+
+    def token_account(self, owner: str, token: str, program: str) -> str:
+        return solana.token_account(owner, token, program)
+
+    def selector_fault(self, selector: bytes) -> str | None:
+        fits = 1 <= len(selector) <= _MAX_SELECTOR
+        return None if fits else f"It must be the first 1 to {_MAX_SELECTOR} bytes of the instruction's data."
+
+    def mistakes(self, allowed: Allowed) -> Iterator[str]:
+        is_listed = self.is_listed(allowed)
+        if allowed.durable_nonces and not is_listed:
+            yield "durable_nonces: Only Solana has them, but `assets` has nothing of Solana. Add its asset."
+        for program, selector in allowed.calls_on(SOLANA):
+            if not is_listed:
+                yield "calls: No transaction on Solana passes. Add its coin to `assets`, with `max_fee`."
+            if (SOLANA, program) in allowed.assets:
+                yield f"calls: {program} is a token's mint, not a program. `assets` allows the token's transfers."
+            if program in solana.TOKEN_PROGRAMS and selector.startswith(_TOKEN_TRANSFERS):
+                advice = "List the token's mint in `assets`."
+                yield f"calls: {selector} at {program} can't allow a token's transfer. {advice}"
+
+    def conflicts(self, rules: RuleSet) -> Iterator[str]:
+        transfers, prefixes = rules.transfers, rules.prefixes
+        has_texts = all(rule["parameters"]["texts"] != "none" for rule in transfers)
+        if prefixes and not has_texts and not under_both(_TRANSACTIONS, common_prefixes(prefixes)):
+            yield f"no Solana transaction has an allowed prefix, so none passes {names([*transfers, *prefixes])}"
+
+    def other_deed(self, effect: Effect, party: Party) -> Phrase:
+        data = (" with data that begins ", Address(effect.selector)) if effect.selector.removeprefix("0x") else ()
+        account = (", giving it the signer's account",) if effect.owner else ()
+        known = f"{solana.KNOWN_PROGRAMS[effect.contract]} " if effect.contract in solana.KNOWN_PROGRAMS else ""
+        return (f"call the {known}program ", *party(effect.contract), *data, *account)
+
+    def warnings(self, effect: Effect, party: Party) -> Iterator[Phrase]:
+        if effect.kind == "durable_nonce":
+            until = ("until the nonce in the account ", *party(effect.contract), " is advanced.")
+            yield ("The transaction never expires. Anyone who has it can send it at any time, ", *until)
+        if effect.kind == "other" and effect.owner:
+            yield ("A program gets the signer's account for an unread instruction. It can take all of its assets.",)
+        elif effect.kind == "other":
+            yield ("This vertex can't read an instruction that doesn't get the signer's account.",)
+
+
+def _instruction_faults(allowed: Allowed, effect: Effect) -> Iterator[str]:
+    """Judge a Solana instruction that the reader doesn't know. It passes only by its name."""
+    data = effect.selector.removeprefix("0x")
+    what = f"the instruction {f'0x{data}' if data else 'without data'} of the program {effect.contract} on Solana"
+    if effect.owner:
+        yield f"{what} gets the signer's account and could evade all limits, so this rule can't allow it"
+    elif not any(
+        (chain, program) == (SOLANA, effect.contract) and effect.selector.startswith(beginning)
+        for chain, program, beginning in allowed.calls
+    ):
+        yield f"{what} is not in `calls`"
+
+
+def solana_address(public_key: bytes | memoryview, chain_code: bytes | memoryview, path: Sequence[int]) -> str:
+    """Return the address at a derivation path below an Ed25519 key. Raise ValueError if there is none."""
+    return solana.address_of(ed25519_child(public_key, chain_code, path))
+
+
+def ed25519_child(public_key: bytes | memoryview, chain_code: bytes | memoryview, path: Sequence[int]) -> bytes:
+    """Return the public key (32 bytes) at a derivation path below an Ed25519 key. Raise ValueError if there is none."""
+    return _ed25519_child(bytes(public_key), bytes(chain_code), tuple(path))
+
+
+@lru_cache(maxsize=4096)  # because each check of a message needs its signer
+def _ed25519_child(public_key: bytes, chain_code: bytes, path: tuple[int, ...]) -> bytes:
+    return child(public_key, chain_code if path else bytes(32), path, scheme_of("ed25519").group)[0]
