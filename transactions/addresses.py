@@ -1,26 +1,31 @@
 """Addresses of any chain. The text of an address shows its family, because no text is valid in two families."""
 
 import re
+from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
 
 from transactions import bitcoin, solana
 from transactions.chains import BITCOIN, SOLANA
-from transactions.effects import ChainId, Unreadable
+from transactions.effects import Unreadable
 from transactions.ethereum import checksum_address, parse_address
 
 ETHEREUM_FAMILY = "ethereum"  # all chains that have a number. The other families have the names of their chains
-FAMILY_NAMES = {ETHEREUM_FAMILY: "Ethereum", BITCOIN: "Bitcoin", SOLANA: "Solana"}
 
-_HEX = re.compile(r"0[xX].*|[0-9a-fA-F]{38,42}", re.DOTALL)
-_BECH32 = re.compile(r"(bc|tb|bcrt)1.*", re.DOTALL | re.IGNORECASE)
-_SHORT_BASE58 = re.compile(r"[123mn]\w{24,35}", re.ASCII)
-_LONG_BASE58 = re.compile(r"\w{32,46}", re.ASCII)
-
-
-def family_of(chain: ChainId | None) -> str:
-    """Return the family of a chain's addresses. Only Ethereum has signatures without a chain."""
-    return chain if isinstance(chain, str) else ETHEREUM_FAMILY
+READERS: dict[str, Callable[[str], str]] = {
+    ETHEREUM_FAMILY: lambda text: checksum_address(parse_address(text)),
+    BITCOIN: bitcoin.canonical_address,
+    SOLANA: solana.canonical_address,
+}
+# The first form that a text has names the families that try to read it. The last of them reports the fault.
+FORMS: dict[re.Pattern[str], tuple[str, ...]] = {
+    re.compile(r"0[xX].*|[0-9a-fA-F]{38,42}", re.DOTALL): (ETHEREUM_FAMILY,),
+    # Solana has no checksum, so it could accept a typing error in a Bech32 address.
+    re.compile(r"(bc|tb|bcrt)1[^A-Z]*|(BC|TB|BCRT)1[^a-z]*"): (BITCOIN,),
+    # A few of Solana's addresses begin like Bitcoin's.
+    re.compile(r"(?i:bc|tb|bcrt)1.*|[123mn]\w{24,35}", re.ASCII | re.DOTALL): (SOLANA, BITCOIN),
+    re.compile(r"\w{32,46}", re.ASCII): (SOLANA,),
+}
 
 
 @lru_cache(maxsize=4096)  # because rules ask about each of their recipients
@@ -36,16 +41,11 @@ def canonical_address(text: object) -> tuple[str, str]:
     """
     if not isinstance(text, str):
         raise Unreadable("an address must be a string")
-    if _HEX.fullmatch(text):
-        return ETHEREUM_FAMILY, checksum_address(parse_address(text))
-    is_bech32 = _BECH32.fullmatch(text) is not None
-    if is_bech32 and (text.islower() or text.isupper()):  # Solana has no checksum, so it could accept a typing error
-        return BITCOIN, bitcoin.canonical_address(text)
-    if is_bech32 or _SHORT_BASE58.fullmatch(text):
-        with suppress(Unreadable):  # a few of Solana's addresses begin like Bitcoin's
-            return SOLANA, solana.canonical_address(text)
-        return BITCOIN, bitcoin.canonical_address(text)
-    if _LONG_BASE58.fullmatch(text):
-        return SOLANA, solana.canonical_address(text)
+    for form, (*tried, last) in FORMS.items():
+        if form.fullmatch(text):
+            for family in tried:
+                with suppress(Unreadable):
+                    return family, READERS[family](text)
+            return last, READERS[last](text)
     forms = "Ethereum's (0x and 40 hex digits), Bitcoin's (such as bc1…) or Solana's (32 bytes in base58)"
     raise Unreadable(f"an address must be {forms}")

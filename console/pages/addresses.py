@@ -14,12 +14,14 @@ from unfold.decorators import display
 from console.pages.people import actor, for_each
 from console.pages.policy_pages import render
 from console.toolkit.admins import ReadOnlyAdmin
+from console.toolkit.kind_sentences import joined
 from console.toolkit.labels import whole
 from console.toolkit.sentences import actor_name
 from console.toolkit.typed_fields import ServiceForm, Text, as_sentence, whole_number
 from keys.address_book.services import address_add, address_remove
+from keys.chains.table import named_chains
 from keys.models import NamedAddress
-from transactions.chains import BITCOIN, SOLANA, chain_name
+from transactions.chains import chain_name
 from transactions.effects import ChainId
 from vertex.errors import ApiError
 
@@ -37,10 +39,10 @@ class _OptionalNumber(Text):
 class _OptionalChain(Text):
     def clean(self, value: Any) -> ChainId | None:
         text: str = super().clean(value)
-        if text.lower() in (BITCOIN, SOLANA):
+        if text.lower() in named_chains():
             return text.lower()
         if text.isalpha():
-            raise forms.ValidationError("Write the number of an Ethereum chain, bitcoin or solana.")
+            raise forms.ValidationError(f"Write the number of an Ethereum chain, {joined(named_chains(), 'or')}.")
         return whole_number(text) if text else None
 
 

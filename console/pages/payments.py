@@ -1,12 +1,12 @@
 """The summary of a decision about a signature: a transaction, a text or typed data."""
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
 from django.utils.html import format_html
 
+from console.chains.table import hints_of
 from console.toolkit.labels import Fact, Text, bold, whole
 from console.toolkit.phrases import callers_box, html
 from console.toolkit.sentences import actor_name
@@ -14,13 +14,12 @@ from console.toolkit.summaries import Case, Summary
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
 from keys.chains.phrases import capitalized
-from keys.chains.table import read_request
+from keys.chains.table import family_of, read_request
 from keys.effects import effects_in, reading_of
 from keys.models import KeyShare, Scheme
 from transactions.amounts import smallest_units
-from transactions.chains import BITCOIN, CHAINS, SOLANA, chain_name
+from transactions.chains import chain_name
 from transactions.effects import Effect, Unreadable
-from transactions.ethereum import Unsigned
 
 _LABELS = {"transfer": ("recipient", "amount"), "approval": ("spender", "allowance"), "fee": ("", "highest fee")}
 _REPLACED = (
@@ -116,46 +115,21 @@ def _facts_of(effect: Effect, wording: Wording) -> Iterator[Fact]:
     if effect.token_account not in ("", effect.to):
         yield "its token account", whole(effect.token_account)
     if amount:
-        unit = CHAINS[effect.chain].unit if effect.chain in CHAINS else "wei"
-        exact = smallest_units(effect.amount) if effect.asset else f"{effect.amount:,} {unit}"
-        is_exact_fee = (effect.kind, effect.chain) == ("fee", BITCOIN)
+        family = family_of(effect.chain)
+        exact = smallest_units(effect.amount) if effect.asset else f"{effect.amount:,} {family.unit}"
+        is_exact_fee = effect.kind == "fee" and family.has_exact_fee
         yield "fee" if is_exact_fee else amount, html((*wording.amount(effect), f" ({exact})"))
     if effect.asset:
         yield "token", html(wording.party(effect.asset, effect.chain))
     if effect.kind == "durable_nonce":
-        yield "expires", html(("never, because of the durable nonce in ", *wording.party(effect.contract, SOLANA)))
+        yield (
+            "expires",
+            html(("never, because of the durable nonce in ", *wording.party(effect.contract, effect.chain))),
+        )
 
 
 def _message_facts(statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
     """Yield all that the signature covers besides its effects."""
-    request = statement["request"]
     if "derived_account" in statement:
         yield "from the derived account", whole(statement["derived_account"])
-    if "psbt" in request:
-        yield "transaction id", whole(statement["txid"])
-    elif wording.effects[-1].chain == SOLANA:
-        if wording.text:
-            yield "the caller's memo", callers_box(wording.text)
-    elif wording.text is not None:
-        yield "the caller's text", callers_box(wording.text)
-    elif "document" in request:
-        yield "the caller's document", callers_box(_laid_out(request["document"]))
-    elif "payment" in request:
-        yield "data", _data(statement["data"])
-        yield "the approval covers", "one transaction with these effects, at any price up to the highest fee"
-        yield "payment id", whole(request["payment"]["id"])
-    elif wording.effects[-1].kind == "fee":
-        transaction = Unsigned.decode(bytes.fromhex(request["msg"]))
-        yield "data", _data(f"0x{transaction.data.hex()}")
-        yield "nonce", str(transaction.nonce)
-
-
-def _laid_out(document: str) -> str:
-    """Return typed data with its values first, and then its types on one line. Needless escapes can't hide a letter."""
-    values = json.loads(document)
-    types = json.dumps(values.pop("types"), ensure_ascii=False)
-    return f'{json.dumps(values, indent=2, ensure_ascii=False).removesuffix("}").rstrip()},\n  "types": {types}\n}}'
-
-
-def _data(data: str) -> Text:
-    return whole(data) if data != "0x" else "none"
+    yield from hints_of(wording.effects[-1].chain).message_facts(statement, wording)

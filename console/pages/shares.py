@@ -19,6 +19,7 @@ from unfold.decorators import display
 from audit.names import uuids_in
 from audit.searching import bytes_of, pattern, rows_of_attempt, spellings, stored_id, whole_pattern
 from audit.services.people import PROPOSE
+from console.chains.solana import solana_key
 from console.pages import key_addresses, key_page, requests
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
@@ -56,7 +57,7 @@ class KeyShareAdmin(GrowingAdmin):
         ids: list[Any] = [*uuids_in(list(spellings(text))), *rows_of_attempt(text, self.opts.label)]
         for share in KeyShare.objects.filter(id__in=ids).defer("sealed_share"):
             found |= Q(id=key_page.shown_share(share).id)  # the id of any generation finds the key
-        public = bytes_of(text) or key_addresses.solana_key(text) or b""
+        public = bytes_of(text) or solana_key(text) or b""
         if len(public) in (32, 33):  # a BIP340 key is shown without its first byte
             return found | Q(public_key__in=[public, b"\2" + public, b"\3" + public])
         if len(public) == 20:

@@ -5,15 +5,10 @@ from dataclasses import dataclass
 from typing import Any, Self
 
 from keys.address_book.book import Book
+from keys.chains.table import family_of
 from transactions.amounts import amount_text, number, smallest_units
-from transactions.chains import BITCOIN, CHAINS, ETHEREUM, SOLANA, chain_name, coin_decimals
+from transactions.chains import CHAINS, chain_name, coin_decimals
 from transactions.effects import ChainId
-from vertex_input.amounts import WEI_UNITS
-
-_SMALL_UNITS: dict[ChainId, dict[str, int]] = {
-    BITCOIN: dict.fromkeys(("satoshi", "sat", "sats"), 0),
-    SOLANA: dict.fromkeys(("lamports", "lamport"), 0),
-}
 
 
 @dataclass(frozen=True)
@@ -56,17 +51,9 @@ class Asset:
         return self.symbol or ("tokens" if self.contract else "coins")
 
     @property
-    def units(self) -> dict[str, int]:
-        """The decimals of each unit that a person may type after an amount."""
-        if self.contract:
-            return {self.unit: self.decimals}
-        small = _SMALL_UNITS.get(self.chain, WEI_UNITS)
-        return dict.fromkeys((self.unit, self.unit.removeprefix("test ")), self.decimals) | small
-
-    @property
     def smallest_unit(self) -> str:
         """The name of the smallest unit of the chain's coin."""
-        return CHAINS.get(self.chain, CHAINS[ETHEREUM]).unit
+        return family_of(self.chain).unit
 
     def amount(self, units: int) -> str:
         """Return an amount as text. Without a symbol the decimals are unchecked, so add the smallest units."""

@@ -8,23 +8,18 @@ from django import forms
 from django.core.exceptions import ValidationError
 from django.http import QueryDict
 
+from console.chains.table import hints_of
 from console.toolkit import transfer_fields as typed
 from console.toolkit.assets import Asset
-from console.toolkit.fee_warnings import fee_warning
 from console.toolkit.rule_form_base import RuleForm
 from console.toolkit.typed_fields import Amount, Text, Tick
 from keys.address_book.book import Book
 from keys.models import NamedAddress
-from transactions.chains import BITCOIN, SOLANA, chain_name
+from transactions.chains import chain_name
 from transactions.effects import ChainId
 
 _BY_ADDRESS = {"new_chain": typed.any_chain, "new_contract": typed.address, "new_decimals": typed.decimals}
 _NEW = ("new_asset", *_BY_ADDRESS)
-_USUAL_FEES: dict[ChainId, str] = {BITCOIN: "0.0002", SOLANA: "0.003"}
-_FEE_HINTS: dict[ChainId, str] = {
-    BITCOIN: "The whole fee, not the rate for a byte. You can write satoshi, such as 5000 sat.",
-    SOLANA: "It includes the priority fee, and up to 0.0027 SOL of rent for each new token account.",
-}
 # For each limit of an asset: its label, and that of its tick.
 _LIMITS = {
     "max_amount": ("Most for one payment", "No limit for one payment"),
@@ -92,7 +87,8 @@ class AssetsForm(RuleForm):
     def fee_warnings(self) -> Iterator[str]:
         """Yield a warning for each highest fee that is probably in another unit than its author means."""
         for group in self.fees:
-            if warning := fee_warning(group.asset, int(self.cleaned_data.get(group.names["max_fee"]) or 0)):
+            fee = int(self.cleaned_data.get(group.names["max_fee"]) or 0)
+            if warning := hints_of(group.asset.chain).fee_warning(group.asset, fee):
                 yield f"{group.title}: {warning}"
 
     def full_clean(self) -> None:
@@ -181,7 +177,7 @@ class AssetsForm(RuleForm):
 
     def _fees_of(self, chain: ChainId) -> Group:
         coin, names = Asset.coin(chain), {"max_fee": f"max_fee_{chain}"}
-        hint = _FEE_HINTS.get(chain, "The whole fee, not the price of gas.")
+        hint = hints_of(chain).fee_hint
         self.fields[names["max_fee"]] = Amount(f"Highest fee of a transaction, in {coin.unit}", hint, asset=coin)
         if str(chain) not in self._chosen:
             names["max_per_day"] = f"fees_per_day_{chain}"
@@ -194,7 +190,7 @@ class AssetsForm(RuleForm):
             if f"no_{name}" in self.fields:
                 self.check_limit(name)
             elif name in self.cleaned_data and self.cleaned_data[name] is None:
-                example = _USUAL_FEES.get(group.asset.chain, "0.002")
+                example = hints_of(group.asset.chain).usual_fee
                 self.add_error(name, f"Write the most that a transaction may cost, such as {example}.")
         return {parameter: text for parameter, name in group.names.items() if (text := self.cleaned_data.get(name))}
 

@@ -9,11 +9,11 @@ from django.core.exceptions import ValidationError
 
 from console.toolkit.assets import Asset
 from console.toolkit.typed_fields import Lines, whole_number
+from keys.chains.table import family_at, family_of, named_chains
 from keys.models import NamedAddress
 from keys.policies.fields import MAX_CHAIN, read_any_address
 from keys.policies.transfers.parameters import MAX_DECIMALS
-from transactions.addresses import FAMILY_NAMES, family_of, family_of_address
-from transactions.chains import BITCOIN, CHAINS, ETHEREUM, SOLANA, chain_name
+from transactions.chains import CHAINS, ETHEREUM, chain_name
 from transactions.effects import ChainId
 
 MAX_ASSETS = 50  # their fields must fit into the 1,000 that Django accepts in a form
@@ -32,10 +32,11 @@ def address(text: str) -> str:
 
 def contract(text: str, chain: ChainId) -> str:
     """Return the address of a contract, token or program. Raise ValidationError if this chain can't have it."""
-    if chain == BITCOIN:
-        raise ValidationError("Bitcoin has no tokens and no contracts.")
-    if (family := family_of_address(found := address(text))) != family_of(chain):
-        raise ValidationError(f"“{found}” is an address of {FAMILY_NAMES[family]}, not of {chain_name(chain)}.")
+    own = family_of(chain)
+    if not (own.tokens or own.has_calls):
+        raise ValidationError(f"{own.title} has no tokens and no contracts.")
+    if (family := family_at(found := address(text))) != own:
+        raise ValidationError(f"“{found}” is an address of {family.title}, not of {chain_name(chain)}.")
     return found
 
 
@@ -53,10 +54,11 @@ def chain_id(text: str) -> int:
 
 def any_chain(text: str) -> ChainId:
     """Return "bitcoin", "solana" or the id of a chain like Ethereum. Raise ValidationError for any other text."""
-    if text.lower() in (BITCOIN, SOLANA):
+    if text.lower() in named_chains():
         return text.lower()
     if text[:1].isalpha():
-        raise ValidationError(f"“{text[:60]}” is no chain. Write bitcoin, solana or an id, such as 1 for Ethereum.")
+        named = ", ".join(named_chains())
+        raise ValidationError(f"“{text[:60]}” is no chain. Write {named} or an id, such as 1 for Ethereum.")
     return chain_id(text)
 
 

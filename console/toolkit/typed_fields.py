@@ -7,15 +7,14 @@ from typing import Any
 from django import forms
 from django.core.exceptions import ValidationError
 
+from console.chains.table import hints_of
 from console.toolkit.assets import Asset
 from console.toolkit.number_words import in_words
 from keys.request_fields import MAX_NAME
-from transactions.chains import BITCOIN, ETHEREUM
+from transactions.chains import ETHEREUM
 from vertex.errors import ApiError
 from vertex_input import amounts
 from vertex_input.errors import InputError
-
-_MOST_COINS, _MOST_BITCOINS = 10**9, 21 * 10**6
 
 
 class ServiceForm(forms.Form):
@@ -89,8 +88,8 @@ class Amount(Text):
     def clean(self, value: Any) -> str | None:
         if not (text := super().clean(value)):
             return None
-        asset = self.asset
-        units = asset.units if self._previewed else {asset.unit: asset.decimals}
+        asset, hints = self.asset, hints_of(self.asset.chain)
+        units = hints.units(asset) if self._previewed else {asset.unit: asset.decimals}
         try:
             found = amounts.amount(text, asset.decimals, units, grouped=self._previewed)
         except amounts.Ambiguous as error:
@@ -101,8 +100,7 @@ class Amount(Text):
             raise ValidationError(f"“{text}” has a mark that this form doesn't read. {advice}") from error
         except InputError as error:
             raise ValidationError(f"The amount {error}.") from error
-        most = _MOST_BITCOINS if asset.chain == BITCOIN else _MOST_COINS
-        if not asset.contract and found >= most * 10**asset.decimals:
+        if not asset.contract and found >= hints.most_coins * 10**asset.decimals:
             looks = f"This looks like {asset.smallest_unit}, and would limit nothing."
             raise ValidationError(f"{looks} Write the amount in {asset.unit}.")
         return str(found)

@@ -47,11 +47,14 @@ class Bitcoin(Family):
     def slot(self, reading: Reading, sender: str) -> bytes:
         return f"{reading.chain} {reading.coin}".encode() if reading.coin else b""
 
-    def mistakes(self, allowed: Allowed) -> Iterator[str]:
-        network = settings.VERTEX_BITCOIN_NETWORK
-        for address in of_other_networks(allowed.recipients or ()) if self.is_listed(allowed) else ():
+    def recipient_mistakes(self, address: str) -> Iterator[str]:
+        if of_other_networks([address]):
+            network = settings.VERTEX_BITCOIN_NETWORK
             other = f"{address} is of another Bitcoin network than this vertex's, which is {network}"
             yield f"recipients: {other}. Correct the address, or the setting VERTEX_BITCOIN_NETWORK."
+
+    def mistakes(self, allowed: Allowed) -> Iterator[str]:
+        yield from ()
 
     def conflicts(self, rules: RuleSet) -> Iterator[str]:
         transfers, _, hashes, prefixes = rules

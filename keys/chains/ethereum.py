@@ -90,6 +90,9 @@ class Ethereum(Family):
     def selector_fault(self, selector: bytes) -> str | None:
         return None if len(selector) == 4 else "It must have 4 bytes, which are 8 hex digits."
 
+    def recipient_mistakes(self, address: str) -> Iterator[str]:
+        yield from ()
+
     def mistakes(self, allowed: Allowed) -> Iterator[str]:
         return call_mistakes(allowed)
 

@@ -134,6 +134,10 @@ class Family(ABC):
         return f"{self.title} has no calls."
 
     @abstractmethod
+    def recipient_mistakes(self, address: str) -> Iterator[str]:
+        """Yield each reason why no payment can reach a valid address of this family, as `mistakes` does."""
+
+    @abstractmethod
     def mistakes(self, allowed: Allowed) -> Iterator[str]:
         """Yield each mistake of a rule, after its parameter's name. The rule may not list this family."""
 

@@ -71,6 +71,9 @@ class Solana(Family):
         fits = 1 <= len(selector) <= _MAX_SELECTOR
         return None if fits else f"It must be the first 1 to {_MAX_SELECTOR} bytes of the instruction's data."
 
+    def recipient_mistakes(self, address: str) -> Iterator[str]:
+        yield from ()
+
     def mistakes(self, allowed: Allowed) -> Iterator[str]:
         is_listed = self.is_listed(allowed)
         if allowed.durable_nonces and not is_listed:

@@ -2,9 +2,9 @@
 
 import pytest
 
+from console.chains.table import hints_of
 from console.pages.spending import daily_limits
 from console.toolkit.assets import Asset
-from console.toolkit.fee_warnings import fee_warning
 from console.toolkit.rule_forms import EthereumForm
 from console.toolkit.rule_sentences import rule_sentences
 from keys.models import NamedAddress
@@ -129,7 +129,7 @@ def test_mistake_is_refused_beside_its_field(page: Page) -> None:
     ],
 )
 def test_fee_in_another_unit_gets_a_warning(chain: str, fee: int, warning: str) -> None:
-    found = fee_warning(Asset.coin(chain), fee)
+    found = hints_of(chain).fee_warning(Asset.coin(chain), fee)
     assert warning in found if warning else not found
 
 

@@ -27,6 +27,8 @@ def _of_recipients(allowed: Allowed) -> Iterator[str]:
         if (family := family_at(address)) not in families:
             name = family.title
             yield f"recipients: {address} is an address of {name}, but `assets` has nothing of {name}. Add its asset."
+        else:
+            yield from family.recipient_mistakes(address)
     reached = set(map(family_of_address, allowed.recipients))
     for asset in allowed.assets.values():
         if (

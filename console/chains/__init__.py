@@ -1,0 +1,1 @@
+"""The hints and sentences of the console that differ between families of chains."""

@@ -1,0 +1,104 @@
+"""The console's words for Ethereum, and for all other chains that have a number."""
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from console.chains.hints import Hints, called, named_at
+from console.toolkit.assets import Asset
+from console.toolkit.kind_sentences import Labelled, Parameters, counted_listing, joined
+from console.toolkit.labels import Fact, Text, whole
+from console.toolkit.phrases import callers_box
+from keys.address_book.book import Book
+from keys.address_book.wording import Wording
+from transactions.addresses import ETHEREUM_FAMILY
+from transactions.amounts import number
+from transactions.chains import chain_name
+from transactions.effects import ChainId
+from transactions.ethereum import Unsigned
+from vertex_input.amounts import WEI_UNITS
+
+_LEAST_GAS = 21_000  # of a plain transfer
+_LOW_PRICE = 10**8  # wei for one gas. Rollups can be cheaper, so a fee below it gets only a warning.
+
+
+class EthereumHints(Hints):
+    """The words for gas, allowances, calls and typed data."""
+
+    name, small_units, usual_fee = ETHEREUM_FAMILY, WEI_UNITS, "0.002"
+    fee_hint = "The whole fee, not the price of gas."
+
+    def fee_warning(self, coin: Asset, fee: int) -> str:
+        if not 0 < fee < _LEAST_GAS * _LOW_PRICE:
+            return ""
+        typed_fee, price = (number(wei, WEI_UNITS["gwei"]) for wei in (fee, fee // _LEAST_GAS))
+        return (
+            f"a transaction needs at least {_LEAST_GAS:,} gas, so none passes while gas costs "
+            f"more than {price} gwei. Only the cheapest chains ask so little. If {typed_fee} gwei is the price "
+            f"of gas, write the whole fee: {coin.amount(fee * _LEAST_GAS)} for a plain transfer, "
+            "and several times as much for tokens."
+        )
+
+    def without_fee(self, chain: ChainId) -> str:
+        return f"{super().without_fee(chain)} Permits need none."
+
+    def asset_sentences(self, parameters: Parameters) -> Iterator[str]:
+        if any("contract" in each and isinstance(each["chain"], int) for each in parameters["assets"]):
+            yield "An allowance, with which another address can take tokens, counts as a payment to that address."
+
+    def other_sentences(self, parameters: Parameters, book: Book) -> Iterator[str]:
+        own = [each for each in parameters.get("calls", ()) if isinstance(each["chain"], int)]
+        calls = called(own, book, "the contract")
+        typed = [_typed_data(each, book) for each in parameters.get("typed_data", ())]
+        deploys = parameters.get("deploys", ())
+        if calls:
+            lead = "A call may have any arguments and carry coins. No limit counts the tokens that it moves. It allows"
+            yield counted_listing(lead, "this function", "these {} functions", calls)
+        if typed:
+            lead = "Typed data may be signed with any values, and no limit counts what it moves. It allows"
+            yield counted_listing(lead, "this type", "these {} types", typed)
+        if deploys:
+            yield counted_listing(
+                "Contracts may be created from code with", "this hash", "one of these {} hashes", deploys
+            )
+        kinds = {"other calls of contracts": calls, "other typed data": typed, "new contracts": deploys}
+        if refused := [words for words, allowed in kinds.items() if not allowed]:
+            yield f"It refuses {joined(refused)}."
+
+    def texts(self, allowed: str) -> str:
+        return allowed
+
+    def message_facts(self, statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
+        request = statement["request"]
+        if wording.text is not None:
+            yield "the caller's text", callers_box(wording.text)
+        elif "document" in request:
+            yield "the caller's document", callers_box(_laid_out(request["document"]))
+        elif "payment" in request:
+            yield "data", _data(statement["data"])
+            yield "the approval covers", "one transaction with these effects, at any price up to the highest fee"
+            yield "payment id", whole(request["payment"]["id"])
+        elif wording.effects[-1].kind == "fee":
+            transaction = Unsigned.decode(bytes.fromhex(request["msg"]))
+            yield "data", _data(f"0x{transaction.data.hex()}")
+            yield "nonce", str(transaction.nonce)
+
+
+def _typed_data(allowed: Mapping[str, Any], book: Book) -> str:
+    type_, domain = (json.dumps(allowed.get(name), ensure_ascii=False) for name in ("type", "domain"))
+    named = f"in the domain {domain}" if "domain" in allowed else "in a domain without a name"
+    where = f"on {chain_name(allowed['chain'])}" if "chain" in allowed else "without a chain"
+    if "contract" not in allowed:
+        return Labelled(f"{type_} {named}, {where}, without a contract", "")
+    return Labelled(f"{type_} {named}, {where}{named_at(allowed, book, 'the contract')}", allowed["contract"])
+
+
+def _laid_out(document: str) -> str:
+    """Return typed data with its values first, and then its types on one line. Needless escapes can't hide a letter."""
+    values = json.loads(document)
+    types = json.dumps(values.pop("types"), ensure_ascii=False)
+    return f'{json.dumps(values, indent=2, ensure_ascii=False).removesuffix("}").rstrip()},\n  "types": {types}\n}}'
+
+
+def _data(data: str) -> Text:
+    return whole(data) if data != "0x" else "none"

@@ -1,0 +1,70 @@
+"""The console's words for Solana."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from solders.pubkey import Pubkey
+
+from console.chains.hints import Hints, called
+from console.toolkit.assets import Asset
+from console.toolkit.kind_sentences import Parameters, counted_listing
+from console.toolkit.labels import Fact
+from console.toolkit.phrases import callers_box
+from keys.address_book.book import Book
+from keys.address_book.wording import Wording
+from transactions import solana
+from transactions.chains import SOLANA
+from transactions.effects import ChainId, Unreadable
+
+_LEAST_LAMPORTS = 5_000  # for one signature
+
+
+class SolanaHints(Hints):
+    """The words for rent, token accounts, instructions and durable nonces."""
+
+    name, small_units, usual_fee = SOLANA, dict.fromkeys(("lamports", "lamport"), 0), "0.003"
+    fee_hint = "It includes the priority fee, and up to 0.0027 SOL of rent for each new token account."
+    fee_includes = "It includes the priority fee, and the rent of new token accounts."
+
+    def fee_warning(self, coin: Asset, fee: int) -> str:
+        if 0 < fee < _LEAST_LAMPORTS:
+            least = coin.exact(_LEAST_LAMPORTS)
+            return f"a signature costs {least}, so a transaction passes only if another account pays."
+        return super().fee_warning(coin, fee)
+
+    def without_fee(self, chain: ChainId) -> str:
+        return "A transaction on Solana is signed only if another account pays its fee, because no fee is allowed."
+
+    def other_sentences(self, parameters: Parameters, book: Book) -> Iterator[str]:
+        if "recipients" in parameters and any(
+            "contract" in each for each in parameters["assets"] if each["chain"] == SOLANA
+        ):
+            yield "A token on Solana may go to a recipient's associated token account."
+        own = [each for each in parameters.get("calls", ()) if each["chain"] == SOLANA]
+        if calls := called(own, book, "the program"):
+            lead = "On Solana, an instruction that doesn't get the signer's account passes if its data begins with"
+            yield counted_listing(lead, "these bytes", "one of these {} selectors", calls)
+        else:
+            yield "It refuses instructions on Solana that this vertex doesn't know."
+        if parameters.get("durable_nonces"):
+            yield (
+                "A Solana transaction may have a durable nonce. Such a transaction never expires, "
+                "so signatures of many days can be collected and sent at once."
+            )
+        else:
+            yield "It refuses a Solana transaction with a durable nonce, which never expires."
+
+    def texts(self, allowed: str) -> str:
+        return "none" if allowed == "none" else "readable"
+
+    def message_facts(self, statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
+        if wording.text:
+            yield "the caller's memo", callers_box(wording.text)
+
+
+def solana_key(text: str) -> bytes | None:
+    """Return the public key that a Solana address is, or None for any other text."""
+    try:
+        return bytes(Pubkey.from_string(solana.canonical_address(text)))
+    except Unreadable:
+        return None
