@@ -36,6 +36,8 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "POST /{scheme}/import/key-importer",
             "POST /{scheme}/import/import-key-share-recipient",
             "POST /{scheme}/backup/import-key-share",
+            "POST /wallets/payments/{payment}/speed-up",
+            "POST /wallets/payments/{payment}/cancel",
             "POST /wallets/bitcoin/psbt",
             "POST /wallets/ethereum/{chain_id}",
             "POST /wallets/ethereum/{chain_id}/geth",

@@ -40,6 +40,7 @@ _BAD_REQUESTS = (
     "key_id_not_exists",
     "key_operation_before_keygen",
     "may_be_signed",
+    "not_paid",
     "policy_in_use_by_keys",
     "policy_in_use_by_users",
     "policy_not_found",
@@ -73,6 +74,9 @@ ERROR_STATUS: dict[str, int] = dict.fromkeys(_BAD_REQUESTS, status.HTTP_400_BAD_
 RETRY_AFTER = 2  # seconds after which a client may repeat a call, by default
 MAX_ERRORS = 10  # faults of a request that its refusal lists
 CONSOLE = "/console/"
+NO_CHAIN_ID = (
+    "the URL must end with the chain's id in decimal, such as /wallets/ethereum/1 or /wallets/ethereum/8453/geth"
+)
 # This page is not a template, because the console's templates need the database.
 _CONSOLE_BACKEND_DOWN = """<!doctype html>
 <html lang="en">
@@ -243,6 +247,8 @@ def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
         return HttpResponseRedirect(request.get_full_path(force_append_slash=True))
     if request.path.startswith(CONSOLE):
         return defaults.page_not_found(request, exception)
+    if request.path.startswith("/wallets/ethereum"):
+        return json_error(ApiError("not_found", NO_CHAIN_ID))
     return json_error(ApiError("not_found", "this path does not exist"))
 
 

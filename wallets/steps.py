@@ -24,3 +24,11 @@ def run_together(works: Sequence[Steps[T]]) -> list[T | Exception]:
             except Exception as error:
                 ended[index] = error
     return [ended[index] for index in range(len(works))]
+
+
+def run_alone(work: Steps[T]) -> T:
+    """Return the result of one piece of work, or raise its exception."""
+    [outcome] = run_together([work])
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome

@@ -2,9 +2,13 @@
 
 from django.urls import URLPattern, path
 
-from wallets.views import accounts, bitcoin, ethereum, transit
+from wallets.views import accounts, bitcoin, ethereum, payments, transit
 
 urlpatterns: list[URLPattern] = [
+    path("wallets/payments", payments.Payments.as_view()),
+    path("wallets/payments/<str:payment>", payments.OnePayment.as_view()),
+    path("wallets/payments/<str:payment>/speed-up", payments.SpeedUp.as_view()),
+    path("wallets/payments/<str:payment>/cancel", payments.Cancel.as_view()),
     path("wallets/ethereum/<str:chain_id>", ethereum.Ethereum.as_view()),
     path("wallets/ethereum/<str:chain_id>/geth", ethereum.EthereumAsGeth.as_view()),
     path("wallets/bitcoin/psbt", bitcoin.Psbt.as_view()),

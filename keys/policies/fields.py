@@ -7,6 +7,7 @@ from string import hexdigits
 from typing import Any
 from zoneinfo import available_timezones
 
+from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
 from keys.chains.table import named_chains
@@ -118,6 +119,7 @@ def read_any_address(text: str) -> str:
         raise ValueError(error.detail[0]) from error  # type: ignore[index]
 
 
+@extend_schema_field({"type": "string", "pattern": "^[0-9]{1,78}$", "description": "Wei in decimal."})
 class WeiField(serializers.Field[str, Any, str, Any]):
     """An amount of wei as a decimal string, because JSON numbers of that size are not exact."""
 

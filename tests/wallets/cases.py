@@ -5,14 +5,8 @@ from datetime import timedelta
 import pytest
 
 from tests.keys.policed import bind, rule
-from tests.wallets.scene import (
-    ETHER,
-    FRIEND,
-    GWEI,
-    OTHER,
-    SENDER,
-    Scene,
-)
+from tests.wallets.pool import ETHER, GWEI, SENDER
+from tests.wallets.scene import FRIEND, OTHER, Scene
 from vertex.errors import ApiError
 from wallets import signing
 
@@ -24,6 +18,7 @@ BY_PEER = ApiError(REFUSED, "beta refused", peers=[{"name": "beta", "outcome": "
 NO_QUORUM = ApiError("executor_result", "no quorum", peers=[{"name": "beta", "outcome": "silent"}])
 HOUR = timedelta(hours=1)
 NAMED = {"nonce": "0x0", "gas": hex(21_000), "maxFeePerGas": hex(20 * GWEI), "maxPriorityFeePerGas": "0x1"}
+HIGHER = NAMED | {"maxFeePerGas": hex(30 * GWEI), "maxPriorityFeePerGas": "0x2"}
 
 
 def limit(scene: Scene, **limits: int) -> None:

@@ -1,6 +1,7 @@
 """A wallet's surroundings in one process: a small chain behind a node, and a quorum that signs with a local key."""
 
 import secrets
+import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -21,24 +22,22 @@ from peers.models import PeerParty
 from peers.signing import calls
 from peers.signing.requests import Request
 from tests.api import Api
-from tests.keys.views.test_keys import PUBLIC, SECRET, new_active_key
+from tests.keys.views.test_keys import SECRET, new_active_key
 from tests.peers.made import new_peer
 from tests.wallets.nodes import Asked, scripted_node
-from transactions.ethereum import Unsigned, address_of, keccak256
+from tests.wallets.pool import ETHER, NODES, SENDER, Json, Pool, Refusal, Signed
+from transactions.ethereum import Unsigned
 from vertex.errors import ApiError
 from wallets.ethereum.payments import watching
 from wallets.models import Payment
 
 ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
-SENDER, FRIEND, OTHER = address_of(bytes.fromhex(PUBLIC)), "0x" + "11" * 20, "0x" + "22" * 20
-GWEI, ETHER, URL = 10**9, 10**18, "POST /wallets/ethereum/1"
+FRIEND, OTHER = "0x" + "11" * 20, "0x" + "22" * 20
+URL = "POST /wallets/ethereum/1"
 PAYMENT = {"from": SENDER, "to": FRIEND, "value": hex(ETHER)}
 SILENCE = object()  # as a lie: the node closes the connection
-Json = dict[str, Any]
-
-
-class Refusal(Exception):
-    """A node's error."""
+_ONE_AT_A_TIME = threading.Lock()
+BUSY = object()  # as a lie: a provider's rate limit
 
 
 def signature_of(digest: bytes) -> Json:
@@ -50,27 +49,8 @@ def signature_of(digest: bytes) -> Json:
 
 
 @dataclass
-class Signed:
-    transaction: Unsigned
-    signature: Json
-
-    @property
-    def raw(self) -> bytes:
-        return self.transaction.signed(int(self.signature["r"], 16), int(self.signature["s"], 16), self.signature["v"])
-
-    @property
-    def hash(self) -> str:
-        return f"0x{keccak256(self.raw).hex()}"
-
-    @property
-    def json(self) -> Json:
-        numbers = {name: hex(int(self.signature[name], 16)) for name in "rs"} | {"v": hex(self.signature["v"])}
-        return {"hash": self.hash, "from": SENDER.lower(), "nonce": hex(self.transaction.nonce), **numbers}
-
-
-@dataclass
-class Scene:
-    """The chain mines one transaction in each block. `lies` replace the node's answers, and get the true method.
+class Scene(Pool):
+    """`lies` replace the node's answers to a method, or to "*". They get the true method.
 
     Each call to sign takes the first of `mishaps`: an error, "withheld" (a peer alone gets the signature), "slow" (it
     ends at `finish_slow`), or None. Without one it is signed.
@@ -78,19 +58,19 @@ class Scene:
 
     api: Api
     key: KeyShare
-    base_fee: int | None = 10 * GWEI
-    mines: bool = True
-    mined: list[Signed] = field(default_factory=list)
-    pool: dict[int, Signed] = field(default_factory=dict)
+    asked: list[str] = field(default_factory=list)
     lies: dict[str, Callable[[Callable[[], Any]], Any]] = field(default_factory=dict)
     mishaps: list[Any] = field(default_factory=list)
-    signed: list[Signed] = field(default_factory=list)
     slow: list[Request] = field(default_factory=list)
 
     # --- the wallet ---
 
     def rpc(self, method: str, *params: Any, **headers: str) -> Json:
-        response = self.api.call(URL, {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}, **headers)
+        response = self.api.call(
+            f"POST /wallets/ethereum/{self.chain}",
+            {"jsonrpc": "2.0", "id": 1, "method": method, "params": params},
+            **headers,
+        )
         assert response.status_code == 200
         return response.json()
 
@@ -100,6 +80,13 @@ class Scene:
         self.error = answer.get("error")
         return answer["result"] if self.error is None else self.error["data"]["err_type"]
 
+    def order(self, verb: str, payment: str, **fees: Any) -> Json:
+        """Return the answer to `speed-up` or `cancel`."""
+        return self.api.call(f"POST /wallets/payments/{payment}/{verb}", fees).json()
+
+    def shown(self, payment: str) -> Json:
+        return self.api.call(f"GET /wallets/payments/{payment}").json()
+
     def paid(self) -> list[tuple[int, str, int]]:
         """Return nonce, recipient and value of the mined transactions."""
         mined = (each.transaction for each in self.mined)
@@ -108,7 +95,7 @@ class Scene:
     def work(self, times: int = 1, *, later: timedelta = timedelta()) -> None:
         """Let a worker check all payments of the account, after this time has passed."""
         for _ in range(times):
-            Payment.objects.update(used_at=F("used_at") - later, began_at=F("began_at") - later)
+            Payment.objects.update(**{at: F(at) - later for at in ("used_at", "began_at", "asked_at", "ordered_at")})
             due = Payment.objects.filter(due_at__isnull=False)
             due.update(due_at=Now())
             watching.watch_task([str(each.id) for each in due])
@@ -146,45 +133,28 @@ class Scene:
 
     # --- the node ---
 
-    def submit(self, signed: Signed) -> str:
-        nonce, held = signed.transaction.nonce, self.pool.get(signed.transaction.nonce)
-        if nonce < len(self.mined):
-            raise Refusal("nonce too low")
-        if held is not None and held.transaction.max_fee_per_gas >= signed.transaction.max_fee_per_gas:
-            raise Refusal("already known" if held.hash == signed.hash else "replacement transaction underpriced")
-        self.pool[nonce] = signed
-        if self.mines:
-            self.mine()
-        return signed.hash
+    def become(self, node: str, **changed: Any) -> None:
+        """Behave like one of `NODES`."""
+        vars(self).update(NODES[node] | changed)
 
-    def mine(self) -> None:
-        while len(self.mined) in self.pool:
-            self.mined.append(self.pool.pop(len(self.mined)))
+    def truth(self, method: str, params: list[Any]) -> Any:
+        with _ONE_AT_A_TIME:
+            return super().truth(method, params)
 
     def answer(self, asked: Asked) -> None:
         method, params = asked.call["method"], asked.call["params"]
+        self.asked.append(method)
         try:
-            result = self.lies.get(method, lambda truth: truth())(partial(self._truth, method, params))
+            result = self.lies.get(method, self.lies.get("*", lambda truth: truth()))(
+                partial(self.truth, method, params)
+            )
         except Refusal as refusal:
             asked.answer(error={"code": -32000, "message": refusal.args[0], "data": "0x08c379a0"})
         else:
-            asked.close() if result is SILENCE else asked.answer(result=result)
-
-    def _truth(self, method: str, params: list[Any]) -> Any:
-        match method, params:
-            case "eth_sendRawTransaction", [raw]:
-                return self.submit(next(each for each in self.signed if f"0x{each.raw.hex()}" == raw))
-            case "eth_getTransactionByHash", [wanted]:
-                return next((each.json for each in (*self.mined, *self.pool.values()) if each.hash == wanted), None)
-            case "eth_getTransactionCount", [_, block]:
-                return hex(len(self.mined) if block in ("latest", "pending") else int(block, 16))
-            case "eth_getBlockByNumber", [number, True]:
-                return {"transactions": [self.mined[int(number, 16) - 1].json]}
-            case "eth_getBlockByNumber", _:
-                fee = {} if self.base_fee is None else {"baseFeePerGas": hex(self.base_fee)}
-                return {"number": hex(len(self.mined)), "gasLimit": hex(30_000_000), **fee}
-        numbers = {"eth_chainId": 1, "eth_blockNumber": len(self.mined), "eth_getBalance": 100 * ETHER}
-        return hex((numbers | {"eth_estimateGas": 21_000, "eth_gasPrice": (self.base_fee or 0) + GWEI})[method])
+            if result is BUSY:
+                asked.answer(429, error={"code": 429, "message": "compute units per second exceeded"})
+            else:
+                asked.close() if result is SILENCE else asked.answer(result=result)
 
 
 def refusing(message: str, *, although_done: bool = False) -> Callable[[Callable[[], Any]], Any]:
@@ -203,6 +173,7 @@ def scene(transactional_db: None, alice: Api, settings: Any, monkeypatch: pytest
     made = Scene(alice, new_active_key(alice))
     PeerParty.objects.create(party=bytes(32), peer=new_peer("beta"))
     monkeypatch.setattr(calls, "plan", made.plan)
+    monkeypatch.setattr("wallets.ethereum.chain._checked", {})
     with scripted_node() as node:
-        node.script, settings.VERTEX_ETHEREUM_NODES = made.answer, {1: node.url}
+        node.script, settings.VERTEX_ETHEREUM_NODES = made.answer, dict.fromkeys((1, 10, 137, 42161), node.url)
         yield made

@@ -20,14 +20,8 @@ from tests.wallets.cases import (
     UNSURE,
     pay_slowly,
 )
-from tests.wallets.scene import (
-    ETHER,
-    GWEI,
-    OTHER,
-    Scene,
-    refusing,
-    scene,
-)
+from tests.wallets.pool import ETHER, GWEI
+from tests.wallets.scene import OTHER, Scene, refusing, scene
 from vertex.errors import ApiError
 from wallets.models import Payment
 
@@ -123,4 +117,5 @@ def test_released_payment_is_displaced_only_after_a_refusal(scene: Scene, error:
     scene.pay(to=OTHER)
     scene.work(4)
     assert scene.paid() == paid
-    assert (scene.pay(), scene.paid()) == (UNSURE if paid == FILLED else scene.mined[0].hash, paid)
+    scene.finalize()
+    assert (scene.pay(), scene.paid()) == ("not_paid" if paid == FILLED else scene.mined[0].hash, paid)

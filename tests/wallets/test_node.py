@@ -139,10 +139,17 @@ def refusal(server: ScriptedNode, node: Node, status: int = 200, **fields: Any) 
     return caught.value
 
 
-@pytest.mark.parametrize("more", [{}, {"status": 400}, {"status": 503}, {"status": 429, "id": None}, {"result": None}])
+@pytest.mark.parametrize("more", [{}, {"status": 400}, {"status": 500}, {"status": 401, "id": None}, {"result": None}])
 def test_error_of_the_node_is_a_refusal(server: ScriptedNode, node: Node, more: dict[str, Any]) -> None:
     refused = refusal(server, node, error=ERROR, **more)
     assert {"code": refused.code, "message": refused.message, "data": refused.data} == ERROR
+
+
+@pytest.mark.parametrize(("status", "code"), [(429, -32000), (503, -32000), (200, 429), (200, -32005)])
+def test_rate_limit_is_no_refusal(server: ScriptedNode, node: Node, status: int, code: int) -> None:
+    server.script = lambda asked: asked.answer(status, id=None, error=ERROR | {"code": code})
+    with pytest.raises(NodeUnavailable, match="limits this vertex's requests"):
+        node.ask("eth_chainId", seconds=60).answer()
 
 
 def test_refusal_is_bounded_and_printable(server: ScriptedNode, node: Node) -> None:

@@ -20,21 +20,8 @@ from tests.wallets.cases import (
     TWICE,
     UNSURE,
 )
-from tests.wallets.scene import (
-    ETHER,
-    FRIEND,
-    GWEI,
-    ORDER,
-    OTHER,
-    PAYMENT,
-    SILENCE,
-    URL,
-    Scene,
-    Signed,
-    refusing,
-    scene,
-    signature_of,
-)
+from tests.wallets.pool import ETHER, GWEI, Signed
+from tests.wallets.scene import FRIEND, ORDER, OTHER, PAYMENT, SILENCE, URL, Scene, refusing, scene, signature_of
 from transactions.ethereum import keccak256
 from wallets.models import Payment
 
@@ -103,7 +90,9 @@ def test_caller_learns_that_an_older_transaction_has_the_nonce(scene: Scene) -> 
     scene.lies[COUNT] = lambda truth: "0x0"
     scene.pay()
     scene.lies = {}
-    assert (scene.pay(), "gets no second nonce" in scene.error["message"]) == (UNSURE, True)
+    assert (scene.pay(), scene.error["data"]["mined_hash"]) == ("not_ready", scene.mined[0].hash)
+    scene.finalize()
+    assert [scene.pay(), scene.pay()] == ["not_paid", scene.mined[3].hash]
 
 
 def test_false_report_of_a_used_nonce_only_delays_a_payment(scene: Scene) -> None:
@@ -153,7 +142,9 @@ def test_node_cannot_invent_a_signature(scene: Scene) -> None:
     scene.pay()
     forged = {"transactions": [scene.mined[0].json | {"nonce": "0x1"}]}
     scene.lies = {COUNT: lambda truth: "0x2", "eth_getBlockByNumber": lambda truth: forged}
-    assert (scene.pay(), "transaction_hash" in scene.error["data"]) == (UNSURE, False)
+    scene.lies["eth_getTransactionReceipt"] = lambda truth: {"transactionHash": truth.args[1][0], "blockNumber": "0x1"}
+    scene.mishaps = [NO_QUORUM]
+    assert (scene.pay(), scene.error["data"].keys() & {"transaction_hash", "state"}) == (UNSURE, set())
 
 
 def test_signature_of_an_earlier_attempt_of_the_same_call_is_found(scene: Scene) -> None:
@@ -171,6 +162,9 @@ def test_node_cannot_replace_a_signature_by_its_invalid_twin(scene: Scene) -> No
     twin = signed.json | {"s": hex(ORDER - int(signed.signature["s"], 16)), "v": hex(1 - signed.signature["v"])}
     block = {"transactions": [twin]}
     scene.lies = {COUNT: lambda truth: "0x1", LOOK_UP: lambda truth: None, "eth_getBlockByNumber": lambda truth: block}
+    scene.lies["eth_getTransactionReceipt"] = lambda truth: (
+        None if truth.args[1] == [sent] else {"transactionHash": truth.args[1][0], "blockNumber": "0x1"}
+    )
     scene.work()
     assert bytes(Payment.objects.get().signed) == signed.raw
     assert sent == signed.hash
@@ -178,7 +172,7 @@ def test_node_cannot_replace_a_signature_by_its_invalid_twin(scene: Scene) -> No
 
 def test_silent_node_never_causes_the_advice_to_pay_anew(scene: Scene) -> None:
     scene.lies = {SEND: lambda truth: truth() and SILENCE, LOOK_UP: lambda truth: SILENCE}
-    scene.lies["eth_blockNumber"] = lambda truth: SILENCE
+    scene.lies["eth_getTransactionReceipt"] = lambda truth: SILENCE
     assert (scene.pay(), "Repeat exactly the same" in scene.error["message"]) == (UNSURE, True)
 
 
@@ -216,14 +210,14 @@ UNSENDABLE = {
     "serves chain 5": ({}, {"eth_chainId": lambda truth: "0x5"}),
     "impossible nonce": ({}, {COUNT: lambda truth: hex(2**64)}),
     "block is malformed": ({}, {"eth_getBlockByNumber": lambda truth: []}),
-    "VERTEX_ETHEREUM_MAX_FEE": ({}, {"eth_gasPrice": lambda truth: hex(10_000 * GWEI)}),
+    "VERTEX_ETHEREUM_MAX_FEE": ({}, {"eth_maxPriorityFeePerGas": lambda truth: hex(10_000 * GWEI)}),
     "execution reverted": ({}, {"eth_estimateGas": refusing("execution reverted")}),
     "insufficient funds": ({"value": hex(100 * ETHER)}, {}),
     "intrinsic gas too low": ({"gas": hex(21_000), "data": "0x01"}, {}),
     "exceeds block gas limit": (NAMED | {"gas": hex(30_000_001)}, {}),
     "less than block base fee": ({"maxFeePerGas": "0x1"}, {}),
     "500 unmined transactions": ({}, {COUNT: lambda truth: hex(500 * (truth.args[1][1] == "pending"))}),
-    "oversized data": ({"data": "0x" + "00" * 130_001, "gas": hex(600_000)}, {}),
+    "oversized data": ({"data": "0x" + "00" * 131_001, "gas": hex(600_000)}, {}),
     "nonce too low": (NAMED, {COUNT: lambda truth: "0x1"}),
 }
 

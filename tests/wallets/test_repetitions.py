@@ -10,6 +10,7 @@ from peers.signing import requests
 from tests.keys.policed import decide_waiting_call
 from tests.wallets.cases import (
     BY_PEER,
+    HIGHER,
     HOUR,
     NAMED,
     ONCE,
@@ -19,15 +20,8 @@ from tests.wallets.cases import (
     UNSURE,
     limit,
 )
-from tests.wallets.scene import (
-    ETHER,
-    FRIEND,
-    GWEI,
-    OTHER,
-    Scene,
-    refusing,
-    scene,
-)
+from tests.wallets.pool import ETHER, GWEI
+from tests.wallets.scene import FRIEND, OTHER, Scene, refusing, scene
 from vertex.errors import ApiError
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
@@ -94,24 +88,24 @@ def test_idempotency_key_names_one_payment_for_ever(scene: Scene) -> None:
 
 def test_named_nonce_is_repeated_or_replaced(scene: Scene) -> None:
     limit(scene, approve_above=0, max_per_day=ETHER * 3 // 2)
-    scene.mines, higher = False, NAMED | {"maxFeePerGas": hex(30 * GWEI)}
+    scene.mines = False
     scene.pay(**NAMED)
     decide_waiting_call(approve=True)
     first = scene.pay(**NAMED)
     assert scene.pay(**NAMED | {"maxFeePerGas": hex(19 * GWEI)}) == first
-    second = scene.pay(**higher)
-    assert (second, scene.pay(**higher)) == (scene.pool[0].hash, second) != (first, first)
+    second = scene.pay(**HIGHER)
+    assert (second, scene.pay(**HIGHER)) == (scene.pool[0].hash, second) != (first, first)
     scene.mine()
     assert (scene.pay(**NAMED | {"maxFeePerGas": hex(99 * GWEI)}), scene.paid()) == (second, ONCE)
 
 
 def test_repeated_replacement_gets_the_hash_of_its_mined_original(scene: Scene) -> None:
-    scene.mines, higher = False, NAMED | {"maxFeePerGas": hex(30 * GWEI)}
+    scene.mines = False
     first = scene.pay(**NAMED)
     scene.lies[SEND] = refusing("replacement transaction underpriced")
-    assert scene.pay(**higher) == UNSURE
+    assert scene.pay(**HIGHER) == UNSURE
     scene.mine()
-    assert scene.pay(**higher) == first
+    assert scene.pay(**HIGHER) == first
 
 
 def test_other_payment_takes_a_held_nonce_only_with_higher_fees(scene: Scene) -> None:
@@ -119,7 +113,7 @@ def test_other_payment_takes_a_held_nonce_only_with_higher_fees(scene: Scene) ->
     scene.pay(to=OTHER, **NAMED)
     scene.pay(**NAMED)
     assert (scene.pay(to=OTHER, **NAMED), len(scene.signed)) == ("executor_result", 1)
-    cancelled = scene.pay(to=OTHER, **NAMED | {"maxFeePerGas": hex(30 * GWEI)})
+    cancelled = scene.pay(to=OTHER, **HIGHER)
     scene.pool.clear()
     scene.work()
     assert scene.pool[0].hash == cancelled

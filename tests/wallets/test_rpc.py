@@ -9,7 +9,8 @@ from audit.models import Decision
 from tests.api import Api, error_of
 from tests.keys.policed import bind, decide_waiting_call, rule
 from tests.vertex.nasty import BODIES, VALUES, with_field
-from tests.wallets.scene import ETHER, FRIEND, GWEI, PAYMENT, SENDER, SILENCE, URL, Scene, refusing, scene
+from tests.wallets.pool import ETHER, GWEI, SENDER
+from tests.wallets.scene import FRIEND, PAYMENT, SILENCE, URL, Scene, refusing, scene
 from transactions.ethereum import keccak256, recover_address, text_message, typed_data_message
 from vertex.rates import Rate
 from wallets.models import Payment
@@ -95,10 +96,11 @@ def test_payments_error_has_no_words_after_which_foundry_repeats_it(scene: Scene
 
 
 def test_reading_methods_get_the_nodes_answers_and_errors(scene: Scene) -> None:
-    scene.lies = {"eth_call": refusing("reverted"), "eth_gasPrice": lambda truth: SILENCE, "eth_chainId": refusing("")}
+    scene.lies = {"eth_call": refusing("reverted"), "eth_gasPrice": lambda truth: SILENCE}
     assert scene.rpc("eth_getBalance", SENDER, "latest")["result"] == hex(100 * ETHER)
     assert scene.rpc("eth_call", {})["error"] == {"code": -32000, "message": "reverted", "data": "0x08c379a0"}
     assert scene.rpc("eth_gasPrice")["error"]["data"]["err_type"] == "not_ready"
+    scene.lies["eth_chainId"] = refusing("")
     assert [scene.rpc(each)["result"] for each in ("eth_chainId", "eth_requestAccounts")] == ["0x1", [SENDER]]
 
 

@@ -10,7 +10,8 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from tests.wallets.scene import ETHER, FRIEND, PAYMENT, Scene, scene
+from tests.wallets.pool import ETHER
+from tests.wallets.scene import FRIEND, PAYMENT, Scene, scene
 from vertex import asgi, redis_commands
 from wallets import visits
 from wallets.ethereum.payments import finding

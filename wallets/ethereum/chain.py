@@ -1,10 +1,12 @@
 """A chain's node as one piece of work sees it: questions within its deadline, and failures as errors of the API."""
 
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+import msgspec
 from django.db import connection
 
 from vertex.errors import ApiError
@@ -14,14 +16,18 @@ from wallets.signing import Asker
 from wallets.steps import Steps
 
 _SHORTEST = 0.05  # seconds that a question gets even if the answer is overdue
+_PART = 0.6  # of the time that is left, so that a slow node is named before the time for signing is over
+_CHECK_LIFE = 10.0  # seconds for which a process trusts that a node still serves its chain
+_checked: dict[Node, float] = {}
 
 
 @dataclass(frozen=True)
 class Chain:
-    """The chain with this id, for the work of `asker`."""
+    """The chain with this id, for the work of `asker`. `asked` has the questions whose answers that work shares."""
 
     id: int
     asker: Asker
+    asked: dict[bytes, Question] = field(default_factory=dict)
 
     @property
     def has_node(self) -> bool:
@@ -45,11 +51,38 @@ class Chain:
         yield from pause()
         return question.answer()
 
+    def shared(self, method: str, *params: Any) -> Question:
+        """Send a question, unless this work has sent the same one. So the calls of an array share its answer."""
+        if (name := msgspec.json.encode([method, params])) not in self.asked:
+            self.asked[name] = self.begin(method, *params, part=_PART)
+        return self.asked[name]
+
+    def answered(self, method: str, *params: Any) -> Steps[Question]:
+        """Do `shared`, and let other work go on before the caller waits for the answer."""
+        question = self.shared(method, *params)
+        yield from pause()
+        return question
+
+    def afresh(self) -> "Chain":
+        """Return the chain without the answers so far."""
+        return replace(self, asked={})
+
+    def check(self) -> Steps[None]:
+        """Raise NodeError unless the node has lately named this chain as its own."""
+        if time.monotonic() > _checked.get(self.require_node(), 0.0):
+            self.check_id((yield from self.answered("eth_chainId")))
+
+    def check_id(self, question: Question) -> None:
+        """Raise NodeError unless this answer to `eth_chainId` names this chain."""
+        if (reported := question.number()) != self.id:
+            remedy = "ask this vertex's operator to correct VERTEX_ETHEREUM_NODES"
+            raise NodeUnavailable(f"the node serves chain {reported}, not {self.id}: {remedy}")
+        _checked[self.require_node()] = time.monotonic() + _CHECK_LIFE
+
     def count(self, sender: str, block: str = "latest") -> Steps[int]:
         """Return the number of an account's transactions up to this block, as the node reports it. Raise NodeError."""
-        question = self.begin("eth_getTransactionCount", sender, block)
-        yield from pause()
-        return count_in(question)
+        yield from self.check()
+        return count_in((yield from self.answered("eth_getTransactionCount", sender, block)))
 
 
 def pause() -> Steps[None]:

@@ -8,11 +8,11 @@ from vertex.version import VERSION
 from wallets.ethereum import signatures
 from wallets.ethereum.accounts import addresses_of
 from wallets.ethereum.chain import Chain, NodeFailed, reason_of
-from wallets.ethereum.node import NodeRefused, NodeUnavailable
+from wallets.ethereum.node import NodeBusy, NodeRefused, NodeUnavailable
 from wallets.ethereum.params import BadParams, address, data, expect, transaction_request
+from wallets.ethereum.payments.errors import PaymentError
 from wallets.ethereum.payments.finding import Payer
 from wallets.ethereum.payments.paying import pay
-from wallets.ethereum.payments.sending import Unconfirmed
 from wallets.ethereum.requests import signed_bytes
 from wallets.json_rpc import INVALID_PARAMS, REFUSED, UNKNOWN_METHOD, RpcError
 from wallets.steps import Steps
@@ -46,7 +46,7 @@ class Methods:
             raise RpcError.of(error, REFUSED if method == "eth_sendTransaction" else INVALID_PARAMS) from error
         except NodeFailed as error:  # libraries find the reason of a revert in a member `data`, at any depth
             raise RpcError.of(error, REFUSED, **({"data": error.revert} if error.revert else {})) from error
-        except Unconfirmed as error:
+        except PaymentError as error:
             raise RpcError.of(error, REFUSED, **error.facts) from error
 
     def _result(self, method: str, params: list[Any]) -> Steps[Any]:
@@ -85,10 +85,12 @@ class Methods:
 
     def _pass_on(self, method: str, params: list[Any]) -> Steps[Any]:
         try:
+            yield from self._chain.check()
             return (yield from self._chain.ask(method, *params))
-        except NodeRefused as error:
-            more = {} if error.data is None else {"data": error.data}
-            raise RpcError({"code": error.code, "message": error.message} | more) from error
+        except (NodeRefused, NodeBusy) as error:  # libraries retry after a provider's own codes
+            refusal = error.refusal if isinstance(error, NodeBusy) else error
+            more = {} if refusal.data is None else {"data": refusal.data}
+            raise RpcError({"code": refusal.code, "message": refusal.message} | more) from error
         except NodeUnavailable as error:
             raise ApiError("not_ready", reason_of(error)) from error
 

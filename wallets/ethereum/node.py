@@ -23,6 +23,7 @@ MAX_DEPTH = 32  # levels of nested objects and lists in an answer
 MAX_MESSAGE = 500  # characters of a node's error message
 MAX_DATA = 64 << 10  # bytes of the JSON in an error's `data`, which has the reason of a revert; longer data is dropped
 HIDDEN = "<hidden>"
+_BUSY_STATUSES, _BUSY_CODES = (408, 429, 502, 503, 504), (429, -32005)  # EIP-1474 calls the last "limit exceeded"
 _QUANTITY = re.compile("0x[0-9a-fA-F]{1,64}")
 _NOT_STRUCTURE = bytes(set(range(256)) - set(b'"[]{}'))
 _LEVELS = dict(zip(b"[{]}", (1, 1, -1, -1), strict=True))
@@ -46,6 +47,14 @@ class NodeRefused(NodeError):
 
     def __str__(self) -> str:
         return self.message
+
+
+class NodeBusy(NodeUnavailable):
+    """A JSON-RPC error that is no verdict on the question, such as a provider's rate limit."""
+
+    def __init__(self, chain: int, refusal: NodeRefused) -> None:
+        super().__init__(f"the node of chain {chain} is overloaded, or limits this vertex's requests")
+        self.refusal = refusal
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +102,9 @@ class Question:
         error = fields.get("error")
         # A node that has not read the request, as at a rate limit, answers without its id.
         if _is_error(error) and (is_ours or fields.get("id") is None) and not 300 <= reply.status < 400:
-            raise _refusal(fields["error"], _secrets_in(self._node.url))
+            refusal = _refusal(fields["error"], _secrets_in(self._node.url))
+            is_busy = reply.status in _BUSY_STATUSES or refusal.code in _BUSY_CODES
+            raise NodeBusy(self._node.chain, refusal) if is_busy else refusal
         if reply.status != httpx.codes.OK:
             raise self._unavailable(f"answered with HTTP status {reply.status}")
         if error is not None or "result" not in fields:

@@ -7,7 +7,7 @@ from typing import Any
 
 from mpc.hashing import TH
 from transactions.effects import Unreadable
-from transactions.ethereum import checksum_address, parse_address
+from transactions.ethereum import Unsigned, checksum_address, parse_address
 from vertex.errors import ApiError
 from vertex_input.names import near_miss
 
@@ -58,6 +58,44 @@ class TransactionRequest:
         """The hash (32 bytes) that is equal for the same requests. Gas and fees may differ between them."""
         numbers = (str(each).encode() for each in (self.chain, self.sender, self.value, self.nonce))
         return TH("payment", *numbers, self.to or b"", self.data)
+
+    @property
+    def named_fees(self) -> list[str | None]:
+        """Gas, price and tip in the form in which a payment stores them."""
+        return [None if each is None else str(each) for each in (self.gas, self.price, self.tip)]
+
+    def unsigned(self) -> Unsigned:
+        """Return the transaction for a request that leaves nothing open."""
+        return Unsigned(
+            type=self.type or 0,
+            chain_id=self.chain,
+            nonce=self.nonce or 0,
+            gas=self.gas or 0,
+            to=self.to,
+            value=self.value,
+            data=self.data,
+            max_fee_per_gas=self.price or 0,
+            max_priority_fee_per_gas=self.tip or 0,
+            access_list=self.access_list,
+            max_fee_per_blob_gas=self.blob_price,
+            blob_hashes=self.blob_hashes,
+        )
+
+    def as_call(self) -> dict[str, Any]:
+        """Return the parameter of `eth_estimateGas`."""
+        call: dict[str, Any] = {"from": self.sender, "value": hex(self.value), "data": f"0x{self.data.hex()}"}
+        if self.to is not None:
+            call["to"] = f"0x{self.to.hex()}"
+        if self.access_list:
+            call["accessList"] = access_list_json(self.access_list)
+        if self.blob_hashes:
+            call["blobVersionedHashes"] = [f"0x{each.hex()}" for each in self.blob_hashes]
+        return call
+
+
+def access_list_json(entries: AccessList) -> list[dict[str, Any]]:
+    """Return an access list as JSON-RPC writes it."""
+    return [{"address": f"0x{at.hex()}", "storageKeys": [f"0x{key.hex()}" for key in keys]} for at, keys in entries]
 
 
 def expect(params: list[Any], *names: str, spare: int = 0) -> list[Any]:
@@ -147,6 +185,13 @@ def transaction_request(given: Any, chain: int) -> TransactionRequest:
         blob_price=fields.get("maxFeePerBlobGas", 0),
         blob_hashes=fields.get("blobVersionedHashes", ()),
     )
+
+
+def mined_transaction(shown: dict[str, Any], chain: int) -> Unsigned:
+    """Return the transaction that a node shows in a block. Raise BadParams if its type or a field is unknown."""
+    kind = quantity("type", shown.get("type") or 0)
+    signed = {"from", "to", "value", "input", "nonce", "gas", *_OF_TYPE.get(kind, ())}
+    return transaction_request({name: shown.get(name) for name in signed} | {"type": kind}, chain).unsigned()
 
 
 def _fields(given: Any) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from wallets import signing
 from wallets.ethereum import proposals
 from wallets.ethereum.accounts import signer_of
 from wallets.ethereum.chain import Chain
-from wallets.ethereum.params import BadParams, TransactionRequest
+from wallets.ethereum.params import BadParams, TransactionRequest, access_list_json
 from wallets.ethereum.payments.nonces import next_nonce
 from wallets.ethereum.requests import body_of, round_fee, signed_bytes
 from wallets.steps import Steps
@@ -48,7 +48,7 @@ def geth_answer(transaction: Unsigned, signature: dict[str, Any]) -> dict[str, A
     }
     others: dict[str, Any] = {"to": _hex(transaction.to), "input": _hex(transaction.data), "hash": _hex(keccak256(raw))}
     if transaction.type >= 1:
-        numbers["yParity"], others["accessList"] = parity, proposals.access_list_json(transaction.access_list)
+        numbers["yParity"], others["accessList"] = parity, access_list_json(transaction.access_list)
     if transaction.type >= 2:
         numbers["maxPriorityFeePerGas"] = transaction.max_priority_fee_per_gas
     if transaction.type == 3:

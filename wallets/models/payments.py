@@ -7,10 +7,11 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from keys.models import ApiUser
+from transactions.ethereum import Unsigned, keccak256
 
 
 class Payment(models.Model):
-    """One request of `eth_sendTransaction` with all its repetitions, or the transaction that fills a gap.
+    """One version of a payment: the first transaction, a speed-up, a cancellation, or the filler of a gap.
 
     ::
 
@@ -18,8 +19,21 @@ class Payment(models.Model):
                         |______________________^
 
     It has a `message` from `signing` on, and holds its nonce as long as it also has `due_at`. From `released` on its
-    message never changes. docs/wallets.md has the rules.
+    message never changes. All versions of a payment have one nonce. docs/wallets.md has the rules.
     """
+
+    class Outcome(models.TextChoices):
+        """The meaning, for one version, of the transaction that has used its nonce."""
+
+        PAID = "paid"  # by this version, or by one with the same recipient, value and data
+        REVERTED = "reverted"
+        CANCELLED = "cancelled"
+        REPLACED = "replaced"
+        UNKNOWN = "unknown"
+
+    class Order(models.TextChoices):
+        SPEED_UP = "speed_up"
+        CANCEL = "cancel"
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     user = models.ForeignKey(ApiUser, on_delete=models.CASCADE, related_name="+", db_index=False)
@@ -31,6 +45,8 @@ class Payment(models.Model):
     position = models.SmallIntegerField(default=0)  # among the payments of the array that had this key
     names_nonce = models.BooleanField(default=False)  # whether the caller has chosen the nonce
     fills_gap = models.BooleanField(default=False)
+    original = models.UUIDField(null=True)  # the id of the first version, if this is a later one
+    named_fees = models.JSONField(null=True)  # those of the request that its message was made for
 
     visit = models.UUIDField(null=True)  # the HTTP request that waits for it or has closed it; see `wallets.visits`
     asked_at = models.DateTimeField(db_default=Now())  # the time of the latest request
@@ -47,6 +63,18 @@ class Payment(models.Model):
     is_released = models.BooleanField(default=False)  # whether a failed call may have given a peer a signature
     signed = models.BinaryField(null=True)
     is_accepted = models.BooleanField(default=False)  # whether the node has ever had it
+    sent_hash = models.CharField(max_length=66, null=True)  # with this vertex's own signature
+    refusal = models.TextField(default="", db_default="")  # the node's words, for as long as it refuses this version
+    account_nonce = models.BigIntegerField(null=True)  # the account's first unmined nonce, at the last check
+    outcome = models.CharField(max_length=9, choices=Outcome, default="", db_default="")
+    mined_hash = models.CharField(max_length=66, null=True)  # of the transaction that has used its nonce
+    is_final = models.BooleanField(default=False, db_default=False)  # whether that transaction can't be undone
+
+    # The first version has the operators' order, until a worker has carried it out.
+    order = models.CharField(max_length=8, choices=Order, default="", db_default="")
+    ordered_at = models.DateTimeField(null=True)
+    order_error = models.TextField(default="", db_default="")
+
     began_at = models.DateTimeField(null=True)  # when it got its nonce
     used_at = models.DateTimeField(null=True)  # since when the node reports that its nonce is used
     due_at = models.DateTimeField(null=True)  # when a worker checks it next
@@ -72,9 +100,33 @@ class Payment(models.Model):
             models.Index(fields=["due_at"], name="payment_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["asked_at"], name="payment_unsigned", condition=Q(message=None, due_at=None)),
             models.Index(fields=["used_at"], name="payment_ended", condition=Q(used_at__isnull=False, due_at=None)),
+            models.Index(fields=["original"], name="payment_versions", condition=Q(original__isnull=False)),
+            models.Index(fields=["sent_hash"], name="payment_sent"),
+            models.Index(fields=["mined_hash"], name="payment_mined"),
+            models.Index(fields=["created_at"], name="payment_created"),
         ]
 
     @property
     def is_fixed(self) -> bool:
         """True if a signature of its message may exist."""
         return self.is_released or self.signed is not None
+
+    @property
+    def payment_id(self) -> uuid.UUID:
+        """The id that all versions of the payment have in the API."""
+        return self.original or self.id
+
+    @property
+    def unsigned(self) -> Unsigned:
+        """The transaction of a version that has a message."""
+        return Unsigned.decode(bytes(self.message or b""))
+
+    @property
+    def hash(self) -> str | None:
+        """The hash of the signed transaction, as nodes write it."""
+        return None if self.signed is None else f"0x{keccak256(bytes(self.signed)).hex()}"
+
+    @property
+    def is_void(self) -> bool:
+        """True if it can never be paid. Its caller may have paid anew, so nothing takes that back."""
+        return self.is_final and self.outcome in (self.Outcome.CANCELLED, self.Outcome.REPLACED)

@@ -12,7 +12,7 @@ from rest_framework.response import Response
 from keys.calls.performing import waiting_places
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import UserView
-from vertex.errors import ApiError, with_err_type
+from vertex.errors import NO_CHAIN_ID, ApiError, with_err_type
 from vertex.http import parse_strictly
 from vertex.link import LINK, Link
 from vertex.openapi import IDEMPOTENCY_KEY
@@ -50,7 +50,7 @@ class Ethereum(UserView):
     def post(self, request: Request, chain_id: str) -> Response:
         """Answer Ethereum's JSON-RPC. The API key may also be the password of Basic authentication."""
         if not re.fullmatch(_CHAIN_ID, chain_id):
-            raise ApiError("bad_request_params", "the URL must end with the chain's id in decimal, such as 1 or 8453")
+            raise ApiError("bad_request_params", NO_CHAIN_ID)
         if isinstance(self._body, Exception):
             raise self._body
         principal = principal_in(request)

@@ -40,14 +40,25 @@ def inherit(payment: Payment, request: TransactionRequest, *, used_below: int) -
     cast names the next nonce each time. So its repetition has another one if the account has paid meanwhile.
     """
     unsigned = Payment.objects.filter(user=payment.user_id, sender=payment.sender, message=None, due_at=None)
-    overtaken = unsigned.filter(nonce__lt=used_below, idempotency_key=None).exclude(decisions={}).order_by("created_at")
-    for earlier in overtaken.select_for_update(skip_locked=True):
+    overtaken = unsigned.filter(nonce__lt=used_below, idempotency_key=None, original=None).exclude(decisions={})
+    for earlier in overtaken.order_by("created_at").select_for_update(skip_locked=True):
         if bytes(earlier.fingerprint) == replace(request, nonce=earlier.nonce).fingerprint:
             fields = {name: getattr(earlier, name) for name in ("approval_id", "approval_fee", "decisions")}
             if Payment.objects.filter(id=payment.id, approval_fee=0).update(**fields):
                 earlier.delete()
                 payment.refresh_from_db(fields=list(fields))
             return
+
+
+@transaction.atomic
+def share(version: Payment, earlier: Payment) -> None:
+    """Let a speed-up pass with the approvals that an earlier version has used."""
+    version.approval_id, version.approval_fee = terms = earlier.approval_id, earlier.approval_fee
+    for stored in Payment.objects.select_for_update().filter(id=version.id, message=None):
+        if (stored.approval_id, stored.approval_fee) != terms:
+            withdraw(stored)
+            version.decisions = {}
+            version.save(update_fields=["decisions", "approval_id", "approval_fee"])
 
 
 def cover_fee(payment: Payment, fee: int) -> None:

@@ -1,6 +1,8 @@
 """The payment that a request means: an earlier one that it repeats, or a new one."""
 
 import time
+from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 from uuid import UUID
 
@@ -43,27 +45,23 @@ class Payer:
             return self._attend(request)
         with transaction.atomic():
             queries.lock_account(request.chain, request.sender)
-            found = self._with_key(request, position) or self._with_nonce(request)
+            found = self._with_key(request, position)
+            if found is None or not found.is_fixed:
+                found = self._with_nonce(request) or found
             if found is None:
                 return self._create(request, position)
             self._continue(Payment.objects.filter(id=found.id))
             return found
 
-    def replace(self, original: Payment, request: TransactionRequest, position: int) -> Payment:
-        """Return the payment that repeats one with a named nonce at higher fees. The same approvals cover both."""
-        with transaction.atomic():
-            queries.lock_account(request.chain, request.sender)
-            found = self._with_key(request, position)
-            newer = self._equal(request).filter(created_at__gt=original.created_at)
-            found = found or newer.order_by("created_at").last()
-            if found is None:
-                approval = {"approval_id": original.approval_id, "approval_fee": original.approval_fee}
-                return self._create(request, position, **approval)
-            self._continue(Payment.objects.filter(id=found.id))
-            return found
+    def bind_key(self, version: Payment, position: int) -> None:
+        """Let the request's Idempotency-Key name a new version, unless it names an earlier one."""
+        rows = Payment.objects.filter(user=self._asker.user)
+        if self._key is not None and not rows.filter(idempotency_key=self._key, position=position).exists():
+            with suppress(IntegrityError):
+                rows.filter(id=version.id, idempotency_key=None).update(idempotency_key=self._key, position=position)
 
     def record_answer(self, payment: Payment) -> None:
-        """Note that the client gets this payment's hash. Raise ApiError if another request has continued it."""
+        """Note that the client learns this payment's outcome. Raise ApiError if another request has continued it."""
         if payment.id in self._attended:
             if not Payment.objects.filter(id=payment.id, visit=self._visit.id).exists():
                 text = "an equal request has taken this payment for its own, because this one seemed to have ended"
@@ -71,7 +69,7 @@ class Payer:
             self._answered.append(payment.id)
 
     def leave(self) -> None:
-        """Have the payments closed whose hashes reach the client, and the others opened. The view calls this last."""
+        """Have the payments closed whose outcomes reach the client, and the others opened. The view calls this last."""
         if self._visit.has_begun:
             self._visit.link.after_answer(self._end_visit)
 
@@ -94,14 +92,19 @@ class Payer:
         if self._key is None:
             return None
         found = Payment.objects.filter(user=self._asker.user, idempotency_key=self._key, position=position).first()
-        if found is not None and bytes(found.fingerprint) != request.fingerprint:
-            raise _key_is_taken()
-        return found
+        if found is None or bytes(found.fingerprint) == request.fingerprint:
+            return found
+        if bytes(found.fingerprint) == replace(request, nonce=None).fingerprint and found.nonce == request.nonce:
+            return found
+        raise _key_is_taken()
 
     def _with_nonce(self, request: TransactionRequest) -> Payment | None:
-        """Return the newest equal payment that has a message, or else one that has none."""
-        equal = list(self._equal(request).order_by("-created_at")) if request.nonce is not None else []
-        return next((each for each in equal if each.message is not None), next(iter(equal), None))
+        """Return the newest equal version with this nonce, whoever has chosen that. Signed ones come first."""
+        if request.nonce is None:
+            return None
+        marks = request.fingerprint, replace(request, nonce=None).fingerprint
+        equal = Payment.objects.filter(user=self._asker.user, fingerprint__in=marks, nonce=request.nonce)
+        return max(equal, key=lambda each: (each.is_fixed, each.message is not None, each.created_at), default=None)
 
     def _attend(self, request: TransactionRequest) -> Payment:
         self._visit.begin()

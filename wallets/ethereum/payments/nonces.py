@@ -21,7 +21,9 @@ from keys.models import Operation
 from transactions.chains import amount
 from transactions.ethereum import Unsigned
 from vertex.errors import ApiError
+from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, queries
+from wallets.ethereum.payments.rivals import means_to_replace
 from wallets.ethereum.proposals import Proposal
 from wallets.ethereum.requests import signed_bytes
 from wallets.models import Payment
@@ -47,15 +49,22 @@ def next_nonce(chain: int, sender: str, *, at_least: int) -> int:
     return next(nonce for nonce in count(at_least) if nonce not in held)
 
 
-def is_replaced(payment: Payment) -> bool:
-    """Return whether the node has taken a transaction that has precedence for this payment's nonce.
+def rivals_for(payment: Payment, request: TransactionRequest) -> list[Payment]:
+    """Return the versions that hold a named nonce, the oldest first. Raise ApiError if one is being signed."""
+    if request.nonce is None:
+        return []
+    others = holders(payment.chain, payment.sender).filter(nonce=request.nonce).exclude(id=payment.id)
+    earlier = list(others.order_by("began_at"))
+    if all(each.is_fixed for each in earlier):
+        return earlier
+    if means_to_replace(request, earlier):
+        raise _overtaken()
+    text = f"another payment is being signed with nonce {request.nonce}: ask for the next nonce, or name none"
+    raise ApiError("executor_result", f"nothing was signed: {text}")
 
-    The later of two has it. But a payment that the node has taken always precedes the filler of a gap.
-    """
-    taken = holders(payment.chain, payment.sender).filter(nonce=payment.nonce, is_accepted=True).exclude(id=payment.id)
-    if payment.fills_gap:
-        return taken.exists()
-    return taken.filter(began_at__gt=payment.began_at, **({"fills_gap": False} if payment.is_accepted else {})).exists()
+
+def _overtaken() -> ApiError:
+    return ApiError("not_ready", "another transaction is just being signed with this nonce: repeat this request")
 
 
 @contextmanager
@@ -73,9 +82,10 @@ def _locked_row(payment: Payment) -> Payment:
     return stored
 
 
-def take_nonce(payment: Payment, proposal: Proposal, operation: Operation) -> Payment:
+def take_nonce(payment: Payment, proposal: Proposal, operation: Operation, earlier: list[Payment]) -> Payment:
     """Give a payment its nonce and its message, and store the call that is to sign it. Return the present row.
 
+    It becomes a version of the `earlier` ones, which the proposal outbids.
     Nothing changes if another request has given it a message meanwhile. Raise ApiError if it would not be mined.
     """
     with locked(payment) as stored:
@@ -85,18 +95,20 @@ def take_nonce(payment: Payment, proposal: Proposal, operation: Operation) -> Pa
         # One query serves all checks, because the account's other payments wait meanwhile.
         others = queries.watched_from(stored.chain, stored.sender, min(proposal.mined, given.nonce))
         held = {nonce: bytes(message) for _, nonce, message in others if message is not None}  # the latest for each
-        if stored.names_nonce:
-            _check_replaces(stored, given)
-        elif not stored.fills_gap:
+        if rivals_for(stored, proposal.request) != earlier:
+            raise _overtaken()
+        if proposal.request.nonce is None:
             given = replace(given, nonce=next(nonce for nonce in count(given.nonce) if nonce not in held))
-        _check_funds(given, [held[nonce] for nonce in held if proposal.mined <= nonce < given.nonce], proposal.balance)
+        _check_funds(given, [held[nonce] for nonce in held if proposal.mined <= nonce < given.nonce], proposal)
         gaps = [
             each for each, nonce, message in others if (nonce, message) == (given.nonce, None) and each != stored.id
         ]
         for gap in Payment.objects.filter(id__in=gaps) if gaps else ():
             delete_gap(gap)
         stored.nonce, stored.message, stored.began_at = given.nonce, given.encode(), clock.now()
-        _begin_call(stored, operation, "nonce", "message", "began_at")
+        stored.original = earlier[-1].payment_id if earlier else stored.original
+        stored.named_fees = proposal.request.named_fees
+        _begin_call(stored, operation, "nonce", "message", "began_at", "original", "named_fees")
         return stored
 
 
@@ -104,9 +116,18 @@ def hurry_earlier(payment: Payment, *, node_lacks_from: int) -> None:
     """Have a worker soon send the signed payments before this one that the node lacks, as after a chain's reset."""
     if (payment.nonce or 0) > node_lacks_from:
         earlier = holders(payment.chain, payment.sender).filter(nonce__range=(node_lacks_from, payment.nonce))
-        late = earlier.filter(signed__isnull=False, due_at__gt=Now() + 2 * SOON)
-        with transaction.atomic():
-            Payment.objects.filter(id__in=late.select_for_update(skip_locked=True).values("id")).update(due_at=Now())
+        _hurry(earlier.filter(signed__isnull=False))
+
+
+def hurry_mined(payment: Payment, *, below: int) -> None:
+    """Have a worker soon check the account's payments that were mined together with this one."""
+    _hurry(holders(payment.chain, payment.sender).filter(nonce__lt=below, used_at=None, operation=None))
+
+
+@transaction.atomic
+def _hurry(rows: QuerySet[Payment]) -> None:
+    late = rows.filter(due_at__gt=Now() + 2 * SOON).select_for_update(skip_locked=True)
+    Payment.objects.filter(id__in=late.values("id")).update(due_at=Now())
 
 
 def sign_again(payment: Payment, operation: Operation) -> Payment:
@@ -124,23 +145,12 @@ def _begin_call(stored: Payment, operation: Operation, *changed: str) -> None:
     stored.save(update_fields=["operation", "error", "due_at", *changed])
 
 
-def _check_replaces(stored: Payment, given: Unsigned) -> None:
-    """Raise ApiError if another payment holds a named nonce, unless this transaction can replace it."""
-    for other in holders(stored.chain, stored.sender).filter(nonce=given.nonce, used_at=None):
-        if not other.is_fixed:
-            text = f"another payment is being signed with nonce {given.nonce}: ask for the next nonce, or name none"
-            raise ApiError("executor_result", f"nothing was signed: {text}")
-        if given.max_fee_per_gas <= (price := unsigned_of(other).max_fee_per_gas):
-            text = f"another payment has nonce {given.nonce} and offers {price:,} wei for a gas. Offer a tenth more"
-            raise ApiError("executor_result", f"replacement transaction underpriced: {text}, or name another nonce")
-
-
-def _check_funds(given: Unsigned, earlier: list[bytes], balance: int) -> None:
+def _check_funds(given: Unsigned, earlier: list[bytes], proposal: Proposal) -> None:
     """Raise ApiError if the account can't pay for a transaction after the unmined messages with lower nonces."""
     unmined = list(map(Unsigned.decode, earlier))
-    if (cost := sum(each.value + each.max_fee for each in (given, *unmined))) > balance:
+    if (cost := sum(each.value + each.max_fee + proposal.data_fee for each in (given, *unmined))) > proposal.balance:
         others = f" with {len(unmined)} earlier payments" if unmined else ""
-        needed, there = (amount(wei, [given.chain_id]) for wei in (cost, balance))
+        needed, there = (amount(wei, [given.chain_id]) for wei in (cost, proposal.balance))
         text = f"value and fee can be {needed}{others}, and the account has {there}"
         raise ApiError("executor_result", f"nothing was signed: insufficient funds: {text}")
 
@@ -172,11 +182,12 @@ def _outcome_of(stored: Payment) -> tuple[str, Any] | None:
 def _store_outcome(stored: Payment, state: str, result: Any) -> None:
     stored.operation, stored.due_at = None, Now() + SOON
     if state == Operation.State.DONE:
-        stored.signed = stored.signed or signed_bytes(unsigned_of(stored), result)
+        stored.signed = stored.signed or signed_bytes(stored.unsigned, result)
+        stored.sent_hash = stored.hash
         approvals.withdraw(stored)
     else:
         _record_failure(stored, ApiError.from_body(result))
-    outcome = ("operation", "signed", "error", "decisions", "is_released")
+    outcome = ("operation", "signed", "sent_hash", "error", "decisions", "is_released")
     stored.save(update_fields=[*outcome, "nonce", "message", "due_at"])
 
 
@@ -187,7 +198,7 @@ def _record_failure(stored: Payment, error: ApiError) -> None:
         return
     if not stored.fills_gap:
         if _leaves_gap(stored):
-            add_gap(stored)
+            add_gap(stored, stored.nonce)
         stored.nonce, stored.due_at = stored.nonce if stored.names_nonce else None, None
     stored.message = None
 
@@ -199,10 +210,10 @@ def _leaves_gap(stored: Payment) -> bool:
     return later.exists() and not others.filter(nonce=stored.nonce).exists()
 
 
-def add_gap(stored: Payment) -> None:
-    """Record that a worker must fill this payment's nonce, unless that is recorded. The account must be locked."""
-    if not watched(stored.chain, stored.sender).filter(nonce=stored.nonce, fills_gap=True).exists():
-        account = {"user_id": stored.user_id, "chain": stored.chain, "sender": stored.sender, "nonce": stored.nonce}
+def add_gap(stored: Payment, nonce: int | None) -> None:
+    """Record that a worker must fill a nonce of this payment's account, which must be locked."""
+    if not watched(stored.chain, stored.sender).filter(nonce=nonce, fills_gap=True).exists():
+        account = {"user_id": stored.user_id, "chain": stored.chain, "sender": stored.sender, "nonce": nonce}
         Payment.objects.create(**account, fingerprint=b"", fills_gap=True, is_closed=True, due_at=Now() + SOON)
 
 
@@ -210,8 +221,3 @@ def delete_gap(gap: Payment) -> None:
     """Delete a gap that nothing is being signed for. The account must be locked."""
     approvals.withdraw(gap)
     gap.delete()
-
-
-def unsigned_of(payment: Payment) -> Unsigned:
-    """Return the transaction of a payment that has a message."""
-    return Unsigned.decode(bytes(payment.message or b""))

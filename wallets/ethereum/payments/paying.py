@@ -1,13 +1,15 @@
 """The method `eth_sendTransaction`: it takes a payment from wherever it stands to the node."""
 
+from dataclasses import replace
+
 from keys.stopping import check_running
 from vertex.errors import ApiError, as_api_error
 from wallets.ethereum.accounts import signer_of
-from wallets.ethereum.chain import Chain, before_signing
+from wallets.ethereum.chain import Chain
 from wallets.ethereum.params import BadParams, TransactionRequest
-from wallets.ethereum.payments import nonces, sending, signing
+from wallets.ethereum.payments import outcomes, replacing, sending, signing
+from wallets.ethereum.payments.errors import PaymentError, Unconfirmed, not_replaced, reason_in
 from wallets.ethereum.payments.finding import Payer
-from wallets.ethereum.payments.sending import Unconfirmed
 from wallets.models import Payment
 from wallets.steps import Steps
 
@@ -23,43 +25,47 @@ def pay(chain: Chain, payer: Payer, request: TransactionRequest, position: int) 
     try:
         check_running()
         payment = yield from signing.continue_earlier(chain.asker, payment)
-        if (yield from _outbids(chain, request, payment)):
-            payment = payer.replace(payment, request, position)
-            payment = yield from signing.continue_earlier(chain.asker, payment)
-        found = yield from _finish(chain, payment, request)
-    except Unconfirmed:
+        if payment.is_fixed:
+            found = yield from _repeat(chain, payer, payment, request, position)
+        else:
+            found = yield from _begin(chain, payment, request)
+    except PaymentError as error:
+        if error.err_type == "not_paid":
+            payer.record_answer(payment)
         raise
     except Exception as error:
         stored = Payment.objects.filter(id=payment.id, message__isnull=False).first()
         if stored is None:
             raise
-        raise Unconfirmed(stored, as_api_error(error).message.removeprefix("nothing was signed: ")) from error
+        raise Unconfirmed(stored, reason_in(as_api_error(error))) from error
     payer.record_answer(payment)
     return found
 
 
-def _outbids(chain: Chain, request: TransactionRequest, payment: Payment) -> Steps[bool]:
-    """Return whether the request names the nonce of a payment that is not mined, and offers more for its gas."""
-    if request.nonce is None or not payment.is_fixed:
-        return False
-    if (request.price or 0) <= nonces.unsigned_of(payment).max_fee_per_gas:
-        return False
-    with before_signing():
-        return (yield from chain.count(request.sender)) <= request.nonce
-
-
-def _finish(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps[str]:
+def _begin(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps[str]:
     if payment.message is None:
+        if payment.nonce != request.nonce:
+            text = (
+                f"the equal payment that had nonce {request.nonce} has given it back: repeat that one, without a nonce"
+            )
+            raise ApiError("executor_result", f"nothing was signed: {text}")
         payment = yield from signing.sign_new(chain, payment, request)
-    elif payment.signed is None and payment.operation is None:
-        if (mined := (yield from sending.mined_hash(chain, payment))) is not None:
-            return mined
-        payment = yield from signing.sign_again(chain.asker, payment)
-    if payment.signed is not None:
-        return (yield from sending.deliver(chain, payment))
-    if payment.operation is not None:
-        raise Unconfirmed(payment, "signing has not ended in time")
-    error = ApiError.from_body(payment.error or {"err_type": "not_ready", "err_msg": "nothing was signed: repeat it"})
-    if payment.is_fixed:
-        raise Unconfirmed(payment, f"this vertex has no signature yet ({error.message})", cause=error)
-    raise error
+    return (yield from sending.deliver(chain, payment))
+
+
+def _repeat(chain: Chain, payer: Payer, payment: Payment, request: TransactionRequest, position: int) -> Steps[str]:
+    """Answer a request about a payment that may be signed. Sign a new version if it asks for other fees."""
+    if (mined := (yield from outcomes.mined_hash(chain, payment))) is not None:
+        return mined
+    versions = yield from signing.continue_all(chain.asker, payment)
+    if (wanted := versions.first_answering(request)) is not None:
+        return (yield from sending.deliver(chain, wanted, signs_again=True))
+    named = replace(request, nonce=payment.nonce)
+    version = replacing.new_version(chain, payment, named)
+    payer.bind_key(version, position)
+    try:
+        return (yield from replacing.sign_and_send(chain, version, named))
+    except PaymentError:
+        raise
+    except ApiError as error:
+        raise not_replaced(payment, error, names_nonce=request.nonce is not None) from error

@@ -1,144 +1,75 @@
-"""The way of a signed payment to the node, and the search for it on the chain."""
-
-from collections.abc import Sequence
-from contextlib import suppress
-from typing import Any
+"""The way of a version to the node."""
 
 from django.db.models.functions import Now
 
 from keys.stopping import check_running
-from mpc.group import SECP256K1
-from transactions.ethereum import keccak256, recover_address
 from vertex.errors import ApiError
-from wallets.ethereum.chain import Chain, pause, reason_of
-from wallets.ethereum.node import NodeError, NodeUnavailable
-from wallets.ethereum.params import BadParams, quantity
-from wallets.ethereum.payments import approvals, nonces
+from wallets.ethereum.chain import Chain, reason_of
+from wallets.ethereum.node import NodeError, NodeRefused, NodeUnavailable
+from wallets.ethereum.payments import nonces, outcomes, signing
+from wallets.ethereum.payments.errors import Advice, Unconfirmed
+from wallets.ethereum.payments.rivals import is_known
+from wallets.ethereum.payments.versions import pays_the_same, versions_of
 from wallets.models import Payment
 from wallets.steps import Steps
 
-_REPEAT = "The vertex goes on with it. Repeat exactly the same request, which pays nothing twice"
 
-
-class Unconfirmed(ApiError):
-    """The error for a payment that may be made although its caller gets no hash. `facts` identify its transaction."""
-
-    def __init__(self, payment: Payment, why: str, advice: str = _REPEAT, cause: ApiError | None = None) -> None:
-        signed = f"transaction {hash_of(payment)} is signed" if payment.signed else "the payment may be signed"
-        super().__init__(
-            "may_be_signed",
-            f"{signed}, with nonce {payment.nonce}, but {why}. {advice}",
-            digests=[keccak256(bytes(payment.message or b"")).hex()],
-            decision_id=cause.decision_id if cause else None,
-            peers=cause.peers if cause else (),
-        )
-        self.facts: dict[str, Any] = {"nonce": payment.nonce}
-        if payment.signed:
-            self.facts["transaction_hash"] = hash_of(payment)
-
-
-def hash_of(payment: Payment) -> str:
-    """Return the hash of a signed payment's transaction, as nodes write it."""
-    return f"0x{keccak256(bytes(payment.signed or b'')).hex()}"
-
-
-def send(chain: Chain, payment: Payment) -> Steps[None]:
-    """Give the node a signed payment. Raise NodeError unless it then has it, and ApiError if the vertex is stopped."""
+def send(chain: Chain, version: Payment) -> Steps[None]:
+    """Give the node a signed version. Raise NodeError unless it then has it, and ApiError if the vertex is stopped."""
     check_running()
+    yield from chain.check()
+    rows = Payment.objects.filter(id=version.id)
     try:
-        answer = yield from chain.ask("eth_sendRawTransaction", f"0x{bytes(payment.signed or b'').hex()}", part=0.6)
-        if str(answer).lower() != hash_of(payment):
+        answer = yield from chain.ask("eth_sendRawTransaction", f"0x{bytes(version.signed or b'').hex()}", part=0.6)
+        if str(answer).lower() != version.hash:
             raise NodeUnavailable("it answered with another hash")
-    except NodeError:  # whatever the node says, it may have the transaction
-        if not (yield from _is_known(chain, payment)):
+    except NodeError as error:  # whatever the node says, it may have the transaction
+        if not (yield from is_known(chain, version)):
+            if isinstance(error, NodeRefused):
+                rows.filter(used_at=None).update(refusal=reason_of(error))
             raise
-    rows = Payment.objects.filter(id=payment.id)
-    if payment.due_at is None:  # the chain may have been reset, so it holds its nonce again
-        rows.update(due_at=Now() + nonces.SOON, used_at=None)
-    if not payment.is_accepted:
-        rows.update(is_accepted=True)
+    if version.due_at is None:  # the chain may have been reset, so it holds its nonce again
+        rows.update(due_at=Now() + nonces.SOON, **outcomes.UNMINED)
+    if version.refusal or not version.is_accepted:
+        rows.update(is_accepted=True, refusal="")
 
 
-def deliver(chain: Chain, payment: Payment) -> Steps[str]:
-    """Return the hash of a signed payment once the node has its transaction. Raise ApiError otherwise."""
-    why = "the node has got another transaction with this nonce"
-    if not nonces.is_replaced(payment):
-        try:
-            yield from send(chain, payment)
-        except NodeError as error:
-            why = reason_of(error)
-        else:
-            return hash_of(payment)
-    if (mined := (yield from mined_hash(chain, payment))) is None:
-        raise Unconfirmed(payment, why)
-    return mined
+def deliver(chain: Chain, wanted: Payment, *, signs_again: bool = False) -> Steps[str]:
+    """Return the hash of a version or of its speed-up, once the node has that transaction. Raise ApiError otherwise."""
+    if not wanted.is_fixed:
+        raise _unsigned(wanted)
+    versions, errors = versions_of(wanted), []
+    for version in reversed(versions.fixed[versions.fixed.index(wanted) :]):
+        if pays_the_same(version.unsigned, wanted.unsigned) and versions.may_send(version):
+            try:
+                return (yield from _deliver_one(chain, version, signs_again=signs_again))
+            except Unconfirmed as error:
+                errors.append(error)
+    if (mined := (yield from outcomes.mined_hash(chain.afresh(), wanted))) is not None:
+        return mined
+    if wanted.used_at is not None:
+        raise Unconfirmed(wanted, "the node reports this nonce as used, and doesn't show by which transaction", "check")
+    raise errors[0] if errors else Unconfirmed(wanted, "it is being cancelled or replaced, and may yet be mined first")
 
 
-def mined_hash(chain: Chain, payment: Payment) -> Steps[str | None]:
-    """Return the hash with which a payment was mined, or None if the node doesn't show that.
-
-    Raise Unconfirmed if the node shows another transaction with its nonce.
-    """
-    equal = Payment.objects.filter(user=payment.user_id, fingerprint=payment.fingerprint, nonce=payment.nonce)
-    with suppress(NodeError):
-        if (yield from chain.count(payment.sender)) > (payment.nonce or 0):
-            versions = [each for each in equal if each.is_fixed] if payment.names_nonce else [payment]
-            if (found := (yield from find_mined(chain, versions))) is not None:
-                return hash_of(found)
-            advice = "It gets no second nonce. Check the account, and pay anew with a new Idempotency-Key or nonce"
-            raise Unconfirmed(payment, "the node shows another mined transaction with this nonce", advice)
-    return None
-
-
-def find_mined(chain: Chain, versions: Sequence[Payment]) -> Steps[Payment | None]:
-    """Return the mined one of payments whose common nonce is used, or None if another transaction has used it.
-
-    A peer that has withheld its last message has a signature that this vertex never saw, with another hash. If that one
-    was mined, it is verified and stored. Raise NodeError if the node doesn't show the transaction.
-    """
-    for each in versions:
-        if each.signed is not None and (yield from _is_known(chain, each)):
-            return each
-    mined = yield from _mined_with_nonce(chain, versions[0])
+def _deliver_one(chain: Chain, version: Payment, *, signs_again: bool) -> Steps[str]:
+    if signs_again and version.signed is None and version.operation is None:
+        version = yield from signing.sign_again(chain.asker, version)
+    if version.hash is None:
+        raise _unsigned(version)
     try:
-        r, s, v = (quantity(name, mined.get(name)) for name in "rsv")
-        parity = v if v < 2 else (v + 1) % 2
-        signers = [recover_address(keccak256(bytes(each.message or b"")), r, s, parity) for each in versions]
-    except (BadParams, ValueError) as error:
-        raise NodeUnavailable("it doesn't show the transaction with this nonce") from error
-    if s > SECP256K1.order // 2:  # anybody can make this of a valid signature, and no chain takes it (EIP-2)
-        raise NodeUnavailable("it shows an invalid signature")
-    for each, signer in zip(versions, signers, strict=True):
-        if signer == each.sender:
-            with nonces.locked(each) as stored:
-                stored.signed, stored.is_accepted = nonces.unsigned_of(stored).signed(r, s, parity), True
-                approvals.withdraw(stored)
-                stored.save(update_fields=["signed", "is_accepted", "decisions"])
-            return stored
-    return None
+        yield from send(chain, version)
+    except NodeError as error:
+        advice: Advice = "replace" if isinstance(error, NodeRefused) else "repeat"
+        raise Unconfirmed(version, reason_of(error), advice) from error
+    return version.hash
 
 
-def _is_known(chain: Chain, payment: Payment) -> Steps[bool]:
-    with suppress(NodeError):
-        found = yield from chain.ask("eth_getTransactionByHash", hash_of(payment), part=0.6)
-        return isinstance(found, dict) and str(found.get("hash")).lower() == hash_of(payment)
-    return False
-
-
-def _mined_with_nonce(chain: Chain, payment: Payment) -> Steps[dict[str, Any]]:
-    """Return the account's transaction with this payment's nonce, or an empty dict. Raise NodeError."""
-    latest = chain.begin("eth_blockNumber")
-    yield from pause()
-    # Steps back from the latest block double, because many nodes keep only the state of recent blocks.
-    low, high, step = 1, latest.number(), 1
-    while low < high and chain.asker.left:
-        probe = max(high - step, (low + high) // 2)
-        if (yield from chain.count(payment.sender, hex(probe))) > (payment.nonce or 0):
-            high, step = probe, 2 * step
-        else:
-            low = probe + 1
-    block = yield from chain.ask("eth_getBlockByNumber", hex(high), True)
-    listed = block.get("transactions") if isinstance(block, dict) else None
-    wanted = (payment.sender.lower(), hex(payment.nonce or 0))
-    transactions = (each for each in listed if isinstance(each, dict)) if isinstance(listed, list) else ()
-    return next((each for each in transactions if (str(each.get("from")).lower(), each.get("nonce")) == wanted), {})
+def _unsigned(version: Payment) -> ApiError:
+    """Return the error for a version whose signature is missing."""
+    if version.operation is not None:
+        return Unconfirmed(version, "signing has not ended in time")
+    error = ApiError.from_body(version.error or {"err_type": "not_ready", "err_msg": "nothing was signed: repeat it"})
+    if version.is_fixed:
+        return Unconfirmed(version, f"this vertex has no signature yet ({error.message})", cause=error)
+    return error

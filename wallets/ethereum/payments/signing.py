@@ -11,8 +11,11 @@ from vertex.errors import ApiError
 from wallets.ethereum import proposals
 from wallets.ethereum.accounts import Signer, signer_of
 from wallets.ethereum.chain import Chain
+from wallets.ethereum.fees import Rivals
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, nonces
+from wallets.ethereum.payments.rivals import means_to_replace, rivals_of
+from wallets.ethereum.payments.versions import Versions, pays_the_same, versions_of
 from wallets.ethereum.proposals import Proposal
 from wallets.ethereum.requests import body_of
 from wallets.models import Payment
@@ -29,21 +32,51 @@ def sign_new(chain: Chain, payment: Payment, request: TransactionRequest) -> Ste
     Raise ApiError if the payment is refused, or waits for operators, before it takes a nonce.
     """
     asker, signer = chain.asker, signer_of(chain.asker.user, payment.sender)
-    proposal = yield from proposals.to_send(chain, request)
-    if payment.names_nonce and not payment.approval_fee:
-        approvals.inherit(payment, request, used_below=proposal.mined)
-    if request.price is None:
-        proposal = proposal.within(int(payment.approval_fee))
-    approvals.cover_fee(payment, proposal.transaction.max_fee)
+    earlier = nonces.rivals_for(payment, request)
+    proposal = yield from _propose(chain, payment, request, earlier)
     try:
         yield from _check(asker, signer, payment, proposal)
     except ApiError as error:
         approvals.record_decisions(payment, error)
         raise
     operation = asker.new_operation("ecdsa.sign")
-    payment = nonces.take_nonce(payment, proposal, operation)
+    payment = nonces.take_nonce(payment, proposal, operation, earlier)
     nonces.hurry_earlier(payment, node_lacks_from=proposal.transaction.nonce)
     return (yield from _sign(asker, signer, payment, operation))
+
+
+def _propose(chain: Chain, payment: Payment, request: TransactionRequest, earlier: list[Payment]) -> Steps[Proposal]:
+    """Return the transaction for a version, and choose the approval that it needs."""
+    same = [each for each in earlier if pays_the_same(each.unsigned, request) and each.user_id == payment.user_id]
+    asked = request
+    if request.gas is None and same and same[-1].is_accepted and not same[-1].refusal:
+        asked = replace(request, gas=same[-1].unsigned.gas)  # a node may estimate as if that version had run already
+    if request.type is None and means_to_replace(request, earlier) and earlier[-1].unsigned.type < 2:
+        asked = replace(asked, type=0)  # or its tip would have to exceed that whole price
+    rivals = Rivals() if payment.fills_gap else (yield from rivals_of(chain, request, earlier))
+    proposal = replace((yield from proposals.to_send(chain, asked, rivals)), request=request)
+    approved = max(same, key=lambda each: each.approval_fee, default=None)
+    if (
+        approved
+        and (fitted := proposal.within(int(approved.approval_fee))).transaction.max_fee <= approved.approval_fee
+    ):
+        approvals.share(payment, approved)
+        return fitted
+    if payment.names_nonce and not (payment.approval_fee or earlier):
+        approvals.inherit(payment, request, used_below=proposal.mined)
+    proposal = proposal.within(int(payment.approval_fee))
+    approvals.cover_fee(payment, proposal.transaction.max_fee)
+    return proposal
+
+
+def continue_all(asker: Asker, payment: Payment) -> Steps[Versions]:
+    """Return a payment's versions after the calls that sign any of them have ended, or the time is over."""
+    versions = versions_of(payment)
+    if not (running := [each for each in versions.rows if each.operation is not None]):
+        return versions
+    for each in running:
+        yield from continue_earlier(asker, each)
+    return versions_of(payment)
 
 
 def sign_again(asker: Asker, payment: Payment) -> Steps[Payment]:

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 import structlog
@@ -14,15 +15,17 @@ from transactions.ethereum import parse_address
 from vertex.celery import app
 from vertex.errors import ApiError
 from wallets.ethereum.chain import Chain
-from wallets.ethereum.node import NodeError, NodeUnavailable
+from wallets.ethereum.node import NodeError, NodeUnavailable, Question
 from wallets.ethereum.params import TransactionRequest
-from wallets.ethereum.payments import approvals, nonces, queries, sending, signing
+from wallets.ethereum.payments import approvals, nonces, orders, outcomes, queries, sending, signing
+from wallets.ethereum.payments.states import STUCK_AFTER
+from wallets.ethereum.payments.versions import versions_of
 from wallets.models import Payment
 from wallets.signing import Asker
 from wallets.steps import Steps, run_together
 
 log = structlog.get_logger(__name__)
-CLOSES_AFTER = timedelta(hours=1)  # after its nonce was used
+CLOSES_AFTER = outcomes.FINAL_AFTER  # after its nonce was used, and after its last request
 LONGEST_PAUSE = timedelta(minutes=5)
 APPROVAL_PATIENCE = timedelta(minutes=10)  # for which a released payment that waits for operators holds up later ones
 _TASK, _LEASE, _AT_ONCE = "wallets.watch", 15.0, 200
@@ -45,60 +48,84 @@ def watch_task(ids: list[str]) -> None:
     """Take the next step of these payments of one chain. It may run twice, or be lost."""
     watched = Payment.objects.filter(due_at__isnull=False)
     payments, now = list(watched.filter(id__in=ids).select_related("user").order_by("nonce")), clock.now()
+    asked: dict[bytes, Question] = {}
     senders = {payment.sender: payment for payment in payments}
-    asked = [_chain_for(payment, now).count(sender) for sender, payment in senders.items()]
-    counts = {sender: each for sender, each in zip(senders, run_together(asked), strict=True) if isinstance(each, int)}
+    counting = [_chain_for(payment, now, asked).count(sender) for sender, payment in senders.items()]
+    counts = dict(zip(senders, run_together(counting), strict=True))
     now = clock.now()
-    steps = [_advance(payment, counts.get(payment.sender), now) for payment in payments]
+    steps = [_advance(_chain_for(payment, now, asked), payment, counts[payment.sender]) for payment in payments]
     for payment, outcome in zip(payments, run_together(steps), strict=True):
         about = {"chain": payment.chain, "sender": payment.sender, "nonce": payment.nonce}
         if isinstance(outcome, ApiError | NodeError):
             log.warning("payment_waits", **about, why=str(outcome))
         elif isinstance(outcome, Exception):
             log.error("payment_check_failed", **about, exc_info=outcome)
-        since = payment.used_at or payment.began_at or payment.created_at
-        pause = min(LONGEST_PAUSE, max(nonces.SOON, (now - since) * (4 if payment.used_at else 0.25)))
-        watched.filter(id=payment.id).update(due_at=Now() + pause)
+        # A new order has made it due.
+        watched.filter(id=payment.id, ordered_at=payment.ordered_at).update(due_at=Now() + _pause(payment, now))
+    for sender, count in counts.items():
+        if isinstance(count, int):
+            nonces.hurry_mined(senders[sender], below=count)
 
 
-def _chain_for(payment: Payment, now: datetime) -> Chain:
-    return Chain(payment.chain, Asker(payment.user, payment.token, now))
+def _pause(payment: Payment, now: datetime) -> timedelta:
+    if payment.used_at is not None:
+        return min(LONGEST_PAUSE, max(nonces.SOON, (now - payment.used_at) * 4))
+    since = payment.ordered_at or payment.began_at or payment.created_at
+    return min(LONGEST_PAUSE / 5 if payment.order else LONGEST_PAUSE, max(nonces.SOON, (now - since) / 4))
 
 
-def _advance(payment: Payment, count: int | None, now: datetime) -> Steps[None]:
-    """Take a payment one step further. `count` is the number of its account's mined transactions, if that is known."""
-    chain = _chain_for(payment, now)
+def _chain_for(payment: Payment, now: datetime, asked: dict[bytes, Question]) -> Chain:
+    return Chain(payment.chain, Asker(payment.user, payment.token, now), asked)
+
+
+def _advance(chain: Chain, payment: Payment, count: int | Exception) -> Steps[None]:
+    """Take a version one step further. `count` is the number of its account's mined transactions."""
+    now = chain.asker.time
     payment = yield from signing.continue_earlier(chain.asker, payment)
     if payment.operation is not None or payment.due_at is None or payment.nonce is None:
         return
-    if count is None:
-        raise NodeUnavailable("the node doesn't report the account's nonce")
+    if isinstance(count, Exception):
+        raise count
     is_used = count > payment.nonce
     if payment.message is None:
         payment = yield from _fill(chain, payment, is_used=is_used)
+        if not payment.is_fixed:
+            return
     elif is_used:
         yield from _record_use(chain, payment, now)
         return
-    elif payment.used_at is not None:  # a block was undone, or the node has lied
-        Payment.objects.filter(id=payment.id).update(used_at=None)
-    if payment.message is None or nonces.is_replaced(payment):
+    elif orders.is_pursued(payment, now):  # without the caller's API key, which operators may have revoked
+        yield from orders.obey(replace(chain, asker=replace(chain.asker, token="")), payment)
+    Payment.objects.filter(id=payment.id).exclude(account_nonce=count).update(account_nonce=count)
+    versions = versions_of(payment)
+    if payment.used_at is not None:  # a block was undone, or the node has lied
+        yield from outcomes.settle(chain, versions)
+    if not versions.may_send(payment):
         return
     if payment.signed is None and payment.is_released:
         payment = yield from _sign_again(chain, payment, now)
     if payment.signed is not None:
         yield from sending.send(chain, payment)
+    if payment.nonce == count and now - (payment.began_at or now) >= STUCK_AFTER:
+        raise NodeUnavailable("the node has it and doesn't mine it: speed it up, or cancel it")
 
 
 def _record_use(chain: Chain, payment: Payment, now: datetime) -> Steps[None]:
-    rows = Payment.objects.filter(id=payment.id, operation=None)
-    if payment.used_at is None:
-        rows.update(used_at=now)
-        with suppress(NodeError):  # a repetition searches again
-            yield from sending.find_mined(chain, [payment])  # now, while the node has the state of that block
-    elif now - payment.used_at >= CLOSES_AFTER:
+    """Store the outcome, while the node has the state of that block. Stop watching when requests have long ceased."""
+    if payment.original is None:
+        orders.withdraw_proposals(payment)
+    is_old = payment.used_at is not None and now - payment.used_at >= CLOSES_AFTER
+    if not payment.is_final:
+        versions = versions_of(payment)
+        is_plain = payment.mined_hash is not None and [payment.mined_hash] == [each.hash for each in versions.rows]
+        if is_old or not is_plain or (yield from outcomes.is_finalized(chain, payment)):
+            with suppress(NodeError):  # a repetition searches again
+                yield from outcomes.settle(chain, versions)
+    if is_old:
+        quiet = {"used_at__lte": now - CLOSES_AFTER, "asked_at__lte": now - CLOSES_AFTER, "operation": None}
         with nonces.locked(payment) as stored:
-            approvals.withdraw(stored)
-            rows.update(is_closed=True, due_at=None, decisions={})
+            if Payment.objects.filter(id=stored.id, **quiet).update(is_closed=True, due_at=None, decisions={}):
+                approvals.withdraw(stored)
 
 
 def _holds_up_others(payment: Payment) -> bool:
@@ -111,7 +138,7 @@ def _sign_again(chain: Chain, payment: Payment, now: datetime) -> Steps[Payment]
     if payment.signed is None and _is_hopeless(payment, now) and _holds_up_others(payment):
         with nonces.locked(payment) as stored:
             if stored.signed is None:
-                nonces.add_gap(stored)
+                nonces.add_gap(stored, stored.nonce)
     return payment
 
 

@@ -1,0 +1,171 @@
+"""One account on a chain, behind a node that admits and replaces transactions as geth's pool does.
+
+The rules are those of go-ethereum's `core/txpool/validation.go`, `legacypool/list.go`, `eth/gasestimator` and
+`RPCTxFeeCap`, with the default settings, after the fork Osaka. This model runs no code.
+"""
+
+from dataclasses import dataclass, field
+from itertools import count
+from typing import Any
+
+from tests.keys.views.test_keys import PUBLIC
+from transactions.ethereum import Unsigned, address_of, keccak256
+
+SENDER = address_of(bytes.fromhex(PUBLIC))
+GWEI, ETHER = 10**9, 10**18
+BLOCK_GAS = 30_000_000
+Json = dict[str, Any]
+# The fields in which other nodes differ.
+NODES = {
+    "geth": {},
+    "besu": {"proposes_from_the_past": True},
+    "bor": {"chain": 137, "least_tip": 25 * GWEI, "tip": 30 * GWEI},
+    "op-geth": {"chain": 10, "data_fee": 10**13},
+    "nitro": {"chain": 42161, "least_tip": 0, "tip": 0, "data_gas": 9_000, "max_size": 95_000},
+}
+
+
+class Refusal(Exception):
+    """A node's error."""
+
+
+@dataclass
+class Signed:
+    transaction: Unsigned
+    signature: Json
+
+    @property
+    def raw(self) -> bytes:
+        return self.transaction.signed(int(self.signature["r"], 16), int(self.signature["s"], 16), self.signature["v"])
+
+    @property
+    def hash(self) -> str:
+        return f"0x{keccak256(self.raw).hex()}"
+
+    @property
+    def prices(self) -> tuple[int, int]:
+        cap = self.transaction.max_fee_per_gas
+        return cap, cap if self.transaction.type < 2 else self.transaction.max_priority_fee_per_gas
+
+    @property
+    def json(self) -> Json:
+        sent, (cap, tip) = self.transaction, self.prices
+        numbers = {name: int(self.signature[name], 16) for name in "rs"}
+        numbers["v"] = self.signature["v"] + (0 if sent.type else 35 + 2 * sent.chain_id)
+        numbers |= {"type": sent.type, "nonce": sent.nonce, "gas": sent.gas, "value": sent.value, "gasPrice": cap}
+        numbers |= {"maxFeePerGas": cap, "maxPriorityFeePerGas": tip} if sent.type == 2 else {}
+        texts = {"from": SENDER.lower(), "to": sent.to and f"0x{sent.to.hex()}", "input": f"0x{sent.data.hex()}"}
+        return {"hash": self.hash, **texts} | {name: hex(number) for name, number in numbers.items()}
+
+
+@dataclass(kw_only=True)
+class Pool:
+    """Each block has one transaction, and the first `final` ones are finalized. `signed` has all that exist."""
+
+    chain: int = 1
+    base_fee: int | None = 10 * GWEI
+    tip: int = GWEI
+    least_tip: int = 1
+    max_size: int = 128 << 10
+    data_fee: int = 0
+    data_gas: int = 0
+    has_osaka: bool = True
+    proposes_from_the_past: bool = False
+    funds: int = 100 * ETHER
+    mines: bool = True
+    reverts: bool = False
+    final: int = 0
+    mined: list[Signed] = field(default_factory=list)
+    pool: dict[int, Signed] = field(default_factory=dict)
+    signed: list[Signed] = field(default_factory=list)
+
+    @property
+    def balance(self) -> int:
+        return self.funds - sum(map(self._cost, self.mined))
+
+    def _cost(self, signed: Signed) -> int:
+        return signed.transaction.value + signed.transaction.max_fee + self.data_fee
+
+    def _least_gas(self, data: bytes, *, creates: bool) -> int:
+        if creates and len(data) > 49_152:
+            raise Refusal("max initcode size exceeded")
+        tokens = 4 * len(data) - 3 * data.count(0)
+        creation = 32_000 + 2 * -(-len(data) // 32) if creates else 0
+        return 21_000 + max(4 * tokens + creation, 10 * tokens) + self.data_gas
+
+    def submit(self, signed: Signed) -> str:
+        sent, held = signed.transaction, self.pool.get(signed.transaction.nonce)
+        bids = zip(signed.prices, held.prices, strict=True) if held else ()
+        faults = {
+            "tx fee exceeds the configured cap": sent.max_fee > ETHER,
+            "already known": held == signed,
+            "oversized data": len(signed.raw) > self.max_size,
+            "transaction type not supported": sent.type == 2 and self.base_fee is None,
+            "transaction gas limit too high": self.has_osaka and sent.gas > 2**24,
+            "exceeds block gas limit": sent.gas > BLOCK_GAS,
+            "max priority fee per gas higher than max fee per gas": signed.prices[1] > signed.prices[0],
+            "invalid sender": sent.chain_id != self.chain,
+            "intrinsic gas too low": sent.gas < self._least_gas(sent.data, creates=sent.to is None),
+            "transaction gas price below minimum": signed.prices[1] < self.least_tip,
+            "nonce too low": sent.nonce < len(self.mined),
+            "insufficient funds": sum(map(self._cost, (self.pool | {sent.nonce: signed}).values())) > self.balance,
+            "replacement transaction underpriced": any(new <= old or new < old * 110 // 100 for new, old in bids),
+        }
+        for text in filter(faults.get, faults):
+            raise Refusal(text)
+        self.pool[sent.nonce] = signed
+        if self.mines:
+            self.mine()
+        return signed.hash
+
+    def mine(self) -> None:
+        while (found := self.pool.get(len(self.mined))) and found.prices[0] >= (self.base_fee or 0):
+            self.include(found)
+
+    def include(self, signed: Signed) -> None:
+        """Mine a transaction, whatever this node's pool has."""
+        assert signed.transaction.nonce == len(self.mined)
+        self.pool.pop(len(self.mined), None)
+        self.mined.append(signed)
+
+    def finalize(self) -> None:
+        self.mine()
+        self.final = len(self.mined)
+
+    def _estimate(self, call: Json) -> int:
+        data = bytes.fromhex(call["data"][2:])
+        least = self._least_gas(data, creates="to" not in call)
+        bound = int(call.get("gas", hex(BLOCK_GAS)), 16)
+        if "to" not in call and data[2:3] == b"\x1e" and not self.has_osaka:
+            raise Refusal("invalid opcode: CLZ")
+        if least > bound:
+            raise Refusal("gas required exceeds allowance")
+        return min(bound, least * 101 // 100 if data else least)
+
+    def truth(self, method: str, params: list[Any]) -> Any:
+        """Return the result of a JSON-RPC call."""
+        match method, params:
+            case "eth_sendRawTransaction", [raw]:
+                return self.submit(next(each for each in self.signed if f"0x{each.raw.hex()}" == raw))
+            case "eth_getTransactionByHash", [wanted]:
+                return next((each.json for each in (*self.mined, *self.pool.values()) if each.hash == wanted), None)
+            case "eth_getTransactionReceipt", [wanted]:
+                blocks = (hex(number) for number, each in enumerate(self.mined, 1) if each.hash == wanted)
+                receipt = {"transactionHash": wanted, "status": hex(not self.reverts)}
+                return next((receipt | {"blockNumber": each} for each in blocks), None)
+            case "eth_getTransactionCount", [_, block]:
+                pending = next(each for each in count(len(self.mined)) if each not in self.pool)
+                tags = {"latest": len(self.mined), "pending": pending, "finalized": self.final}
+                return hex(tags[block]) if block in tags else block
+            case "eth_getBlockByNumber", [number, True]:
+                return {"transactions": [each.json for each in self.mined[int(number, 16) - 1 :][:1]]}
+            case "eth_getBlockByNumber", _:
+                fee = {} if self.base_fee is None else {"baseFeePerGas": hex(self.base_fee)}
+                return {"number": hex(len(self.mined)), "gasLimit": hex(BLOCK_GAS), **fee}
+            case "eth_estimateGas", [call]:
+                return hex(self._estimate(call))
+            case "eth_call", [{"to": "0x420000000000000000000000000000000000000F", "data": data}, _]:
+                return f"0x{self.data_fee:064x}" if self.data_fee and data.startswith("0x49948e0e") else "0x"
+        price = (self.base_fee or 0) + (-1 if self.proposes_from_the_past else self.tip)
+        numbers = {"eth_chainId": self.chain, "eth_blockNumber": len(self.mined), "eth_getBalance": self.balance}
+        return hex((numbers | {"eth_gasPrice": price, "eth_maxPriorityFeePerGas": self.tip})[method])

@@ -1,0 +1,213 @@
+"""Random histories of one account. A caller that follows each error's advice pays once, or learns that it has not.
+
+Any signed version can be mined at any time, and any block that is not finalized can be undone.
+"""
+
+import sys
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
+from random import Random
+
+import pytest
+from django.db.models import F
+from django.db.models.functions import Now
+
+from keys.models import Operation
+from peers.signing.calls import SigningCall
+from tests.wallets.cases import NO_QUORUM, SEND
+from tests.wallets.pool import GWEI, NODES, SENDER
+from tests.wallets.scene import BUSY, SILENCE, refusing, scene
+from wallets.ethereum.payments import nonces, outcomes, sending
+from wallets.ethereum.payments.finding import Payer
+from wallets.ethereum.payments.states import STUCK_AFTER, UNMINED_STATES
+from wallets.models import Payment
+
+pytestmark = pytest.mark.check
+__all__ = ["scene"]
+STEPS, IN_CI = 45, 3
+WEIGHTS = {"pay": 5, "repeat": 6, "speed_up": 4, "cancel": 3, "drop": 2, "raise_base_fee": 2, "undo_block": 3}
+WEIGHTS |= {"disturb": 5, "restart": 2, "mine": 2, "mine_any_version": 3, "finalize": 1, "work": 2}
+FAULTS = [
+    {"*": lambda truth: BUSY},
+    {SEND: lambda truth: BUSY},
+    {SEND: refusing("txpool is full")},
+    {SEND: lambda truth: truth() and SILENCE, "eth_getTransactionByHash": lambda truth: BUSY},
+    {"eth_getTransactionReceipt": lambda truth: None},
+]
+DEATHS = [
+    (SigningCall, "start"),
+    (nonces, "collect"),
+    (sending, "send"),
+    (outcomes, "_store"),
+    (Payer, "record_answer"),
+]
+
+
+class Killed(BaseException):
+    """The death of a process, which no handler sees."""
+
+
+def die(*arguments, **more):
+    raise Killed
+
+
+@dataclass
+class Invoice:
+    """One debt, which its `value` identifies on the chain. `tries` counts the payments that were begun for it."""
+
+    value: int
+    has_key: bool
+    pays_anew: bool
+    tries: int = 1
+    hash: str | None = None
+    is_given_up: bool = False
+
+
+class History:
+    def __init__(self, scene, seed, monkeypatch):
+        self.scene, self.random, self.monkeypatch, self.invoices = scene, Random(seed), monkeypatch, []
+        scene.become([*NODES][seed % len(NODES)], mines=False)
+        self.mine, self.work = scene.mine, scene.work
+
+    def chance(self, part=0.5):
+        return self.random.random() < part
+
+    def pay(self):
+        self.invoices.append(Invoice(len(self.invoices) + 1, self.chance(), self.chance(0.8)))
+        self.follow(self.invoices[-1])
+
+    def repeat(self):
+        for invoice in self.random.sample(self.invoices, min(2, len(self.invoices))):
+            self.follow(invoice)
+
+    def follow(self, invoice):
+        """Ask about an invoice, and do what the answer advises."""
+        scene = self.scene
+        if invoice.is_given_up:
+            return
+        if invoice.hash and not invoice.has_key:  # a repetition would be a new payment
+            shown = scene.shown(invoice.hash)
+            is_unpaid = shown["is_final"] and shown["state"] == "cancelled"
+        else:
+            answer = scene.pay(f"{invoice.value}/{invoice.tries}" if invoice.has_key else None, value=invoice.value)
+            is_unpaid = answer == "not_paid"
+            if scene.error is None:
+                invoice.hash = answer
+            elif scene.error["data"].get("advice") == "replace":
+                self.order(self.random.choice(["speed-up", "cancel"]), scene.error["data"]["payment_id"])
+            else:
+                assert answer in ("not_paid", "not_ready", "may_be_signed", "executor_result"), scene.error
+                invoice.tries += answer == "executor_result"  # nothing was signed, so a new key must be safe
+        if is_unpaid:
+            invoice.tries, invoice.hash, invoice.is_given_up = invoice.tries + 1, None, not invoice.pays_anew
+
+    def order(self, verb, payment_id):
+        assert self.scene.order(verb, payment_id).get("err_type") != "internal_problem"
+
+    def listed(self, *states):
+        found = self.scene.api.call("GET /wallets/payments").json()["results"]
+        return [each for each in found if each["state"] in states]
+
+    def _replace(self, verb):
+        if unmined := self.listed("pending", "stuck", "blocked"):
+            payment = self.random.choice(unmined[:3])
+            first = payment["versions"][0]
+            if self.chance() or first["transaction_hash"] is None:
+                self.order(verb, payment["payment_id"])
+                return
+            to, value = (SENDER, 0) if verb == "cancel" else (first["to"], int(first["value"]))
+            price = int(payment["versions"][-1]["max_fee_per_gas"]) * self.random.choice([103, 115]) // 100
+            assert self.scene.pay(to=to, value=value, nonce=payment["nonce"], maxFeePerGas=price) != "internal_problem"
+
+    def speed_up(self):
+        self._replace("speed-up")
+
+    def cancel(self):
+        self._replace("cancel")
+
+    def _act(self):
+        self.random.choice([self.pay, self.pay, self.repeat, self.speed_up, self.cancel, self.work])()
+
+    def disturb(self):
+        if self.chance(0.7):
+            self.scene.lies = self.random.choice(FAULTS)
+        else:
+            self.scene.mishaps = [self.random.choice(["withheld", NO_QUORUM])]
+        self._act()
+        self.scene.lies, self.scene.mishaps = {}, []
+
+    def restart(self):
+        """Kill the process in the middle of a step. Only the database outlives that."""
+        with self.monkeypatch.context() as patch, suppress(Killed):
+            patch.setattr(*self.random.choice(DEATHS), die)
+            patch.setattr(Payer, "leave", leave_unless_killed)
+            self._act()
+        Operation.objects.update(created_at=Now() - timedelta(minutes=1))
+
+    def drop(self):
+        if self.scene.pool:
+            del self.scene.pool[self.random.choice(sorted(self.scene.pool))]
+
+    def raise_base_fee(self):
+        self.scene.base_fee = min(3 * self.scene.base_fee, 200 * GWEI)
+
+    def mine_any_version(self):
+        if versions := [each for each in self.scene.signed if each.transaction.nonce == len(self.scene.mined)]:
+            self.scene.include(self.random.choice(versions))
+
+    def undo_block(self):
+        """Undo blocks that all callers have seen. Mostly the first signed version is mined instead."""
+        scene = self.scene
+        if len(scene.mined) > scene.final:
+            for invoice in self.invoices[: len(scene.mined)]:
+                self.follow(invoice)
+            del scene.mined[self.random.randrange(scene.final, len(scene.mined)) :]
+            if self.chance(0.7):
+                scene.include(next(each for each in scene.signed if each.transaction.nonce == len(scene.mined)))
+
+    def finalize(self):
+        self.scene.final = len(self.scene.mined)
+
+    def check(self):
+        """No invoice has two nonces with which it could still be paid, and none that was given up has one."""
+        scene = self.scene
+        possible = [each.transaction for each in scene.signed if each.transaction.nonce >= scene.final]
+        possible += [each.transaction for each in scene.mined]
+        for invoice in self.invoices:
+            assert len({each.nonce for each in possible if each.value == invoice.value}) <= 1 - invoice.is_given_up
+
+    def come_to_rest(self):
+        """End the faults. Callers go on following their advice, and speed up what is shown as stuck."""
+        for _ in range(40):
+            self.scene.finalize()
+            self.scene.work()
+            Payment.objects.update(began_at=F("began_at") - STUCK_AFTER)
+            is_quiet = not self.listed(*UNMINED_STATES)
+            for stuck in self.listed("stuck"):
+                self.order("speed-up", stuck["payment_id"])
+            for invoice in self.invoices if is_quiet else ():
+                self.follow(invoice)
+            if is_quiet and not self.scene.pool and all(each.hash or each.is_given_up for each in self.invoices):
+                return
+        pytest.fail(f"the account stays blocked: {self.listed(*UNMINED_STATES)}")
+
+
+def leave_unless_killed(payer, leave=Payer.leave):
+    """A dead process only stops beating."""
+    payer._visit.end() if isinstance(sys.exception(), Killed) else leave(payer)
+
+
+@pytest.mark.parametrize("seed", [pytest.param(x, marks=() if x < IN_CI else pytest.mark.long) for x in range(60)])
+def test_each_invoice_is_paid_once_or_known_as_unpaid(scene, seed, monkeypatch):
+    history = History(scene, seed, monkeypatch)
+    for step in ["pay", *history.random.choices([*WEIGHTS], [*WEIGHTS.values()], k=STEPS)]:
+        print(step, len(scene.mined), scene.final, sorted(scene.pool))
+        getattr(history, step)()
+        history.check()
+    history.come_to_rest()
+    paid = sorted((each.transaction.value, each.hash) for each in scene.mined if each.transaction.value)
+    told = [(each.value, scene.shown(each.hash)["mined_hash"]) for each in history.invoices if not each.is_given_up]
+    assert paid == told
+    scene.mines = True
+    assert scene.pay() == scene.mined[-1].hash

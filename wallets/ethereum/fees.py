@@ -1,0 +1,108 @@
+"""The prices of a transaction: those that the node proposes, and those that replace another. All are wei for a gas."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from transactions.ethereum import Unsigned
+from wallets.ethereum.chain import Chain
+from wallets.ethereum.node import NodeRefused, NodeUnavailable
+from wallets.ethereum.params import BadParams, TransactionRequest, quantity
+
+_LEAST_TIPS = dict.fromkeys((137, 80002), 25 * 10**9)  # of Bor's pool, on Polygon and its test network
+_QUESTIONS = (("eth_getBlockByNumber", "latest", False), ("eth_gasPrice",), ("eth_maxPriorityFeePerGas",))
+
+
+@dataclass(frozen=True)
+class Market:
+    """The chain's latest block, and the node's proposals. `base_fee` is None on a chain without EIP-1559.
+
+    The node's pool takes no tip below `least_tip`.
+    """
+
+    base_fee: int | None
+    gas_limit: int
+    gas_price: int
+    tip: int
+    least_tip: int
+
+    @property
+    def next_base_fee(self) -> int:
+        """The highest base fee that the next block can have."""
+        return (self.base_fee or 0) * 9 // 8
+
+
+@dataclass(frozen=True)
+class Rivals:
+    """The signed transactions that have the nonce of a new one.
+
+    The new one is refused unless it replaces all that are `held`. The prices that its request leaves open exceed those
+    of the `sent` ones. They also exceed those of the `untaken` ones, unless their price looks mistyped.
+    """
+
+    held: Sequence[Unsigned] = ()
+    sent: Sequence[Unsigned] = ()
+    untaken: Sequence[Unsigned] = ()
+
+    def to_exceed(self, market: Market) -> list[Unsigned]:
+        """Return the transactions whose prices the vertex's own choice must exceed."""
+        usual = max(2 * (market.base_fee or 0) + market.tip, market.gas_price)
+        return [*self.sent, *(each for each in self.untaken if each.max_fee_per_gas <= 2 * usual)]
+
+
+def ask_market(chain: Chain) -> None:
+    """Send the questions that `market_of` needs."""
+    for question in _QUESTIONS:
+        chain.shared(*question)
+
+
+def market_of(chain: Chain) -> Market:
+    """Wait for the node's answers. Raise NodeError.
+
+    `eth_gasPrice` says little about the tip, because Besu and Nethermind take it from past blocks.
+    """
+    block, price, tip = (chain.shared(*question) for question in _QUESTIONS)
+    (base_fee, gas_limit), gas_price = _block(block.answer()), price.number()
+    try:
+        proposed = tip.number()
+    except NodeRefused:  # it lacks the method
+        proposed = max(gas_price - (base_fee or 0), min(gas_price, 1))
+    least = _LEAST_TIPS.get(chain.id, min(proposed, 1))  # geth demands 1 wei, and never proposes 0
+    # Only a chain without any fees gets no tip, because its accounts may have no balance.
+    return Market(base_fee, gas_limit, gas_price, max(proposed, least, min(base_fee or 0, 1)), least)
+
+
+def _block(answer: Any) -> tuple[int | None, int]:
+    fields = answer if isinstance(answer, dict) else {}
+    try:
+        base_fee = quantity("", fields["baseFeePerGas"]) if fields.get("baseFeePerGas") is not None else None
+        return base_fee, quantity("", fields["gasLimit"])
+    except (KeyError, BadParams) as error:
+        raise NodeUnavailable("its latest block is malformed") from error
+
+
+def with_fees(request: TransactionRequest, market: Market, above: Sequence[Unsigned] = ()) -> TransactionRequest:
+    """Return the request with a type and all prices. Those that it leaves open are an eighth `above` these others."""
+    raised_price = max((each.max_fee_per_gas * 9 // 8 + 1 for each in above), default=0)
+    raised_tip = max((tip_of(each) * 9 // 8 + 1 for each in above), default=0)
+    if request.type in (0, 1) or (request.type is None and market.base_fee is None):
+        proposed = max(market.gas_price, market.next_base_fee + market.least_tip, raised_price)
+        kind = request.type or (1 if request.access_list else 0)
+        return replace(request, type=kind, price=proposed if request.price is None else request.price)
+    tip = max(market.tip, raised_tip) if request.tip is None else request.tip
+    proposed = max(2 * (market.base_fee or 0) + tip, raised_price)  # enough for six full blocks
+    price = proposed if request.price is None else request.price
+    return replace(request, type=request.type or 2, price=price, tip=min(tip, price))
+
+
+def tip_of(transaction: Unsigned) -> int:
+    """Return the tip by which pools compare a transaction. In the types 0 and 1 that is the whole price."""
+    return transaction.max_fee_per_gas if transaction.type < 2 else transaction.max_priority_fee_per_gas
+
+
+def to_replace(held: Sequence[Unsigned]) -> tuple[int, int]:
+    """Return the lowest price and tip that replace these transactions. Pools demand a tenth more of both."""
+    if not held:
+        return 0, 0
+    price, tip = max(each.max_fee_per_gas for each in held), max(map(tip_of, held))
+    return max(price + 1, price * 11 // 10), max(tip + 1, tip * 11 // 10)

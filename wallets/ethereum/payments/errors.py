@@ -1,0 +1,69 @@
+"""The errors about a payment that has a nonce. Each says what its caller must do, so that it pays once."""
+
+from typing import Any, Literal
+
+from transactions.ethereum import keccak256
+from vertex.errors import ApiError
+from wallets.ethereum.payments.versions import is_cancellation
+from wallets.models import Payment
+
+Advice = Literal["repeat", "replace", "check", "none"]
+_WORDS: dict[Advice, str] = {
+    "repeat": "The vertex goes on with it. Repeat exactly the same request, which pays nothing twice",
+    "replace": "Don't pay anew, because it may still be mined. Speed it up or cancel it, with nonce {nonce} or "
+    "POST /wallets/payments/{id}/speed-up or /cancel. Then repeat the first request to learn the outcome",
+    "check": "It gets no second nonce. Repeat exactly the same request later, or look up this nonce on the chain",
+}
+
+
+class PaymentError(ApiError):
+    """An error whose `facts` name the payment, and have the `advice` for programs."""
+
+    def __init__(
+        self, err_type: str, text: str, payment: Payment, advice: Advice, cause: ApiError | None = None
+    ) -> None:
+        decision_id, peers = (cause.decision_id, cause.peers) if cause else (None, [])
+        super().__init__(err_type, text, decision_id=decision_id, peers=peers)
+        known = {"transaction_hash": payment.hash, "state": payment.outcome, "mined_hash": payment.mined_hash}
+        self.facts: dict[str, Any] = {"payment_id": str(payment.payment_id), "nonce": payment.nonce, "advice": advice}
+        self.facts |= {name: value for name, value in known.items() if value}
+
+
+class Unconfirmed(PaymentError):
+    """The error for a payment that may be made although its caller gets no hash."""
+
+    def __init__(self, payment: Payment, why: str, advice: Advice = "repeat", cause: ApiError | None = None) -> None:
+        signed = f"transaction {payment.hash} is signed" if payment.signed else "the payment may be signed"
+        words = _WORDS[advice].format(nonce=payment.nonce, id=payment.payment_id)
+        text = f"{signed}, with nonce {payment.nonce}, but {why}. {words}"
+        super().__init__("may_be_signed", text, payment, advice, cause)
+        self.digests = [keccak256(bytes(payment.message or b"")).hex()]
+
+
+def not_paid(payment: Payment) -> PaymentError:
+    """Return the error for a version whose nonce a different transaction has used."""
+    mined = f"transaction {payment.mined_hash} has used nonce {payment.nonce}"
+    if is_cancellation(payment.unsigned, payment.sender):
+        return PaymentError("executor_result", f"the cancellation came too late: {mined}", payment, "none")
+    text = f"the payment was {payment.outcome}, and nothing was paid: {mined}"
+    if payment.is_final:
+        return PaymentError(
+            "not_paid", f"{text}. A new payment needs a new Idempotency-Key or nonce, if you name one", payment, "none"
+        )
+    wait = "Its block is not final yet, so don't pay anew before a repetition of this request answers not_paid"
+    return PaymentError("not_ready", f"{text}. {wait}", payment, "repeat")
+
+
+def not_replaced(payment: Payment, cause: ApiError, *, names_nonce: bool) -> PaymentError:
+    """Return the error for a repetition whose new fees were not signed."""
+    waits = cause.err_type not in ("executor_result", "policy_validation_failed") or cause.decision_id or cause.peers
+    advice: Advice = "repeat" if waits else "replace"
+    if names_nonce and cause.err_type == "policy_validation_failed":
+        text = f"{cause.message}. The payment may still be mined with its earlier fees, so keep its nonce"
+        return PaymentError(cause.err_type, text, payment, advice, cause)
+    return Unconfirmed(payment, f"its new fees were not ({reason_in(cause)})", advice, cause)
+
+
+def reason_in(error: ApiError) -> str:
+    """Return an error's text without the words that are false for a payment with a signed version."""
+    return error.message.removeprefix("nothing was signed: ")

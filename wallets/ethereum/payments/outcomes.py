@@ -1,0 +1,165 @@
+"""The outcome of a payment: the transaction that has used its nonce, and whether that is final.
+
+Only a transaction that the account has signed counts. So a node can't make up that a payment was not made.
+"""
+
+from datetime import timedelta
+from typing import Any, NamedTuple
+
+from django.db.models.functions import Now
+
+from keys import clock
+from mpc.group import SECP256K1
+from transactions.ethereum import Unsigned, keccak256, recover_address
+from wallets.ethereum.chain import Chain
+from wallets.ethereum.node import NodeError, NodeUnavailable
+from wallets.ethereum.params import BadParams, mined_transaction, quantity
+from wallets.ethereum.payments import approvals, nonces
+from wallets.ethereum.payments.errors import Unconfirmed, not_paid
+from wallets.ethereum.payments.versions import Versions, is_cancellation, pays_the_same, rows_of, versions_of
+from wallets.models import Payment
+from wallets.steps import Steps
+
+Outcome = Payment.Outcome
+FINAL_AFTER = timedelta(hours=1)  # in a block, for nodes that report no finalized one
+UNMINED = {"used_at": None, "outcome": "", "mined_hash": None, "is_final": False}
+
+
+class _Mined(NamedTuple):
+    transaction: Unsigned
+    signed: bytes
+    hash: str
+    has_reverted: bool
+
+
+def mined_hash(chain: Chain, payment: Payment) -> Steps[str | None]:
+    """Return the hash with which a version or its equal was mined, or None if that is unknown. Update `payment`.
+
+    Raise PaymentError if another transaction has its nonce.
+    """
+    try:
+        is_known = yield from settle(chain, versions_of(payment))
+    except NodeError:
+        is_known = payment.is_final
+    payment.refresh_from_db()
+    if payment.is_void or (is_known and payment.outcome in (Outcome.CANCELLED, Outcome.REPLACED)):
+        raise not_paid(payment)
+    if is_known and payment.outcome == Outcome.UNKNOWN:
+        why = f"the equal transaction {payment.mined_hash} has this nonce, which this vertex has not sent"
+        raise Unconfirmed(payment, f"{why}. It is your speed-up, or an earlier payment", "check")
+    return payment.mined_hash if is_known else None
+
+
+def settle(chain: Chain, versions: Versions) -> Steps[bool]:
+    """Store what the node shows about the payment's nonce. Return whether it is used. Raise NodeError."""
+    first = versions.first
+    if (yield from chain.count(first.sender)) <= (first.nonce or 0) or not versions.fixed:
+        if any(each.used_at for each in versions.rows):
+            _undo(first)
+        return False
+    is_final = yield from is_finalized(chain, first)  # this comes first, because a block may be undone in between
+    try:
+        mined = yield from _find(chain, versions)
+    except NodeError:
+        with nonces.locked(first):
+            Payment.objects.filter(id__in=[each.id for each in versions.fixed], used_at=None).update(used_at=Now())
+        raise
+    _store(first, mined, is_final=is_final)
+    return True
+
+
+def is_finalized(chain: Chain, payment: Payment) -> Steps[bool]:
+    """Return whether the node reports that a finalized block has used the payment's nonce."""
+    try:
+        return (yield from chain.count(payment.sender, "finalized")) > (payment.nonce or 0)
+    except NodeError:
+        return False
+
+
+def _undo(first: Payment) -> None:
+    """Forget an outcome, because a block was undone or the node has lied. A void version only gives up its nonce."""
+    with nonces.locked(first):
+        for row in rows_of([first.payment_id]).exclude(due_at=None).exclude(used_at=None):
+            Payment.objects.filter(id=row.id).update(**({"due_at": None} if row.is_void else UNMINED))
+
+
+def _store(first: Payment, mined: _Mined, *, is_final: bool) -> None:
+    with nonces.locked(first):
+        rows, now = list(rows_of([first.payment_id]).select_for_update().order_by("began_at")), clock.now()
+        fixed = [each for each in rows if each.is_fixed]
+        for row in rows:
+            approvals.withdraw(row)  # the unused approval of a speed-up would pass another nonce
+            if row.is_fixed and not row.is_void:
+                if row.used_at is None or row.mined_hash not in (None, mined.hash):
+                    row.used_at, row.is_final = now, False
+                row.is_final |= is_final or now - row.used_at >= FINAL_AFTER
+                row.outcome, row.mined_hash = _outcome(row, fixed, mined), mined.hash
+                if row.unsigned == mined.transaction:
+                    row.signed, row.is_accepted = mined.signed, True
+            row.refusal = ""
+            row.save(update_fields=[*UNMINED, "decisions", "signed", "is_accepted", "refusal"])
+
+
+def _outcome(version: Payment, fixed: list[Payment], mined: _Mined) -> Outcome:
+    found = mined.transaction
+    if not pays_the_same(found, version.unsigned):
+        return Outcome.CANCELLED if is_cancellation(found, version.sender) else Outcome.REPLACED
+    # A lagging node can give a payment the nonce of an earlier, equal one. A speed-up from elsewhere has outbid it.
+    outbids = any(each.is_accepted and each.unsigned.max_fee_per_gas < found.max_fee_per_gas for each in fixed)
+    if not (fixed[0].names_nonce or outbids or found in (each.unsigned for each in fixed)):
+        return Outcome.UNKNOWN
+    return Outcome.REVERTED if mined.has_reverted else Outcome.PAID
+
+
+def _find(chain: Chain, versions: Versions) -> Steps[_Mined]:
+    """Return the transaction that has used the nonce. Raise NodeError if the node doesn't show it.
+
+    A peer that has withheld its last message has a signature that this vertex never saw, with another hash.
+    """
+    for each in reversed(versions.rows):
+        if each.signed is not None and (mined := (yield from _if_mined(chain, each.unsigned, bytes(each.signed)))):
+            return mined
+    shown = yield from _mined_with_nonce(chain, versions.first)
+    try:
+        found = mined_transaction(shown, chain.id)
+        r, s, v = (quantity(name, shown.get(name)) for name in "rsv")
+        parity = v if v < 2 else (v + 1) % 2
+        signer = recover_address(keccak256(found.encode()), r, s, parity)
+    except (BadParams, ValueError) as error:
+        raise NodeUnavailable("it doesn't show the transaction with this nonce") from error
+    # Anybody can make a high s of a valid signature, and no chain takes it (EIP-2).
+    if signer != versions.first.sender or s > SECP256K1.order // 2:
+        raise NodeUnavailable("it shows an invalid signature")
+    if (mined := (yield from _if_mined(chain, found, found.signed(r, s, parity)))) is None:
+        raise NodeUnavailable("it has no receipt for the transaction with this nonce")
+    return mined
+
+
+def _if_mined(chain: Chain, transaction: Unsigned, signed: bytes) -> Steps[_Mined | None]:
+    wanted = f"0x{keccak256(signed).hex()}"
+    receipt = (yield from chain.answered("eth_getTransactionReceipt", wanted)).answer()
+    if (
+        isinstance(receipt, dict)
+        and str(receipt.get("transactionHash")).lower() == wanted
+        and receipt.get("blockNumber")
+    ):
+        return _Mined(transaction, signed, wanted, receipt.get("status") == "0x0")
+    return None
+
+
+def _mined_with_nonce(chain: Chain, payment: Payment) -> Steps[dict[str, Any]]:
+    """Return the account's transaction with this payment's nonce, or an empty dict. Raise NodeError."""
+    latest = yield from chain.answered("eth_blockNumber")
+    # Steps back from the latest block double, because many nodes keep only the state of recent blocks.
+    low, high, step = 1, latest.number(), 1
+    while low < high and chain.asker.left:
+        probe = max(high - step, (low + high) // 2)
+        if (yield from chain.count(payment.sender, hex(probe))) > (payment.nonce or 0):
+            high, step = probe, 2 * step
+        else:
+            low = probe + 1
+    block = yield from chain.ask("eth_getBlockByNumber", hex(high), True)
+    listed = block.get("transactions") if isinstance(block, dict) else None
+    wanted = (payment.sender.lower(), hex(payment.nonce or 0))
+    transactions = (each for each in listed if isinstance(each, dict)) if isinstance(listed, list) else ()
+    return next((each for each in transactions if (str(each.get("from")).lower(), each.get("nonce")) == wanted), {})

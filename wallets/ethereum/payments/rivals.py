@@ -1,0 +1,48 @@
+"""The earlier versions that a request with a named nonce must outbid."""
+
+from collections.abc import Sequence
+
+from vertex.errors import ApiError
+from wallets.ethereum.chain import Chain, before_signing
+from wallets.ethereum.fees import Rivals
+from wallets.ethereum.node import NodeRefused
+from wallets.ethereum.params import TransactionRequest
+from wallets.ethereum.payments.versions import is_cancellation, pays_the_same
+from wallets.models import Payment
+from wallets.steps import Steps
+
+MAX_VERSIONS = 50  # besides cancellations. Prices rise more than a hundredfold with so many
+
+
+def is_known(chain: Chain, version: Payment) -> Steps[bool]:
+    """Return whether the node has a signed version, in its pool or in a block. Raise NodeUnavailable."""
+    try:
+        found = yield from chain.ask("eth_getTransactionByHash", version.hash, part=0.6)
+    except NodeRefused:  # as geth does while it builds its index
+        return False
+    return isinstance(found, dict) and str(found.get("hash")).lower() == version.hash
+
+
+def means_to_replace(request: TransactionRequest, earlier: Sequence[Payment]) -> bool:
+    """Return whether a request speeds up or cancels these versions. Any other may have their nonce by mistake."""
+    return any(is_cancellation(request, each.sender) or pays_the_same(request, each.unsigned) for each in earlier)
+
+
+def rivals_of(chain: Chain, request: TransactionRequest, earlier: Sequence[Payment]) -> Steps[Rivals]:
+    """Return the prices that a new version competes with. Raise ApiError.
+
+    Any price replaces a version that the node refuses, because its price may be the cause.
+    """
+    if len(earlier) >= MAX_VERSIONS * (2 if is_cancellation(request, request.sender) else 1):
+        raise ApiError("executor_result", f"nothing was signed: this payment has {len(earlier)} versions already")
+    is_meant = means_to_replace(request, earlier)
+    held = [] if is_meant else [each for each in earlier if not each.refusal and each.used_at is None]
+    with before_signing():
+        for each in reversed(earlier):
+            if each.signed is not None and (yield from is_known(chain, each)):
+                held.append(each)
+                break
+    if not is_meant and request.price is None:
+        return Rivals([each.unsigned for each in held])
+    sent = [each.unsigned for each in earlier if each.is_accepted or each in held]
+    return Rivals([each.unsigned for each in held], sent, [each.unsigned for each in earlier if not each.is_accepted])

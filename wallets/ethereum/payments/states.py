@@ -1,0 +1,125 @@
+"""The state of a payment, as the API, the console and the metrics show it. It needs neither node nor worker."""
+
+import re
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from itertools import groupby
+from uuid import UUID
+
+from django.db.models import Q, QuerySet
+from django.db.models.functions import Coalesce
+
+from audit.names import uuids_in
+from keys import clock
+from wallets.ethereum.payments.versions import Versions, is_cancellation, rows_of, versions_by_id
+from wallets.models import Payment
+
+STUCK_AFTER = timedelta(minutes=5)
+UNMINED_STATES = ("signing", "pending", "stuck", "blocked")
+STATES = (*UNMINED_STATES, *Payment.Outcome.values)
+
+
+@dataclass(frozen=True)
+class Status:
+    """A payment and one of `STATES`. `cause` says why it is stuck or blocked, and what helps."""
+
+    versions: Versions
+    state: str
+    cause: str = ""
+    blocked_by: UUID | None = None
+
+    @property
+    def id(self) -> UUID:
+        return self.versions.first.payment_id
+
+    @property
+    def since(self) -> datetime:
+        return self.versions.first.began_at or self.versions.first.created_at
+
+
+def payments() -> QuerySet[Payment]:
+    """Return the first version of each payment that has a nonce."""
+    return Payment.objects.filter(original=None, message__isnull=False)
+
+
+def named(name: str) -> QuerySet[Payment]:
+    """Return the versions that have this payment's id, or this transaction's hash."""
+    rows = rows_of(list(map(UUID, uuids_in([name.lower()]))))
+    if re.fullmatch("(0x)?[0-9a-f]{64}", name.lower()):
+        wanted = f"0x{name[-64:].lower()}"
+        rows = Payment.objects.filter(Q(sent_hash=wanted) | Q(mined_hash=wanted))
+    return rows.filter(message__isnull=False).order_by("began_at")
+
+
+def in_state(rows: QuerySet[Payment], state: str) -> QuerySet[Payment]:
+    """Return those of these first versions whose payments have this state."""
+    if state in UNMINED_STATES:
+        return rows.filter(id__in=[each.id for each in unmined() if each.state == state])
+    return rows.filter(outcome__in=[state, ""] if state == Payment.Outcome.UNKNOWN else [state], used_at__isnull=False)
+
+
+def unmined(senders: Collection[str] | None = None) -> list[Status]:
+    """Return the payments whose nonce is not used, of all accounts or of these. They are in the order of nonces."""
+    rows = Payment.objects.filter(due_at__isnull=False, used_at=None, message__isnull=False)
+    rows = rows if senders is None else rows.filter(sender__in=senders)
+    found = versions_by_id(set(rows.values_list(Coalesce("original", "id"), flat=True))).values()
+    waiting = (each for each in found if each.leader.used_at is None)
+    ordered = sorted(waiting, key=lambda each: (each.first.chain, each.first.sender, each.first.nonce))
+    accounts = groupby(ordered, lambda each: (each.first.chain, each.first.sender))
+    now = clock.now() if ordered else None
+    return [status for _, queue in accounts for status in _of_account(queue, now)] if now else []
+
+
+def statuses(payment_ids: Collection[UUID]) -> dict[UUID, Status]:
+    """Return the status of those of these payments that have a nonce."""
+    found = versions_by_id(payment_ids)
+    waiting = {each.id: each for each in unmined({x.first.sender for x in found.values() if not x.leader.used_at})}
+    return {pk: waiting.get(pk) or _ended(versions) for pk, versions in found.items()}
+
+
+def status_of(versions: Versions) -> Status:
+    """Return the present status of one payment."""
+    return statuses([versions.first.payment_id]).get(versions.first.payment_id) or _ended(versions)
+
+
+def _ended(versions: Versions) -> Status:
+    first = versions.first  # it may have been mined just after it was read
+    return Status(versions, first.outcome or (Payment.Outcome.UNKNOWN.value if first.used_at else "pending"))
+
+
+def _of_account(queue: Iterable[Versions], now: datetime) -> Iterator[Status]:
+    """Yield the status of an account's unmined payments. Only the first that has a fault is stuck."""
+    stuck, changed = None, now - STUCK_AFTER
+    for versions in queue:
+        if stuck is not None:
+            cause = f"it waits for the stuck payment with nonce {stuck.versions.first.nonce}"
+            yield Status(versions, "blocked", cause, stuck.id)
+            continue
+        changed = max(changed, versions.leader.began_at or now)
+        failed = versions.first.order_error and f"the operators' order is not signed ({versions.first.order_error})"
+        if cause := failed or _cause(versions.leader, is_late=now - changed >= STUCK_AFTER):
+            yield (stuck := Status(versions, "stuck", f"{cause}. Speed it up, or cancel it"))
+        else:
+            yield Status(versions, "pending" if any(each.signed for each in versions.rows) else "signing")
+
+
+def _cause(leader: Payment, *, is_late: bool) -> str:
+    follows_gap = leader.account_nonce is not None and leader.account_nonce < (leader.nonce or 0)
+    if follows_gap and is_cancellation(leader.unsigned, leader.sender):
+        return ""  # such as that of a mistyped nonce, for which nothing waits
+    if leader.refusal or not is_late:
+        return leader.refusal
+    if follows_gap:
+        return f"the nonce {leader.account_nonce} before it is unused"
+    if leader.signed is None:
+        return f"it has no signature ({(leader.error or {}).get('err_msg', 'signing has not ended')})"
+    return (
+        "the node has not reported it as mined" if leader.is_accepted else "the node has not confirmed that it has it"
+    )
+
+
+def names(ids: Collection[str]) -> dict[str, str]:
+    """Return the words for each of these ids that is a payment's."""
+    rows = payments().filter(id__in=uuids_in(ids)).values_list("id", "nonce", "sender")
+    return {str(pk): f"the payment with nonce {nonce} of {sender[:6]}…{sender[-4:]}" for pk, nonce, sender in rows}

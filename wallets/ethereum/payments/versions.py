@@ -1,0 +1,121 @@
+"""The versions of a payment. They have one nonce, so the chain runs at most one of them."""
+
+from collections import defaultdict
+from collections.abc import Collection
+from dataclasses import dataclass
+from uuid import UUID
+
+from django.db.models import Q, QuerySet
+
+from transactions.ethereum import Unsigned, parse_address
+from vertex.errors import ApiError
+from wallets.ethereum.fees import tip_of, to_replace
+from wallets.ethereum.params import TransactionRequest
+from wallets.models import Payment
+
+Content = Unsigned | TransactionRequest
+
+
+def pays_the_same(one: Content, other: Content) -> bool:
+    """Return whether two transactions have the same recipient, value and data."""
+    return (one.to, one.value, one.data) == (other.to, other.value, other.data)
+
+
+def is_cancellation(content: Content, sender: str) -> bool:
+    """Return whether a transaction is a self-transfer of nothing."""
+    return (content.to, content.value, content.data) == (parse_address(sender), 0, b"")
+
+
+@dataclass(frozen=True)
+class Versions:
+    """The versions that have a message, the oldest first. There is at least one."""
+
+    rows: list[Payment]
+
+    @property
+    def first(self) -> Payment:
+        return self.rows[0]
+
+    @property
+    def fixed(self) -> list[Payment]:
+        """The versions that may be mined at any time."""
+        return [each for each in self.rows if each.is_fixed]
+
+    @property
+    def leader(self) -> Payment:
+        """The version that the vertex tries to get mined."""
+        return next((each for each in reversed(self.fixed) if not self.is_superseded(each)), self.rows[-1])
+
+    def is_superseded(self, version: Payment) -> bool:
+        """Return whether another version has precedence, so that the vertex no longer sends this one.
+
+        A cancellation has it at once, and a speed-up while the node takes it. A gap's filler never displaces a version
+        that the node has taken.
+        """
+        if version.fills_gap:
+            return any(each.is_accepted for each in self.rows if each != version)
+        later = [each for each in self.rows[self.rows.index(version) + 1 :] if each.is_fixed]
+        return any(
+            (each.is_accepted and not version.is_accepted)
+            if each.fills_gap
+            else (each.is_accepted and not each.refusal) or not pays_the_same(each.unsigned, version.unsigned)
+            for each in later
+        )
+
+    def may_send(self, version: Payment) -> bool:
+        """Return whether the vertex may sign a version again, and send it."""
+        if self.first.order == Payment.Order.CANCEL and not is_cancellation(version.unsigned, version.sender):
+            return False
+        return version in self.rows and not (version.is_void or self.is_superseded(version))
+
+    def kind_of(self, version: Payment) -> str:
+        """Return `original`, `speed_up`, `cancellation`, `replacement` (another payment) or `gap_filler`."""
+        if version.fills_gap:
+            return "gap_filler"
+        if pays_the_same(version.unsigned, self.first.unsigned):
+            return "original" if version == self.first else "speed_up"
+        return "cancellation" if is_cancellation(version.unsigned, version.sender) else "replacement"
+
+    def first_answering(self, request: TransactionRequest) -> Payment | None:
+        """Return the oldest version that gives a repeated request what it asks for, or None if it needs a new one.
+
+        Programs repeat a call with a new estimate. So without its nonce, only a full fee bump asks for a speed-up.
+        """
+        same = [each for each in self.fixed if pays_the_same(each.unsigned, request)]
+        if not any(map(self.may_send, same)):  # only a deliberate higher bid takes a cancellation back
+            outbids = request.nonce is not None and (request.price or 0) > self.leader.unsigned.max_fee_per_gas
+            is_new = all(each.named_fees != request.named_fees for each in same)
+            return None if outbids and is_new and not self.first.order else same[0]
+        return next((each for each in same if _answers(each, request)), None)
+
+
+def _answers(version: Payment, request: TransactionRequest) -> bool:
+    if version.named_fees == request.named_fees:
+        return True
+    if version.refusal and not version.is_accepted:
+        return False
+    signed, price, tip = version.unsigned, request.price or 0, request.tip or 0
+    if request.nonce is not None:
+        return price <= signed.max_fee_per_gas and tip <= tip_of(signed) and (request.gas or 0) <= signed.gas
+    bumps = zip((request.price, request.tip), to_replace([signed]), strict=True)
+    return not (price or tip) or any(named is not None and named < least for named, least in bumps)
+
+
+def rows_of(payment_ids: Collection[UUID]) -> QuerySet[Payment]:
+    """Return all versions of these payments, also those that were refused or wait for operators."""
+    return Payment.objects.filter(Q(id__in=payment_ids) | Q(original__in=payment_ids))
+
+
+def versions_by_id(payment_ids: Collection[UUID]) -> dict[UUID, Versions]:
+    """Return the versions of those of these payments that have a nonce."""
+    grouped = defaultdict(list)
+    for row in rows_of(payment_ids).filter(message__isnull=False).order_by("began_at"):
+        grouped[row.payment_id].append(row)
+    return {payment_id: Versions(rows) for payment_id, rows in grouped.items()}
+
+
+def versions_of(version: Payment) -> Versions:
+    """Return the present versions of a payment. Raise ApiError if it has given its nonce back."""
+    if (found := versions_by_id([version.payment_id]).get(version.payment_id)) is None:
+        raise ApiError("not_found", "this payment was not signed, and holds no nonce")
+    return found

@@ -1,0 +1,117 @@
+"""/wallets/payments: the states of the payments that this vertex sends, their speed-up and their cancellation."""
+
+from contextlib import suppress
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from keys.calls.performing import waiting_places
+from keys.selectors import seen_by
+from keys.views.authentication import principal_in, user_in
+from keys.views.base import ApiView, UserView, paged, valid
+from vertex.errors import get_or_refuse
+from vertex.openapi import refuses
+from wallets.ethereum.chain import Chain
+from wallets.ethereum.node import NodeError
+from wallets.ethereum.payments import outcomes, replacing, states
+from wallets.ethereum.payments.versions import versions_of
+from wallets.models import Payment
+from wallets.signing import Asker
+from wallets.steps import run_alone
+from wallets.views.payment_serializers import (
+    FeesSerializer,
+    PaymentsQuery,
+    WalletPaymentAnswer,
+    WalletPaymentsAnswer,
+    to_data,
+)
+
+_PATH: dict[str, Any] = {
+    "payment": {"type": "string", "description": "The payment's id, or the hash of any of its versions."}
+}
+_signs = refuses(
+    *("not_found", "executor_result", "may_be_signed", "not_paid", "policy_validation_failed", "vertex_stopped"),
+    *("key_id_not_exists", "share_erased", "share_superseded", "reshare_not_complete"),
+)
+_described = extend_schema(request=FeesSerializer, responses={200: WalletPaymentAnswer})
+
+
+def _find(request: Request, name: str) -> Payment:
+    rows = seen_by(principal_in(request), states.named(name))
+    return get_or_refuse(
+        rows, "not_found", "no payment has this id or transaction hash: GET /wallets/payments lists them"
+    )
+
+
+def _answer(payment: Payment) -> Response:
+    return Response(to_data(states.status_of(versions_of(payment))))
+
+
+def _replace(request: Request, name: str, order: str) -> Response:
+    fees, principal = valid(FeesSerializer, request.data), principal_in(request)
+    payment = _find(request, name)
+    chain = Chain(payment.chain, Asker(user_in(request), principal.token_id or "", principal.time))
+    with waiting_places.take(principal.actor):
+        run_alone(replacing.carry_out(chain, payment, order, **fees))
+    return _answer(payment)
+
+
+class Payments(ApiView):
+    """GET /wallets/payments"""
+
+    @extend_schema(parameters=[PaymentsQuery], responses=WalletPaymentsAnswer)
+    def get(self, request: Request) -> Response:
+        """List the payments of `eth_sendTransaction` that have a nonce. Users see their own, admins see all."""
+        query, rows = valid(PaymentsQuery, request.query_params.dict()), states.payments()
+        kept = {"state": query["state"]} if "state" in query else {}
+        if kept:  # the last payment of the previous page may have another state now
+            rows = states.in_state(rows, **kept) | Payment.objects.filter(id__in=[query.get("after")])
+        seen = seen_by(principal_in(request), rows).only("id")
+        page = paged(request, seen, lambda row: {"id": row.id}, serializer=PaymentsQuery, **kept)
+        ids = [each["id"] for each in page.data["results"]]
+        found = states.statuses(ids)
+        page.data["results"] = [to_data(found[each]) for each in ids if each in found]
+        return page
+
+
+class OnePayment(ApiView):
+    """GET /wallets/payments/{payment}"""
+
+    path_schemas = _PATH
+
+    @refuses("not_found")
+    @extend_schema(responses=WalletPaymentAnswer)
+    def get(self, request: Request, payment: str) -> Response:
+        """Get a payment's state and versions. The vertex asks its node, unless the outcome is final."""
+        found, principal = _find(request, payment), principal_in(request)
+        chain = Chain(found.chain, Asker(found.user, "", principal.time))
+        if chain.has_node and not found.is_final:
+            with waiting_places.take(principal.actor), suppress(NodeError):
+                run_alone(outcomes.settle(chain, versions_of(found)))
+        return _answer(found)
+
+
+class SpeedUp(UserView):
+    """POST /wallets/payments/{payment}/speed-up"""
+
+    path_schemas = _PATH
+
+    @_signs
+    @_described
+    def post(self, request: Request, payment: str) -> Response:
+        """Sign and send a payment's newest version again, with higher fees. A mined payment stays as it is."""
+        return _replace(request, payment, Payment.Order.SPEED_UP)
+
+
+class Cancel(UserView):
+    """POST /wallets/payments/{payment}/cancel"""
+
+    path_schemas = _PATH
+
+    @_signs
+    @_described
+    def post(self, request: Request, payment: str) -> Response:
+        """Sign and send a self-transfer of nothing with a payment's nonce. The payment can still be mined first."""
+        return _replace(request, payment, Payment.Order.CANCEL)
