@@ -59,6 +59,10 @@ class Chain(Rpc):
             return int(self.call("eth_getBalance", address, "latest"), 16)
         return self.read(token, "balanceOf(address)", address)
 
+    def finalize(self) -> None:
+        """Mine two epochs, after which anvil reports the present blocks as finalized."""
+        self.call("anvil_mine", hex(65))
+
     def nonce(self, address: str) -> int:
         """Return the number of an account's mined transactions."""
         return int(self.call("eth_getTransactionCount", address, "latest"), 16)
@@ -94,6 +98,7 @@ class Chain(Rpc):
 def anvil(programs: Installed, folder: Path) -> Iterator[Chain]:
     """Run anvil on a free port. Its log and its other files are in `folder`."""
     command = ["anvil", "--host=127.0.0.1", "--port=0", f"--chain-id={CHAIN_ID}"]
+    command += ["--hardfork=osaka", "--enable-tx-gas-limit"]
     child = spawn("anvil", command, log=folder / "anvil.log", env=programs.env | {"HOME": str(folder)}, cwd=folder)
 
     def address() -> str:

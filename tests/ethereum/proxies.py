@@ -114,6 +114,10 @@ class RpcProxy:
     def heal(self) -> None:
         self._faults = {}
 
+    @property
+    def requests(self) -> int:
+        return len(self._server.asked)
+
     def calls(self, method: str, about: str) -> list[Any]:
         """Return the parameters of each call of a method that has contained an address."""
         calls = [asked.call for asked in list(self._server.asked) if isinstance(asked.call, dict)]

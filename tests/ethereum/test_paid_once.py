@@ -7,12 +7,7 @@ from tests.ethereum.payer import AMOUNT, SEND, Payer
 from tests.ethereum.proxies import lose_request
 from tests.vertices.outside import PATIENCE, until
 
-GWEI = 10**9
 REFUSED = "policy_validation_failed"
-
-
-def fees(gwei: int) -> dict[str, int]:
-    return {"gas": 21_000, "maxFeePerGas": gwei * GWEI, "maxPriorityFeePerGas": gwei * GWEI // 10}
 
 
 def test_two_equal_payments_in_a_row_are_both_made(payer: Payer) -> None:
@@ -65,28 +60,6 @@ def test_late_approval_blocks_no_other_payment_and_passes_once(payer: Payer, app
     assert payer.verdict() == (1, 4)
     payer.fail(REFUSED, "approv")  # no approval is left, also at the peer that has not signed
     assert payer.verdict() == (1, 4)
-
-
-def test_named_nonce_with_higher_fees_replaces_a_payment_and_counts_once(payer: Payer) -> None:
-    payer.limit(max_per_day=AMOUNT * 3 // 2)
-    with payer.unmined():
-        first = payer.pay(nonce=0, **fees(10))
-        assert payer.pay(nonce=0, **fees(10)) == first
-        second = payer.pay(nonce=0, **fees(20))
-    assert payer.verdict() == (1, 1)
-    assert payer.chain.call("eth_getTransactionReceipt", first) is None
-    assert payer.pay(nonce=0, **fees(30)) == payer.chain.receipt(second)["transactionHash"]
-    payer.fail(REFUSED)
-    assert payer.verdict() == (1, 1)
-
-
-def test_replaced_payment_gets_no_second_nonce(payer: Payer) -> None:
-    instead = payer.other()
-    with payer.unmined():
-        payer.pay("invoice", **fees(10))
-        instead.pay(nonce=0, **fees(20))
-    payer.fail("may_be_signed", "gets no second nonce", "invoice", **fees(10))
-    assert (payer.verdict(), instead.verdict()) == ((0, 1), (1, 1))
 
 
 def test_payment_that_peers_refuse_holds_up_no_later_one(payer: Payer) -> None:

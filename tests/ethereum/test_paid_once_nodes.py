@@ -24,7 +24,12 @@ TAKEN = {
     "HTTP 503": unavailable,
 }
 PROPOSALS = {
-    "huge price": ("eth_gasPrice", change(lambda _: hex(ETHER)), "executor_result", "VERTEX_ETHEREUM_MAX_FEE"),
+    "huge price": (
+        "eth_maxPriorityFeePerGas",
+        change(lambda _: hex(ETHER)),
+        "executor_result",
+        "VERTEX_ETHEREUM_MAX_FEE",
+    ),
     "huge base fee": (
         "eth_getBlockByNumber",
         change(lambda block: block | {"baseFeePerGas": hex(ETHER)}),
@@ -82,7 +87,7 @@ def test_payment_with_a_nonce_that_was_reported_too_low_gets_no_second_one(payer
     payer.node.on("eth_getTransactionCount", change(lambda _: "0x0"), payer.sender)
     signed = payer.fail("may_be_signed", "is signed")["transaction_hash"]
     payer.heal()
-    assert payer.fail("may_be_signed")["transaction_hash"] == signed
+    assert payer.fail("not_ready", "nothing was paid")["transaction_hash"] == signed
     assert (payer.verdict(), len(payer.sent())) == ((0, 1), 1)
 
 
@@ -91,7 +96,8 @@ def test_payment_whose_nonce_is_really_used_gets_no_second_one(payer: Payer) -> 
     payer.fail("may_be_signed", "is signed")
     use_the_first_nonce_elsewhere(payer)
     payer.heal()
-    payer.fail("may_be_signed", "gets no second nonce")
+    payer.chain.finalize()
+    payer.fail("not_paid", "was replaced")
     assert (payer.verdict(), len(payer.sent())) == ((0, 1), 1)
     payer.pay("anew")
     assert payer.verdict() == (1, 2)
@@ -149,7 +155,7 @@ def test_node_that_reports_an_unused_nonce_as_used_loses_no_payment(payer: Payer
     payer.node.on(SEND, refuse("nonce too low"), payer.recipient)
     signed = payer.fail("may_be_signed", "is signed")["transaction_hash"]
     payer.node.on("eth_getTransactionCount", change(lambda _: "0x1"), payer.sender)
-    payer.fail("may_be_signed", "nonce too low")
+    payer.fail("may_be_signed", "gets no second nonce")
     payer.heal()
     assert payer.pay() == signed
     assert (payer.verdict(), len(payer.sent())) == ((1, 1), 1)

@@ -34,7 +34,8 @@ def whole_stage(request: pytest.FixtureRequest) -> None:
 @pytest.mark.long
 def test_every_route_has_succeeded_once(whole_stage: None) -> None:
     answered = [seen for seen in SEEN if seen.status in SUCCESSES]
-    expected = [*routes(), Route("GET", "/docs")]
+    # A payment needs a chain's node, so tests/ethereum/test_versions.py calls its routes.
+    expected = [*(each for each in routes() if not each.path.startswith("/wallets/payments")), Route("GET", "/docs")]
     assert len(expected) > 60
     assert [" ".join(route) for route in expected if not any(map(route.matches, answered))] == []
 

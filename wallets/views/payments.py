@@ -32,7 +32,7 @@ _PATH: dict[str, Any] = {
     "payment": {"type": "string", "description": "The payment's id, or the hash of any of its versions."}
 }
 _signs = refuses(
-    *("not_found", "executor_result", "may_be_signed", "not_paid", "policy_validation_failed", "vertex_stopped"),
+    *("not_found", "executor_result", "may_be_signed", "policy_validation_failed", "vertex_stopped"),
     *("key_id_not_exists", "share_erased", "share_superseded", "reshare_not_complete"),
 )
 _described = extend_schema(request=FeesSerializer, responses={200: WalletPaymentAnswer})

@@ -50,20 +50,29 @@ def carry_out(chain: Chain, payment: Payment, order: str, **fees: int | None) ->
         is_used = yield from outcomes.settle(chain, versions)
     versions = versions_of(payment)
     if is_used or versions.leader.is_void:
-        first = versions.first
-        if order == Order.CANCEL and first.outcome != Payment.Outcome.CANCELLED:
-            text = f"it is too late to cancel: transaction {first.mined_hash} has used the nonce"
-            raise ApiError("executor_result", f"{text}, and the payment's state is {first.outcome}")
+        _check_in_time(versions.first, order)
         return
     if versions.rows != versions.fixed:
         raise ApiError("not_ready", "a version of this payment is being signed: repeat the call")
     request = _request(versions, cancels=Order.CANCEL in (order, versions.first.order), **fees)
-    if _is_repetition(versions, request, order):
-        yield from sending.deliver(chain, versions.leader, signs_again=True)
-    else:
-        yield from sign_and_send(chain, new_version(chain, payment, request), request)
+    try:
+        if _is_repetition(versions, request, order):
+            yield from sending.deliver(chain, versions.leader, signs_again=True)
+        else:
+            yield from sign_and_send(chain, new_version(chain, payment, request), request)
+    except ApiError:
+        if not (first := versions_of(payment).first).outcome:
+            raise
+        _check_in_time(first, order)
     with suppress(NodeError):
         _fill_before(payment, (yield from chain.count(payment.sender, "pending")))
+
+
+def _check_in_time(first: Payment, order: str) -> None:
+    """Raise ApiError if a payment whose nonce is used was to be cancelled, and is not."""
+    if order == Order.CANCEL and first.outcome != Payment.Outcome.CANCELLED:
+        text = f"it is too late to cancel: transaction {first.mined_hash} has used the nonce"
+        raise ApiError("executor_result", f"{text}, and the payment's state is {first.outcome}")
 
 
 def _request(
