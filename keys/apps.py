@@ -14,6 +14,7 @@ class KeysConfig(AppConfig):
         from keys import names as own
         from keys.accounts.logins import login_failure_record, login_record, logout_record
         from keys.accounts.operators import OperatorGroups, RemovePasskeys
+        from keys.address_book.decimals import TokenDecimals
         from keys.migrating import check_way_back, update_groups
         from keys.policies.attaching import PolicyOfKey, PolicyOfUser
         from keys.policies.call_decisions import CALLS
@@ -46,6 +47,7 @@ class KeysConfig(AppConfig):
             PolicyOfUser(),
             RemoveRule(),
             ChangeSchedule(),
+            TokenDecimals(),
         ):
             services.register(decision_kind)
         pre_migrate.connect(check_way_back, sender=self)

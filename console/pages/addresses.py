@@ -3,6 +3,7 @@
 from typing import Any
 
 from django import forms
+from django.conf import settings
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
@@ -18,6 +19,7 @@ from console.toolkit.kind_sentences import joined
 from console.toolkit.labels import whole
 from console.toolkit.sentences import actor_name
 from console.toolkit.typed_fields import ServiceForm, Text, as_sentence, whole_number
+from keys.address_book.decimals import decimals_propose
 from keys.address_book.services import address_add, address_remove
 from keys.chains.table import named_chains
 from keys.models import NamedAddress
@@ -88,7 +90,7 @@ class NamedAddressAdmin(ReadOnlyAdmin):
     search_fields = ["name", "address"]
     search_help_text = "Name or address"
     ordering = ["name", "chain"]
-    actions = ["remove"]
+    actions = ["confirm", "remove"]
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("keys.add_namedaddress")
@@ -112,8 +114,15 @@ class NamedAddressAdmin(ReadOnlyAdmin):
                     form.refuse(error)
             else:
                 messages.success(request, f"{entry.address} has the name {entry.name} now.")
+                if entry.decimals is not None and not entry.is_confirmed:
+                    messages.warning(request, "A second operator must confirm its decimals, under Decisions.")
                 return HttpResponseRedirect(reverse("admin:keys_namedaddress_changelist"))
         return render(request, self, "address_new", title="New name", add=True, form=form)
+
+    @admin.action(description="Propose to confirm the decimals", permissions=["add"])
+    def confirm(self, request: HttpRequest, chosen: QuerySet[NamedAddress]) -> None:
+        done = "a second operator must confirm its decimals" if settings.VERTEX_TWO_PERSON else "confirmed"
+        for_each(request, chosen, lambda row: decimals_propose(address_id=row.id, actor=actor(request)), done)
 
     @admin.action(description="Remove the name", permissions=["remove"])
     def remove(self, request: HttpRequest, chosen: QuerySet[NamedAddress]) -> None:
@@ -125,7 +134,8 @@ class NamedAddressAdmin(ReadOnlyAdmin):
 
     @display(description="kind")
     def kind(self, entry: NamedAddress) -> str:
-        return "recipient" if entry.decimals is None else f"token, {entry.decimals} decimals"
+        doubt = "" if entry.is_confirmed else ", not confirmed"
+        return "recipient" if entry.decimals is None else f"token, {entry.decimals} decimals{doubt}"
 
     @display(description="chain")
     def on_chain(self, entry: NamedAddress) -> str:

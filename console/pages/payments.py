@@ -24,7 +24,7 @@ from transactions.effects import Effect, Unreadable
 _LABELS = {"transfer": ("recipient", "amount"), "approval": ("spender", "allowance"), "fee": ("", "highest fee")}
 _REPLACED = (
     *("transaction", "effects", "text_of_the_caller", "data", "approval_covers", "document", "payment"),
-    *("derived_account", "psbt", "txid"),
+    *("derived_account", "psbt", "txid", "decimals"),
 )
 
 
@@ -51,7 +51,7 @@ def signature_summary(case: Case, key: Text) -> Summary:
     if not (effects := effects_of(statement)):
         wish, warnings = format_html("sign a message with {}", key), list(_why_unreadable(statement["request"]))
         return Summary(wish, final, warnings, _ed25519_facts(statement), replaces=["psbt"])
-    wording = Wording(effects, case.loaded, _text(statement))
+    wording = Wording(effects, case.loaded.stating(statement.get("decimals")), _text(statement))
     if "payment" in statement["request"] and "open_until" not in statement:
         final += " Nothing is signed or sent until the program repeats its call."
     wish = format_html("{}, with {}", html(wording.phrase()), key)

@@ -20,6 +20,7 @@ def register_summarisers() -> None:
     register("policy_of_user", policies.policy_of_user_summary, load=policies.load_open_moves)
     register("refresh_schedule", policies.schedule_summary)
     register("remove_rule", policies.remove_rule_summary)
+    register("token_decimals", policies.token_decimals_summary)
     register("copies_destroyed", holdings.destroyed_summary)
     register("vertex_lost", holdings.lost_summary)
     register("let_act", shares.let_act_summary)

@@ -1,4 +1,4 @@
-"""Summaries of the decisions about policies."""
+"""Summaries of the decisions about policies, and about the tokens that they list."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -8,12 +8,15 @@ from django.utils.html import format_html
 
 from audit.names import uuids_in
 from console.summaries.words import key_text, policies_text
-from console.toolkit.labels import Fact, Text, bold, counted, quoted
+from console.toolkit.labels import Fact, Text, bold, counted, quoted, whole
 from console.toolkit.policy_change import change_warnings, keys_in_open_moves
 from console.toolkit.rule_sentences import how_often, rule_sentences, sentences_html
 from console.toolkit.summaries import Case, Summary
+from transactions.amounts import smallest_units
+from transactions.chains import chain_name
 
 _FINAL = "A policy can be changed again, but what is signed under it stays signed."
+_TOKEN = ("symbol", "chain", "contract", "decimals")
 _RECEIVED = "policies_of_the_old_quorum"
 
 
@@ -85,3 +88,13 @@ def schedule_summary(case: Case) -> Summary:
     warnings = list(change_warnings(now, now | changed, of_key=True, moving=0))
     facts = _change_facts({"policy_now": now, "policy_then": now | changed})
     return Summary(wish, final, warnings, facts, replaces=[*changed, "policy"])
+
+
+def token_decimals_summary(case: Case) -> Summary:
+    """Return the summary of the decision to confirm a token's symbol and decimals."""
+    symbol, chain, contract, decimals = (case.statement[name] for name in _TOKEN)
+    token = whole(contract), chain_name(int(chain) if chain.isdecimal() else chain), bold(symbol)
+    wish = format_html("confirm that the token {} on {} is {}, with {}", *token, counted(decimals, "decimal"))
+    final = "The name can be removed again, but what is signed because of a misread amount stays signed."
+    warning = "Look the address up in a block explorer. Each decimal too many makes amounts look ten times smaller."
+    return Summary(wish, final, [warning], [("one token", smallest_units(10**decimals))], replaces=_TOKEN)

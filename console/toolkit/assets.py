@@ -19,6 +19,7 @@ class Asset:
     contract: str
     decimals: int
     symbol: str
+    is_confirmed: bool = False  # whether a token's decimals are
 
     @classmethod
     def coin(cls, chain: ChainId) -> Self:
@@ -36,7 +37,7 @@ class Asset:
         if not contract:
             return cls.coin(chain)
         if (entry := book.token(contract, chain)) is not None and entry.decimals is not None:
-            return cls(chain, contract, entry.decimals, entry.name)
+            return cls(chain, contract, entry.decimals, entry.name, entry.is_confirmed)
         return cls(chain, contract, stored["decimals"], "")
 
     @property
@@ -56,8 +57,10 @@ class Asset:
         return family_of(self.chain).unit
 
     def amount(self, units: int) -> str:
-        """Return an amount as text. Without a symbol the decimals are unchecked, so add the smallest units."""
+        """Return an amount as text. Put the smallest units first if one person may have chosen the decimals."""
         text = amount_text(units, self.decimals, self.unit)
+        if self.contract and not self.is_confirmed:
+            return f"{self.exact(units)} ({text} if it has {self.decimals} decimals)"
         return text if self.symbol else f"{text} ({self.exact(units)})"
 
     def exact(self, units: int) -> str:

@@ -1,10 +1,13 @@
 """The most that all holders of a key sign in one day, if each of them counts up to the same limit."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
+from console.toolkit.assets import Asset
 from console.toolkit.labels import Fact
-from keys.chains.allowed import Asset
+from console.toolkit.rule_sentences import book_for
+from keys.address_book.book import Book
 from keys.policies.builtin import KINDS
 from keys.policies.received_rules import why_unusable
 from transactions.chains import amount
@@ -24,12 +27,13 @@ def totals_of_move(
     policies: Iterable[Mapping[str, Any] | None], *, that_day: tuple[int, int], afterwards: tuple[int, int]
 ) -> Iterator[Fact]:
     """Yield the totals of a move, if a statement's policies have daily limits. Each pair has holders and threshold."""
-    rules = (rule for policy in policies if policy for rule in policy["rules"] if "parameters" in rule)
+    rules = [rule for policy in policies if policy for rule in policy["rules"] if "parameters" in rule]
+    book = book_for(rules)
     totals = {
         f"If each holder allows {text(limit)}: {text(day_total(limit, *that_day))} on the day of the move, "
         f"and {text(day_total(limit, *afterwards))} on later days.": None
         for rule in rules
-        for limit, text in _daily_limits(rule)
+        for limit, text in _daily_limits(rule, book)
     }
     if totals:
         more = [f"Likewise under {len(totals) - _LISTED} more limits."] if len(totals) > _LISTED else []
@@ -37,12 +41,18 @@ def totals_of_move(
         yield "can leave in a day", " ".join([*list(totals)[:_LISTED], *more, why])
 
 
-def _daily_limits(rule: Mapping[str, Any]) -> Iterator[tuple[int, Callable[[int], str]]]:
+def _daily_limits(rule: Mapping[str, Any], book: Book) -> Iterator[tuple[int, Callable[[int], str]]]:
     if rule["kind"] not in ("ethereum", "transfers") or why_unusable(rule):
         return
     given = KINDS[rule["kind"]].validated(rule["parameters"])
     if "max_value_per_day" in given:
         yield int(given["max_value_per_day"]), lambda wei: amount(wei, given["chain_ids"])
-    for asset in map(Asset.of, given.get("assets", ())):
-        if asset.max_per_day is not None:
-            yield asset.max_per_day, asset.text
+    for stored in given.get("assets", ()):
+        if "max_per_day" in stored:
+            yield int(stored["max_per_day"]), partial(_amount, Asset.of(stored, book))
+
+
+def _amount(asset: Asset, units: int) -> str:
+    if asset.contract:
+        return f"{asset.amount(units)} of the token {asset.contract}"
+    return asset.amount(units) if asset.symbol else f"{asset.amount(units)} of chain {asset.chain}"

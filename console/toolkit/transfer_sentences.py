@@ -13,6 +13,7 @@ from transactions.chains import CHAINS, chain_name
 from transactions.effects import ChainId
 
 TRANSFERS = "transfers"
+_UNCONFIRMED = "The token's decimals are not confirmed in the address book, so check them. It has"
 _TEXTS = {
     "readable": "Texts that a person can read may be signed, such as a website's sign-in.",
     "none": "No text may be signed.",
@@ -62,7 +63,8 @@ def _asset(stored: Mapping[str, Any], book: Book, per: str) -> Iterator[str]:
     if not asset.contract:
         yield sentence
         return
-    yield Listing(f"{sentence} The token has {asset.decimals} decimals, and this contract:", [asset.contract])
+    about = f"The token has {asset.decimals} decimals, and" if asset.is_confirmed else _UNCONFIRMED
+    yield Listing(f"{sentence} {about} this contract:", [asset.contract])
     if stored["decimals"] != asset.decimals:
         differs = f"The rule gives {asset.symbol} {stored['decimals']} decimals, but the address book {asset.decimals}."
         yield f"{differs} The amounts here follow the address book. Check that the rule's author meant them."

@@ -6,6 +6,7 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 
 from audit import services as audit
+from keys.address_book.decimals import decimals_propose, lock_entry, withdraw_proposal
 from keys.address_book.names import name_problem, skeleton
 from keys.chains.table import FAMILIES, named_chains
 from keys.models import NamedAddress
@@ -26,6 +27,7 @@ def address_add(
     """Name a recipient, or with `decimals` a token. Only an Ethereum address needs `chain`.
 
     Without it, an Ethereum recipient has the name on all of Ethereum's chains.
+    If two operators must confirm a token's decimals, propose that.
     Raise ApiError `bad_request_params` for an invalid value, `unique_violation` if address or name are in the book.
     """
     name = unicodedata.normalize("NFC", name)
@@ -49,6 +51,8 @@ def address_add(
         entry.save(force_insert=True)
     except IntegrityError as error:
         raise ApiError("unique_violation", "this name or address was added a moment ago") from error
+    if decimals is not None and not entry.is_confirmed:
+        decimals_propose(address_id=entry.id, actor=actor)
     _record("address.named", entry, actor)
     return entry
 
@@ -56,9 +60,8 @@ def address_add(
 @transaction.atomic
 def address_remove(*, address_id: UUID, actor: str) -> None:
     """Remove an entry. Raise ApiError `not_found` if there is none with this id."""
-    entry = NamedAddress.objects.select_for_update().filter(id=address_id).first()
-    if entry is None:
-        raise ApiError("not_found", "the address book has no such entry")
+    entry = lock_entry(address_id)
+    withdraw_proposal(entry)
     entry.delete()
     _record("address.removed", entry, actor)
 

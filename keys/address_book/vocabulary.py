@@ -26,12 +26,28 @@ class Vocabulary:
 
     `own_address` is the key's address without a derivation path. It is loaded only for a key that has a sender.
     `owners` has the known recipient for each Solana token account that is a recipient's associated one.
+    `stated` has the decimals in a decision's statement, by contract. All effects of a message are on one chain.
     """
 
     book: Book = field(default_factory=Book)
     decimals: Decimals = field(default_factory=dict)
     own_address: str = ""
     owners: Mapping[str, str] = field(default_factory=dict)
+    stated: Mapping[str, int] = field(default_factory=dict)
+
+    def trusted_decimals(self, effect: Effect) -> int | None:
+        """Return the decimals with which an effect's token may be shown, or None.
+
+        One person can add a rule or an entry. So they must be confirmed, and the key's rules must list no others.
+        """
+        if effect.asset in self.stated:
+            return self.stated[effect.asset]
+        entry, listed = self.book.token(effect.asset, effect.chain), self.decimals.get((effect.chain, effect.asset))
+        return entry.decimals if entry is not None and entry.is_confirmed and listed == {entry.decimals} else None
+
+    def stating(self, decimals: Mapping[str, int] | None) -> Self:
+        """Return the vocabulary for a decision whose statement has these `decimals`."""
+        return replace(self, stated=decimals or {})
 
     def for_users(self) -> Self:
         """Return the vocabulary with only the tokens' symbols, because the known recipients are for operators."""
@@ -66,6 +82,13 @@ def vocabularies(
 def vocabulary_of(key_id: str, effects: Sequence[Effect]) -> Vocabulary:
     """Return one key's vocabulary for these effects."""
     return vocabularies([(key_id, effects)])[key_id]
+
+
+def decimals_to_state(key_id: str, effects: Sequence[Effect]) -> dict[str, int]:
+    """Return the trusted decimals of these effects' tokens, by contract. Make at most three queries."""
+    tokens = [Effect(kind=each.kind, chain=each.chain, asset=each.asset) for each in effects if each.asset]
+    vocabulary = vocabulary_of(key_id, tokens)
+    return {each.asset: found for each in tokens if (found := vocabulary.trusted_decimals(each)) is not None}
 
 
 def _own_addresses(key_ids: set[str]) -> dict[str, str]:

@@ -1,5 +1,6 @@
 """The effects of a signature in words. No address is shortened, and no amount is rounded."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -22,6 +23,7 @@ from transactions.effects import ChainId, Effect
 
 RECENT = timedelta(days=7)  # an approver is warned of a younger name
 MAX_LISTED = 3  # a sentence counts its payments or calls if there are more, and so do the warnings of new names
+_SUMMED = ("transfer", "approval")
 
 
 @dataclass(frozen=True)
@@ -84,7 +86,7 @@ class Wording:
         """Return an effect's amount with its asset. A token whose decimals are in doubt is shown in smallest units."""
         if not effect.asset:
             return (amount(effect.amount, [effect.chain]),)
-        decimals, symbol = self._decimals(effect), self._symbol(effect)
+        decimals, symbol = self.vocabulary.trusted_decimals(effect), self._symbol(effect)
         token = (Name(symbol),) if symbol else ("the token ", *self.party(effect.asset, effect.chain))
         if is_unlimited(effect):
             return ("an unlimited amount of ", *token)
@@ -117,19 +119,26 @@ class Wording:
         return family_of(effect.chain).other_deed(effect, partial(self.party, chain=effect.chain))
 
     def _totals(self) -> Iterator[Phrase]:
-        """Yield the sum of each asset's payments, and then the other deeds or their number."""
-        payments = [each for each in self.deeds if each.kind == "transfer"]
-        for asset in dict.fromkeys(each.asset for each in payments):
-            its = [each for each in payments if each.asset == asset]
-            total = self.amount(replace(its[0], amount=sum(each.amount for each in its)))
-            count = len({each.to for each in its})
-            to = self.recipient(its[0]) if count == 1 else (f"{count:,} recipients",)
-            yield ("pay ", *total, " in all to " if its[1:] else " to ", *to)
-        others = [each for each in self.deeds if each.kind != "transfer"]
+        """Yield the sum of each asset's payments and of its allowances, and then the other deeds or their number."""
+        groups = defaultdict[tuple[str, str, str], list[Effect]](list)
+        for each in self.deeds:
+            if each.kind in _SUMMED:
+                groups[each.kind, each.asset, each.owner].append(each)
+        yield from map(self._total, groups.values())
+        others = [each for each in self.deeds if each.kind not in _SUMMED]
         if len(others) > MAX_LISTED:
             yield (f"run {len(others):,} instructions that this vertex can't read",)
         else:
             yield from map(self.deed, others)
+
+    def _total(self, alike: list[Effect]) -> Phrase:
+        """Return the sum of the payments, or of the allowances, of one asset from one account."""
+        first, unlimited = alike[0], next(filter(is_unlimited, alike), None)
+        total = self.amount(unlimited or replace(first, amount=sum(each.amount for each in alike)))
+        what = (*total, " in all" if alike[1:] and not unlimited else "", *self._source(first))
+        is_paid, count = first.kind == "transfer", len({each.to for each in alike})
+        to = self.recipient(first) if count == 1 else (f"{count:,} {'recipients' if is_paid else 'spenders'}",)
+        return ("pay ", *what, " to ", *to) if is_paid else ("let ", *to, " take ", *what)
 
     def _remarks(self) -> Iterator[Phrase]:
         if any(each.kind == "durable_nonce" for each in self.effects):
@@ -164,21 +173,24 @@ class Wording:
     def _listed(self, effect: Effect) -> set[int]:
         return self.vocabulary.decimals.get((effect.chain, effect.asset), set())
 
-    def _decimals(self, effect: Effect) -> int | None:
-        """Return a token's decimals if a rule of the key lists them, and no other rule or the book disagrees."""
-        listed, entry = self._listed(effect), self.vocabulary.book.token(effect.asset, effect.chain)
-        agreed = len(listed) == 1 and (entry is None or entry.decimals in listed)
-        return next(iter(listed)) if agreed else None
+    def _is_disputed(self, effect: Effect) -> bool:
+        """Return whether the key's rules, the address book and a decision's statement give a token several decimals."""
+        entry = self.vocabulary.book.token(effect.asset, effect.chain)
+        others = {entry.decimals if entry else None, self.vocabulary.stated.get(effect.asset)} - {None}
+        return len(others | self._listed(effect)) > 1
 
     def _symbol(self, effect: Effect) -> str:
-        entry = self.vocabulary.book.token(effect.asset, effect.chain)
-        return entry.name if entry is not None and self._decimals(effect) is not None else ""
+        entry, decimals = (
+            self.vocabulary.book.token(effect.asset, effect.chain),
+            self.vocabulary.trusted_decimals(effect),
+        )
+        return entry.name if entry is not None and entry.is_confirmed and entry.decimals == decimals else ""
 
     def _about_tokens(self) -> Iterator[Phrase]:
         for effect in self.effects:
             if effect.asset and (symbol := self._symbol(effect)):
                 yield (Name(symbol), " is the token ", Address(effect.asset))
-            elif effect.asset and not self._listed(effect):
+            elif effect.asset and not self._listed(effect) and effect.asset not in self.vocabulary.stated:
                 yield (f"no rule lists the token, so {_tokens(effect).doubt}",)
 
     def _warnings(self, effect: Effect) -> Iterator[Phrase]:
@@ -187,8 +199,11 @@ class Wording:
             yield ("This message names no chain, so it is valid on every chain that accepts it.",)
         if effect.asset and not self._listed(effect):
             yield ("No rule of this key lists ", *token, f". {_tokens(effect).risk}".rstrip())
-        elif effect.asset and self._decimals(effect) is None:
+        elif effect.asset and self._is_disputed(effect):
             yield ("This key's rules or the address book disagree about the decimals of ", *token, ".")
+        elif effect.asset and self.vocabulary.trusted_decimals(effect) is None:
+            risk = _tokens(effect).risk
+            yield ("The decimals of ", *token, f" are not confirmed in the address book. {risk}".rstrip())
         if is_unlimited(effect):
             yield ("The spender can take all of ", *token, ", now and later, without another signature.")
         if effect.kind == "transfer" and effect.asset and effect.to == effect.asset:

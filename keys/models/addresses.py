@@ -2,6 +2,7 @@
 
 import uuid
 
+from django.conf import settings
 from django.db import models
 from django.db.models.functions import Lower
 
@@ -14,6 +15,7 @@ class NamedAddress(models.Model):
     address = models.CharField(max_length=100, db_index=True)  # in its chain's usual form, with the checksum
     chain = models.CharField(max_length=32, default="", blank=True)  # empty for all of Ethereum's chains
     decimals = models.PositiveSmallIntegerField(null=True, blank=True)  # only a token has them
+    confirmed = models.BooleanField(default=False, db_default=False)  # by the decision `token_decimals`
     named_by = models.CharField(max_length=200)
     created_at = models.DateTimeField(auto_now_add=True)
 
@@ -25,6 +27,11 @@ class NamedAddress(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+    @property
+    def is_confirmed(self) -> bool:
+        """True for a token whose decimals as many operators have agreed on as this vertex's decisions need."""
+        return self.decimals is not None and (self.confirmed or not settings.VERTEX_TWO_PERSON)
 
     @property
     def chain_id(self) -> int | str | None:

@@ -1,7 +1,7 @@
 """The statement of a decision about a call: the facts that operators see and approve.
 
 The statement is computed again for each answer, and must keep its hash. So what a reader found in the message is
-stored in the decision's arguments, and no name from the address book is part of it.
+stored in the decision's arguments, with its tokens' confirmed decimals. No name from the address book is part of it.
 """
 
 from collections.abc import Mapping
@@ -10,6 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from keys.address_book.vocabulary import decimals_to_state
 from keys.chains.bitcoin import spend_of
 from keys.effects import reading_of, stored_effects
 from keys.models import KeyShare
@@ -37,7 +38,8 @@ def shown_arguments(call: GuardedCall) -> dict[str, Any]:
         more = {"txid": spend_of(call.key, call.request).txid}
     if call.request.get("derivation_path") and call.sender:
         more["derived_account"] = call.sender
-    return {"shown": {"effects": stored_effects(effects), **more}}
+    stated = {"decimals": found} if (found := decimals_to_state(str(call.key.id), effects)) else {}
+    return {"shown": {"effects": stored_effects(effects), **stated, **more}}
 
 
 def statement_of(key: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any]:

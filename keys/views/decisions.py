@@ -50,7 +50,7 @@ def _add_words(request: Request, answers: list[dict[str, Any]]) -> None:
     known = vocabularies((each["statement"]["key_id"], effects) for each, effects in signing)
     for answer, effects in signing:
         statement = answer["statement"]
-        vocabulary = known[statement["key_id"]]
+        vocabulary = known[statement["key_id"]].stating(statement.get("decimals"))
         if principal_in(request).kind == "user":
             vocabulary = vocabulary.for_users()
         words = Wording(effects, vocabulary, statement.get("text_of_the_caller")).to_json()

@@ -42,6 +42,7 @@ class Signed(NamedTuple):
     key_id: str
     effects: Sequence[Effect]
     text: str | None = None
+    decimals: Mapping[str, int] | None = None  # those in a decision's statement
 
 
 def announce(event: str, *, user_id: UUID | None, data: Mapping[str, Any], signed: Signed | None = None) -> None:
@@ -59,7 +60,7 @@ def announce(event: str, *, user_id: UUID | None, data: Mapping[str, Any], signe
     if not endpoints or signed is None or not signed.effects:
         queue_deliveries(event, endpoints=endpoints, data=data)
         return
-    vocabulary = vocabulary_of(signed.key_id, signed.effects)
+    vocabulary = vocabulary_of(signed.key_id, signed.effects).stating(signed.decimals)
     for of_user, known in ((False, vocabulary), (True, vocabulary.for_users())):
         if theirs := [endpoint for endpoint in endpoints if (endpoint.user_id is not None) == of_user]:
             words = Wording(signed.effects, known, signed.text).to_json()
@@ -130,5 +131,5 @@ def _decision_proposed(*, decision: Decision, **_: Any) -> None:
         "proposed_by": decision.proposed_by,
     }
     shown = decision.statement
-    signed = Signed(shown.get("key_id", ""), effects_in(shown), shown.get("text_of_the_caller"))
+    signed = Signed(shown.get("key_id", ""), effects_in(shown), shown.get("text_of_the_caller"), shown.get("decimals"))
     announce("decision.proposed", user_id=decision.user_id, data=data, signed=signed)

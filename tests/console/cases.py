@@ -10,7 +10,7 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Decision, Deletion, Holding
 from keys import stopping, vertex_identity
-from keys.models import ApiUser, KeyShare, Operator, PairState, PartyIdentity, Passkey, Policy
+from keys.models import ApiUser, KeyShare, NamedAddress, Operator, PairState, PartyIdentity, Passkey, Policy
 from keys.policies.approvals import arguments_of, subject_of
 from keys.policies.builtin import KINDS
 from keys.policies.request import GuardedCall
@@ -116,6 +116,11 @@ def _remove_rule(key: KeyShare) -> Decision:
     return asked("remove_rule", f"{limits.id}:{limits.rules.get().id}")
 
 
+def _token_decimals(key: KeyShare) -> Decision:
+    token, _ = NamedAddress.objects.get_or_create(name="USDC", address="0x" + "35" * 20, chain="1", decimals=6)
+    return asked("token_decimals", token.id)
+
+
 def holding(key: KeyShare, name: str, kind: str, gid: bytes = b"\x33" * 32) -> Holding:
     PartyIdentity.objects.update(data_key="k")
     about = {"key_id": key.identity_id, "gid": gid, "origin": gid, "threshold": 2, "is_old": gid != GID}
@@ -170,6 +175,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
         "policy_of_key", changed(key, policy=policy("Old")).id, policy_id=str(policy("Limits").id)
     ),
     "policy_of_user": lambda key: asked("policy_of_user", key.user_id, policy_id=str(policy("Limits").id)),
+    "token_decimals": _token_decimals,
     "remove_rule": _remove_rule,
     "refresh_schedule": _schedule,
     "let_act": lambda key: asked("let_act", changed(key, suspended=KeyShare.RESTORED, policy=policy("Limits")).id),

@@ -69,6 +69,11 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         "stays erased",
         ["except in a refresh"],
     ),
+    "token_decimals": (
+        f"{OPERATOR} confirm that the token 0x{'35' * 20} on Ethereum (chain 1) is USDC, with 6 decimals.",
+        "stays signed",
+        ["1,000,000 smallest units"],
+    ),
     "remove_rule": (
         f"{OPERATOR} remove the rule “Limits rule” from the policy “Limits”, which covers 1 key.",
         "stays signed",

@@ -45,7 +45,7 @@ STATED: dict[str, tuple[Fields, list[str]]] = {
     ),
     "token's address on another chain": (
         {"assets": [TOKEN | LIMITS | {"chain": 10}]},
-        ["A token without a name on OP Mainnet (chain 10): at most 12,500 tokens (12,500,000,000 smallest units)"],
+        ["A token without a name on OP Mainnet (chain 10): at most 12,500,000,000 smallest units (12,500 tokens if"],
     ),
     "decimals that hide a large limit": (
         {"assets": [TOKEN | {"decimals": 18, "max_amount": str(10**18)}]},

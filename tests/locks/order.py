@@ -10,9 +10,9 @@ ORDER = """
     keys_keyshare keys_apikey peers_peer peers_standingapproval keys_apiuser keys_policy keys_rule
     keys_countedrequest keys_rulecount keys_pairstate keys_receipt keys_peerhead audit_deletion
     keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey reshare_sharingorder audit_holding
-    requests_of_key peers_signingrequest keys_stop audit_decision peers_awaiteddecision keys_operator
-    keys_passkey keys_operation peers_activity peers_refreshtry
-    wallets_account keys_namedaddress keys_partyname keys_webhookdelivery keys_webhookendpoint
+    requests_of_key peers_signingrequest keys_stop keys_namedaddress audit_decision peers_awaiteddecision
+    keys_operator keys_passkey keys_operation peers_activity peers_refreshtry
+    wallets_account keys_partyname keys_webhookdelivery keys_webhookendpoint
     auth_group keys_consolesession audit_siemcursor audit_refusal audit_event audit_audithead event_log
 """.split()  # noqa: SIM905
 # These rows change under the lock of a parent, so that a transaction with that lock doesn't wait for them.

@@ -45,7 +45,9 @@ def signing(message: bytes, **more: Any) -> dict[str, Any]:
 
 def fill_book(*, decimals: int = 6, age: timedelta = timedelta(days=8)) -> None:
     address_add(name="Payroll", address=PAYROLL, actor="operator:olga")
-    address_add(name="USDC", address=USDC, chain=1, decimals=decimals, actor="operator:olga")
+    NamedAddress.objects.create(
+        name="USDC", address=USDC, chain="1", decimals=decimals, named_by="operator:olga", confirmed=True
+    )
     NamedAddress.objects.update(created_at=timezone.now() - age)
 
 

@@ -24,6 +24,7 @@ from tests.keys.address_book.messages import (
     token_call,
     typed,
 )
+from tests.keys.policies.messages import FRIEND, permit2
 from tests.keys.policies.test_ethereum import NOON, dynamic, legacy
 from transactions.ethereum import keccak256, text_message
 
@@ -156,7 +157,7 @@ UNITS = f"Pay 12,500,000,000 smallest units of the token USDC ({USDC}) to"
 # The decimals in the key's rules and in the book, the start of the sentence, and a part of the warning.
 DECIMALS = {
     "all agree": ((6, 6), 6, "Pay 12,500 USDC to", ""),
-    "not in the book": ((6,), None, f"Pay 12,500 of the token {USDC} to", ""),
+    "not in the book": ((6,), None, f"Pay 12,500,000,000 smallest units of the token {USDC} to", "not confirmed"),
     "rules disagree": ((6, 18), 6, UNITS, "disagree"),
     "book disagrees": ((6,), 9, UNITS, "disagree"),
     "only in the book": ((), 6, UNITS, "No rule of this key"),
@@ -182,3 +183,21 @@ def test_decimals_come_from_the_rules_of_the_key(
     words = wording(signing(token_call()), key).to_json()
     assert words["sentence"].startswith(start)
     assert [warning in each for each in words["warnings"]] == [True] * bool(warning)
+
+
+ONE = (USDC, 10**6)
+# A Permit2 batch, and the start of its sentence.
+ALLOWANCES = {
+    "four": (permit2(*[ONE] * 4), f"Let {FRIEND} take 4 USDC in all on Ethereum"),
+    "one is unlimited": (permit2(*[ONE] * 3, (USDC, 2**256 - 1)), f"Let {FRIEND} take an unlimited amount of USDC on"),
+    "two tokens": (
+        permit2(ONE, (SAFE, 7), ONE, ONE),
+        f"Let {FRIEND} take 3 USDC in all, and let {FRIEND} take 7 smallest units of the token {SAFE} on",
+    ),
+    "with a witness": (permit2(*[ONE] * 3, witness=True), f"Let {FRIEND} take 3 USDC in all, and sign typed data"),
+}
+
+
+@pytest.mark.parametrize(("fields", "start"), ALLOWANCES.values(), ids=list(ALLOWANCES))
+def test_many_allowances_are_summed_up(fields: dict[str, Any], start: str) -> None:
+    assert wording(fields).to_json()["sentence"].startswith(start)
