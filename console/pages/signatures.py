@@ -1,6 +1,5 @@
 """The last signatures on a key's page: what each one does, and how far a wallet's transaction has come."""
 
-import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import reduce
 from operator import or_
@@ -11,6 +10,7 @@ from django.utils.safestring import SafeString
 
 from audit.models import Decision, Event
 from audit.names import uuids_in
+from console.chains.table import hints_of
 from console.pages.payments import effects_of
 from console.toolkit.phrases import html
 from keys.address_book.vocabulary import vocabularies
@@ -19,7 +19,6 @@ from keys.chains.phrases import capitalized
 from keys.effects import effects_for_log, effects_in
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.signing_requests import items_of
-from transactions.chains import SOLANA
 from transactions.effects import ChainId, Effect
 from transactions.ethereum import checksum_address, keccak256
 from wallets.ethereum.payments.nonces import holders
@@ -128,16 +127,10 @@ def _approved(events: Sequence[Event]) -> dict[Event, _Request]:
     key_ids = {event.subject for event in events}
     used = Decision.objects.filter(kind="call", state=Decision.State.USED, statement__key_id__in=key_ids)
     statements = used.order_by("-created_at").values_list("statement", flat=True)[:_APPROVALS]
-    approved = {_digest(each, effects): effects for each in statements if (effects := effects_of(each))}
+    approved = {
+        hints_of(effects[-1].chain).logged_digest(each): effects for each in statements if (effects := effects_of(each))
+    }
     return {event: _Request(approved.get(event.data["digest"], ())) for event in events}
-
-
-def _digest(statement: Mapping[str, Any], effects: Sequence[Effect]) -> str | None:
-    """Return the digest that the events of an approved request have. An approved `payment` fixes none."""
-    if "msg" not in statement["request"]:
-        return statement.get("txid")
-    message = bytes.fromhex(statement["request"]["msg"])
-    return (hashlib.sha256(message).digest() if effects[-1].chain == SOLANA else keccak256(message)).hex()
 
 
 def _sent(accounts: Collection[tuple[ChainId | None, str]]) -> dict[tuple[str, str | None], Sent]:

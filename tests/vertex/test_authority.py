@@ -48,6 +48,7 @@ DECIDED_AT_THE_CONSOLE = {
     "keys.KeyShare add_view",
     "keys.KeyShare change_view",
     "keys.KeyShare quorum_view",
+    "keys.NamedAddress confirm",
     "keys.Operator enable",
     "keys.Operator remove_passkeys",
     "keys.Policy change_view",
@@ -59,7 +60,7 @@ DECIDED_AT_THE_CONSOLE = {
     "reshare.Reshare change_view",
 }
 # Kinds of decisions that no route of the API proposes. A peer's letter asks for `new_key` too.
-AT_THE_CONSOLE = {"new_key", "operator_groups", "remove_passkeys"}
+AT_THE_CONSOLE = {"token_decimals", "new_key", "operator_groups", "remove_passkeys"}
 READ_AT_THE_CONSOLE = {"audit.Event changelist_view"}
 # Commands that change data. They need no second person, because only people with full access to the host can run them.
 COMMANDS = {

@@ -141,4 +141,4 @@ def test_only_the_chains_own_modules_name_a_family() -> None:
     named = re.compile(r'\b(BITCOIN|SOLANA|ETHEREUM_FAMILY)\b|([=!]= |in [(\[{])"(bitcoin|solana)"')
     files = [file for app in ("keys", "console") for file in (root / app).rglob("*.py") if file.parent.name != "chains"]
     found = {str(file.relative_to(root)) for file in files if named.search(file.read_text())}
-    assert found <= {"console/pages/signatures.py"}
+    assert found == set()
