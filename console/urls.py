@@ -1,16 +1,19 @@
-"""The console's own pages for signing in. They replace the pages of Django's admin at the same addresses."""
+"""The console's pages without a model's admin. Those for signing in replace Django's pages at the same addresses."""
 
 from django.contrib import admin
 from django.urls import path
 
 from console.pages.account import PasswordPage, account_page
 from console.pages.sign_in import SignInPage, from_provider, passkey_page, to_provider
+from console.pages.wallet_payments import payment_page, unmined_page
 
 urlpatterns = [
     path("login/", SignInPage.as_view(), name="sign_in"),
     path("login/passkey/", passkey_page, name="passkey"),
     path("login/provider/", to_provider, name="to_provider"),
     path("login/provider/done/", from_provider, name="from_provider"),
+    path("payments/", admin.site.admin_view(unmined_page), name="unmined_payments"),
+    path("payments/<uuid:payment_id>/", admin.site.admin_view(payment_page), name="payment"),
     path("account/", admin.site.admin_view(account_page), name="account"),
     path("password_change/", admin.site.admin_view(PasswordPage.as_view())),
 ]

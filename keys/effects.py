@@ -38,6 +38,14 @@ def stored_effects(effects: Iterable[Effect]) -> list[dict[str, Any]]:
     return [each | {name: _label(each[name]) for name in ("type", "domain") if name in each} for each in stored]
 
 
+def effects_to_sign(statement: Mapping[str, Any]) -> list[Effect]:
+    """Return the effects of the signature that a decision would allow.
+
+    An order about a wallet's payment names no key and has none, because its `effects` may be those that it cancels.
+    """
+    return effects_in(statement) if "key_id" in statement else []
+
+
 def effects_in(data: Mapping[str, Any]) -> list[Effect]:
     """Return the effects in a session's item, an event's data or a statement."""
     stored = data.get("effects")

@@ -1,5 +1,6 @@
 """The console's first page: what needs a decision, what is late, whether the vertex is well, and how much it signs."""
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -35,6 +36,7 @@ from peers.alarms import UNFINISHED, alarming_peers
 from peers.models import Plan
 from reshare.models import Reshare
 from reshare.selectors import progress
+from wallets.ethereum.payments.states import unmined
 
 _SHOWN = 20  # maximum number of entries in a list
 _HOURS = 24
@@ -90,6 +92,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "stopped": stop,
         "trouble": trouble,
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
+        "payments": Counter(each.state for each in unmined()),
         "outdated": skipped.warnings_of(),
         "health": [*trouble.health(stopped=stop is not None), *_own_health(), *siem_health()],
         "signed": _signed(),

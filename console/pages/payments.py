@@ -55,7 +55,7 @@ def signature_summary(case: Case, key: Text) -> Summary:
     if "payment" in statement["request"] and "open_until" not in statement:
         final += " Nothing is signed or sent until the program repeats its call."
     wish = format_html("{}, with {}", html(wording.phrase()), key)
-    facts = [*_effect_facts(wording), *_message_facts(statement, wording)]
+    facts = [*effect_facts(wording), *_message_facts(statement, wording)]
     return Summary(wish, final, list(map(html, wording.warnings())), facts, replaces=_REPLACED)
 
 
@@ -87,7 +87,7 @@ def _text(statement: Mapping[str, Any]) -> str | None:
     return reading.text if reading is not None else None
 
 
-def _effect_facts(wording: Wording) -> Iterator[Fact]:
+def effect_facts(wording: Wording) -> Iterator[Fact]:
     """Yield the parties and exact amounts of the effects, their chain, and the origin of each name."""
     if wording.is_summed_up:
         yield from _numbered_facts(wording)

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import reduce
 from operator import or_
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from django.db.models import Q
 from django.utils.safestring import SafeString
@@ -22,6 +23,7 @@ from keys.sessions.signing_requests import items_of
 from transactions.effects import ChainId, Effect
 from transactions.ethereum import checksum_address, keccak256
 from wallets.ethereum.payments.nonces import holders
+from wallets.ethereum.payments.states import Status, statuses
 from wallets.models import Payment
 
 _RELEASE_DISTANCE = 5_000  # number of events before a signature in which the page looks for its release
@@ -30,11 +32,13 @@ _PAYMENTS = 50  # number of an account's highest nonces in which the page looks 
 
 
 class Sent(NamedTuple):
-    """A transaction that this vertex sends for a wallet."""
+    """A transaction that this vertex sends for a wallet. If another version has paid it, `hash` is that one's."""
 
+    payment_id: UUID
     hash: str
     nonce: int | None
     state: str
+    may_change: bool  # whether the state is an outcome that is not final
 
 
 class Signed(NamedTuple):
@@ -141,11 +145,18 @@ def _sent(accounts: Collection[tuple[ChainId | None, str]]) -> dict[tuple[str, s
         if sender and isinstance(chain, int)
     ]
     payments: Iterable[Payment] = latest[0].union(*latest[1:], all=True) if latest[1:] else next(iter(latest), ())
+    found = statuses({each.payment_id for each in payments})
     return {
-        (each.sender, keccak256(bytes(each.message or b"")).hex()): Sent(
-            f"0x{keccak256(bytes(each.signed or b'')).hex()}",
-            each.nonce,
-            "nonce used" if each.used_at else "sent" if each.is_accepted else "not yet at the node",
-        )
+        (each.sender, keccak256(bytes(each.message or b"")).hex()): _version_sent(each, found[each.payment_id])
         for each in payments
+        if each.payment_id in found
     }
+
+
+def _version_sent(version: Payment, status: Status) -> Sent:
+    """Return a version with its own outcome, because a replacement can be paid although its original is not."""
+    has_run = version.outcome in (Payment.Outcome.PAID, Payment.Outcome.REVERTED)
+    has_cancelled = has_run and status.versions.kind_of(version) == "cancellation"
+    state = status.state if has_cancelled else version.outcome or status.state
+    shown = (has_run and version.mined_hash) or version.hash or ""
+    return Sent(status.id, shown, version.nonce, state, version.used_at is not None and not version.is_final)

@@ -1,7 +1,7 @@
 """The summarisers, which put each kind of decision into words. `console.toolkit.summaries` explains their results."""
 
 from console.pages.cards import card_summary
-from console.summaries import access, calls, holdings, moves, plans, policies, reshares, shares
+from console.summaries import access, calls, holdings, moves, payment_orders, plans, policies, reshares, shares
 from console.toolkit.summaries import register
 from keys.policies.call_decisions import CALLS
 
@@ -23,6 +23,8 @@ def register_summarisers() -> None:
     register("token_decimals", policies.token_decimals_summary)
     register("copies_destroyed", holdings.destroyed_summary)
     register("vertex_lost", holdings.lost_summary)
+    register("speed_up_payment", payment_orders.speed_up_summary, load=payment_orders.load_orders)
+    register("cancel_payment", payment_orders.cancel_summary, load=payment_orders.load_orders)
     register("let_act", shares.let_act_summary)
     register("lift_bans", shares.lift_bans_summary)
     register("api_key", access.api_key_summary)

@@ -39,6 +39,10 @@ TONES = {
     "leaves": "bad",
     "joins": "busy",
     "erased": "good",
+    "paid": "good",
+    "stuck": "bad",
+    "blocked": "warn",
+    "reverted": "bad",
     "open": "good",
 }
 _HEAD, _TAIL = 10, 6

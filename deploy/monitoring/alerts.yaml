@@ -176,6 +176,13 @@ groups:
 
   - name: vertex-keys
     rules:
+      - alert: VertexPaymentStuck
+        expr: max by (vertex, chain) (vertex_unmined_payments{state="stuck"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "A payment of {{ $labels.vertex }} on chain {{ $labels.chain }} is stuck, and blocks its account."
+          description: The console shows the cause. Speed it up or cancel it, and don't pay anew.
       - alert: VertexDecisionWaits
         expr: max by (vertex) (vertex_oldest_decision_seconds) > 4 * 3600
         labels: { severity: warning }

@@ -14,7 +14,7 @@ from audit.prospects import warnings_about
 from keys import stopping
 from keys.address_book.vocabulary import vocabularies
 from keys.address_book.wording import Wording
-from keys.effects import effects_in
+from keys.effects import effects_to_sign
 from keys.models import KeyShare, Stop
 from keys.names import add_party_names
 from keys.policies.as_approval import approval_of, approvals
@@ -46,7 +46,7 @@ def _add_words(request: Request, answers: list[dict[str, Any]]) -> None:
     for each in waiting:
         if texts := warned.get((each["kind"], each["subject"])):
             each["ledger_warnings"] = texts
-    signing = [(each, effects) for each in answers if (effects := effects_in(each["statement"]))]
+    signing = [(each, effects) for each in answers if (effects := effects_to_sign(each["statement"]))]
     known = vocabularies((each["statement"]["key_id"], effects) for each, effects in signing)
     for answer, effects in signing:
         statement = answer["statement"]

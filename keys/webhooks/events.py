@@ -17,7 +17,7 @@ from audit.signals import decision_proposed
 from keys import clock
 from keys.address_book.vocabulary import vocabulary_of
 from keys.address_book.wording import Wording
-from keys.effects import effects_in, stored_effects
+from keys.effects import effects_in, effects_to_sign, stored_effects
 from keys.models import Operation, ProtocolSession, WebhookDelivery, WebhookEndpoint
 from transactions.effects import Effect
 from vertex import liveness
@@ -130,6 +130,6 @@ def _decision_proposed(*, decision: Decision, **_: Any) -> None:
         "asked_by": decision.asked_by,
         "proposed_by": decision.proposed_by,
     }
-    shown = decision.statement
-    signed = Signed(shown.get("key_id", ""), effects_in(shown), shown.get("text_of_the_caller"), shown.get("decimals"))
+    shown, effects = decision.statement, effects_to_sign(decision.statement)
+    signed = Signed(shown.get("key_id", ""), effects, shown.get("text_of_the_caller"), shown.get("decimals"))
     announce("decision.proposed", user_id=decision.user_id, data=data, signed=signed)

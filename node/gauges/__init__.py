@@ -7,7 +7,7 @@ from prometheus_client import REGISTRY, Metric
 from prometheus_client.registry import Collector
 
 from node import health
-from node.gauges import ages, ledger, work
+from node.gauges import ages, ledger, payments, work
 from node.gauges.families import gauge, gauges
 from peers.selectors import all_peers
 from vertex import metrics
@@ -37,6 +37,7 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("database", work.refreshes),
     ("database", ledger.holdings),
     ("database", work.decisions),
+    ("database", payments.unmined),
     ("database", ages.backup),
     ("database", _add_peers),
     ("redis", metrics.counts.totals),

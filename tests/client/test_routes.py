@@ -303,6 +303,14 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     ),
     "state_destroyed": (Vertex.state_destroyed("I", reason="r"), "POST /ledger/I/destroyed", {"reason": "r"}),
     "record_lost": (Vertex.record_lost("I", reason="r"), "POST /ledger/I/lost", {"reason": "r"}),
+    "payments": (Vertex.payments(state="stuck"), "GET /wallets/payments?state=stuck", None),
+    "payment": (Vertex.payment("I"), "GET /wallets/payments/I", None),
+    "speed_up_payment": (Vertex.speed_up_payment("I"), "POST /wallets/payments/I/speed-up", {}),
+    "cancel_payment": (
+        Vertex.cancel_payment("I", gas=3, max_fee_per_gas=2, max_priority_fee_per_gas=0),
+        "POST /wallets/payments/I/cancel",
+        {"gas": 3, "max_fee_per_gas": "2", "max_priority_fee_per_gas": "0"},
+    ),
     "address_book": (Vertex.address_book(), "GET /address-book", None),
     "name_address": (
         Vertex.name_address("USDC", "0x35", chain=1, decimals=0),

@@ -20,12 +20,16 @@ from peers.models import Peer, PeerParty
 from reshare.engine.deletion_ledger import open_row
 from reshare.models import Reshare
 from reshare.services import move_keys
+from tests.keys.policies.test_ethereum import dynamic
 from tests.peers.made import new_keys, new_own_card, new_peer
+from tests.wallets.pool import SENDER
+from wallets.models import Payment
 
 # The parties of alpha, beta, gamma and delta, and of a vertex that is no peer.
 PARTIES = {name: bytes([number] * 32) for number, name in enumerate("abgdx", 7)}
 IDS = {name: encode_keygen_id(party) for name, party in PARTIES.items()}
 PUBLIC_KEY, RID, GID = b"\2" + b"\xab" * 32, b"\x11" * 32, b"\x22" * 32
+PAYEE = "0x" + "11" * 20
 OPERATOR = "operator:operator"
 
 
@@ -127,6 +131,13 @@ def holding(key: KeyShare, name: str, kind: str, gid: bytes = b"\x33" * 32) -> H
     return Holding.objects.create(**about, party=PARTIES[name], kind=kind, since=timezone.now())
 
 
+def payment(key: KeyShare, to: str = PAYEE, value: int = 10**18, data: bytes = b"", **fields: Any) -> Payment:
+    """Return a signed version of a wallet's payment with nonce 7."""
+    message, now = dynamic(to=bytes.fromhex(to[2:]), value=value, data=data), timezone.now()
+    stored = {"chain": 1, "sender": SENDER, "nonce": 7, "message": message, "signed": message, "began_at": now}
+    return Payment.objects.create(user=key.user, fingerprint=b"", due_at=now, **stored | fields)
+
+
 def _lift_bans(key: KeyShare) -> Decision:
     PairState.objects.create(share=key, peer=PARTIES["b"], sealed=b"s", banned_at=timezone.now())
     return asked("lift_bans", key.id)
@@ -179,6 +190,8 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "remove_rule": _remove_rule,
     "refresh_schedule": _schedule,
     "let_act": lambda key: asked("let_act", changed(key, suspended=KeyShare.RESTORED, policy=policy("Limits")).id),
+    "speed_up_payment": lambda key: asked("speed_up_payment", payment(key).id),
+    "cancel_payment": lambda key: asked("cancel_payment", payment(key).id),
     "lift_bans": _lift_bans,
     "copies_destroyed": lambda key: asked("copies_destroyed", holding(key, "a", "backup").id),
     "vertex_lost": lambda key: asked("vertex_lost", holding(key, "g", "share").id),

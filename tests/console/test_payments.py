@@ -254,9 +254,11 @@ def test_failed_signature_shows_its_payment(key: KeyShare, requests: int, more: 
 def test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments(key: KeyShare) -> None:
     now = "2030-01-01T00:00Z"
     states: dict[str, dict[str, Any]] = {
-        "not yet at the node": {},
-        "sent": {"is_accepted": True},
-        "nonce used": {"is_accepted": True, "used_at": now},
+        "pending": {},
+        "stuck": {"refusal": "underpriced"},
+        "blocked": {},
+        "cancelled (not final)": {"used_at": now, "outcome": "cancelled", "mined_hash": "0xcd"},
+        "paid": {"used_at": now, "outcome": "paid", "is_final": True, "mined_hash": "0xfast"},
         "of another account": {"sender": SHOWN},
     }
     for nonce, (state, fields) in enumerate(states.items()):
@@ -265,9 +267,10 @@ def test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments(key: Key
         stored = {"chain": 1, "sender": SENDER, "nonce": nonce, "message": message, "signed": state.encode()}
         Payment.objects.create(user=key.user, fingerprint=b"", due_at=now, **stored | fields)
     page = signed_lately(key)
-    lines = [f"{state} nonce {nonce}, hash 0x{keccak256(state.encode()).hex()}" for nonce, state in enumerate(states)]
-    assert [line in page for line in lines] == [True, True, True, False]
-    assert page.count("hash") == 3
+    hashes = {state: keccak256(state.encode()).hex() for state in states} | {"paid": "fast"}
+    lines = [f"{state} payment with nonce {nonce}, hash 0x{hashes[state]}" for nonce, state in enumerate(states)]
+    assert [line for line in lines if line not in page] == lines[-1:]
+    assert page.count("hash") == 5
 
 
 def test_key_is_found_by_its_ethereum_addresses(key: KeyShare) -> None:

@@ -32,6 +32,7 @@ USER, OPERATOR, KEY = "The API user treasury asks to", "The operator operator as
 CHANGE, NO_PEER = "gamma leaves and delta joins", "a vertex that is no peer"
 QUORUMS = ["2 of alpha (this vertex), beta, gamma", "2 of alpha (this vertex), beta, delta"]
 LIMIT, PUBLIC_KEY = "0.66 ETH", cases.PUBLIC_KEY.hex()
+PAYMENT = f"with nonce 7, which would pay 1 ETH to {cases.PAYEE} on Ethereum, for a new fee of at most 0.05 ETH"
 
 # For each kind: its sentence, the words about what can't be undone, and texts that must not be folded away.
 CASES: dict[str, tuple[str, str, list[str]]] = {
@@ -90,6 +91,8 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         "can't be taken back",
         ["at gamma"],
     ),
+    "speed_up_payment": (f"{OPERATOR} speed up the payment {PAYMENT}.", "can't be taken back", [cases.SENDER]),
+    "cancel_payment": (f"{OPERATOR} cancel the payment {PAYMENT}.", "may be mined first", [cases.SENDER]),
     "lift_bans": (f"{OPERATOR} lift the ban on beta for {KEY}.", "can't be taken back", ["Banned beta since"]),
     "api_key": (
         f"{OPERATOR} make an API key for the API user treasury, which owns 1 key.",

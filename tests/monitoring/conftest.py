@@ -28,7 +28,7 @@ class PatientCluster(Cluster):
 
 @pytest.fixture(scope="session")
 def cluster(listener: Listener, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:  # noqa: F811
-    """Three peers with a SIEM and a certificate, so that they report those metrics too."""
+    """Three peers with a SIEM, a chain and a certificate, so that they report those metrics too."""
     packages.need("prometheus")
     run_dir = tmp_path_factory.mktemp("cluster")
     certificate = run_dir / "certificate.pem"
@@ -37,6 +37,7 @@ def cluster(listener: Listener, tmp_path_factory: pytest.TempPathFactory) -> Ite
         "VERTEX_SIEM_URL": f"http://{listener.host}",
         "VERTEX_CERTIFICATE": str(certificate),
         "VERTEX_CLEAN_BY": "1",
+        "VERTEX_ETHEREUM_NODES": f"1=http://{listener.host}",  # no test pays, so it gets no call
     }
     servers = EmbeddedServers(tmpfs=True)  # never those of the environment, because the tests change them
     try:

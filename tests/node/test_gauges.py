@@ -22,6 +22,7 @@ from keys.sessions import signature_queue
 from keystore.base import KeyGone, KeystoreUnavailable, LoginRefused
 from node import health, queries
 from tests.api import Api
+from tests.console.cases import new_key, payment
 from tests.scraped import Scraped
 from vertex import liveness
 from vertex.celery import app
@@ -81,6 +82,18 @@ def test_oldest_open_decision_is_reported(scrape):
         Decision.objects.filter(pk=made.pk).update(created_at=ago(hours))
     found = scrape()
     assert (found("vertex_waiting_decisions"), found("vertex_oldest_decision_seconds") // HOUR) == (2, 3)
+
+
+def test_unmined_payments_are_counted_by_chain_and_state(scrape, settings):
+    settings.VERTEX_ETHEREUM_NODES, key = dict.fromkeys((1, 10), ""), new_key()
+    for nonce, fields in enumerate(({"began_at": ago(9), "used_at": ago(8)}, {"began_at": ago(2)}, {}, {})):
+        last = payment(key, nonce=nonce, **fields)
+    payment(key, nonce=last.nonce, original=last.id)
+    payment(key, chain=137)
+    found, states = scrape(), ("pending", "stuck", "blocked")
+    for chain, counts, hours in (("1", [0, 1, 2], 2), ("10", [0, 0, 0], 0), ("137", [1, 0, 0], 0)):
+        assert [found("vertex_unmined_payments", chain=chain, state=state) for state in states] == counts
+        assert found("vertex_oldest_payment_seconds", chain=chain) // HOUR == hours
 
 
 def test_only_own_shares_that_can_be_deleted_are_pending(scrape):

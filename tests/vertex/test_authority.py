@@ -60,7 +60,14 @@ DECIDED_AT_THE_CONSOLE = {
     "reshare.Reshare change_view",
 }
 # Kinds of decisions that no route of the API proposes. A peer's letter asks for `new_key` too.
-AT_THE_CONSOLE = {"token_decimals", "new_key", "operator_groups", "remove_passkeys"}
+AT_THE_CONSOLE = {
+    "token_decimals",
+    "new_key",
+    "operator_groups",
+    "remove_passkeys",
+    "speed_up_payment",
+    "cancel_payment",
+}
 READ_AT_THE_CONSOLE = {"audit.Event changelist_view"}
 # Commands that change data. They need no second person, because only people with full access to the host can run them.
 COMMANDS = {

@@ -31,7 +31,7 @@ def test_error_types_have_the_documented_statuses() -> None:
         "not_ready": 503,
     }
     assert {name: code for name, code in ERROR_STATUS.items() if code != 400} == others
-    assert len(ERROR_STATUS) == 32 + len(others)
+    assert len(ERROR_STATUS) == 33 + len(others)
 
 
 def test_unknown_error_type_raises_an_exception() -> None:

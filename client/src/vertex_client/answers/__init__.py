@@ -45,6 +45,7 @@ from vertex_client.answers.keys import (
     SignedPsbt,
 )
 from vertex_client.answers.ledger import Holding, KeyLedger, Remains
+from vertex_client.answers.payments import Payment, PaymentVersion
 from vertex_client.answers.peers import Card, Counts, Peer, PeerChange, Peers, StandingApproval, StandingApprovals
 from vertex_client.answers.policies import (
     Decision,
@@ -115,6 +116,8 @@ __all__ = [
     "Page",
     "PartyList",
     "PartyView",
+    "Payment",
+    "PaymentVersion",
     "Peer",
     "PeerChange",
     "PeerOutcome",

@@ -2,8 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Annotated
 
@@ -12,11 +11,11 @@ from rich.table import Table
 
 from vertex_client.answers import Decision, StandingApproval
 from vertex_client.arguments import printable
-from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
+from vertex_client.cli.failures import NEXT_STEPS
 from vertex_client.cli.plans import names
 from vertex_client.cli.session import NAMES, AtOne, NameLists, Reason, Session, Yes, typed_id
 from vertex_client.cli.show import as_json, text_table, utc
-from vertex_client.cli.through import chosen_vertex
+from vertex_client.cli.through import vertex_at
 from vertex_client.errors import VertexError
 from vertex_client.vertex import Vertex
 
@@ -31,18 +30,6 @@ STEPS = {name: NEXT_STEPS[name] for name in ("bad_answer", "access_denied", "you
 }
 
 
-@contextmanager
-def _vertex(session: Session, at: str | None) -> Iterator[Vertex]:
-    """Yield the client of the chosen vertex. If the `with` block fails, print the error and exit."""
-    with session.quorum() as quorum:
-        chosen = chosen_vertex(quorum, "--at", at)
-        try:
-            yield chosen.vertex
-        except VertexError as error:
-            print_failure(error, [STEPS[error.err_type]] if error.err_type in STEPS else [], session.json, at=chosen.at)
-            raise typer.Exit(FAILED) from error
-
-
 @app.command("list", cls=NameLists)
 def list_decisions(
     context: typer.Context,
@@ -51,7 +38,7 @@ def list_decisions(
 ) -> None:
     """List the decisions that wait, the oldest first. Without an admin token, list those about the user's keys."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with vertex_at(session, at, STEPS) as vertex:
         listed = vertex.each(replace(Vertex.decisions(limit=1000), as_admin=True))
         found = [each for each in listed if all or each.state == "proposed"]
         if session.json:
@@ -66,7 +53,7 @@ def list_decisions(
 def show(context: typer.Context, decision: DecisionId, at: AtOne = None) -> None:
     """Show the statement of a decision: the facts that operators approve."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with vertex_at(session, at, STEPS) as vertex:
         found = _read(vertex, decision)
         session.line(as_json(found) if session.json else _statement_text(found))
 
@@ -106,7 +93,7 @@ def approve(
 ) -> None:
     """Approve a decision. This can't be undone. The options up to --keys-a-day are the terms of a new share."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with vertex_at(session, at, STEPS) as vertex:
         if no_callers and (callers is not None or callers_sign_anything):
             raise ValueError("--no-callers contradicts --callers and --callers-sign-anything: leave one out")
         call = Vertex.approve(
@@ -133,7 +120,7 @@ def reject(
 ) -> None:
     """Reject a decision. One operator is enough."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with vertex_at(session, at, STEPS) as vertex:
         if not yes:
             _ask(vertex, decision, "Reject it?")
         _print_answer(session, vertex.reject(typed_id("a decision", decision), reason=reason))
@@ -143,7 +130,7 @@ def reject(
 def list_standing(context: typer.Context, at: AtOne = None) -> None:
     """List the standing approvals, with the number of keys that each has lately allowed."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with vertex_at(session, at, STEPS) as vertex:
         found = vertex.standing_approvals().results
         if session.json:
             session.line(as_json(found))
@@ -159,7 +146,7 @@ def end(
 ) -> None:
     """End a standing approval. Keys stay, and operators decide about each further key."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with vertex_at(session, at, STEPS) as vertex:
         vertex.end_standing_approval(typed_id("a standing approval", id))
         session.line("{}" if session.json else "the standing approval has ended")
 

@@ -40,6 +40,7 @@ NEXT_STEPS = {
     "key_id_not_exists": "list the keys: vertex-client keys",
     "may_be_signed": "another party may have the signature: repeat exactly this command, and sign nothing in its place",
     "not_found": "check the id or period (vertex-client status lists the open reshares), or the vertex's url",
+    "not_paid": "it can never be mined: check what has used its nonce, then pay anew if the payment is still due",
     "not_ready": "wait until the vertex is ready: its /health/ready names what is missing",
     "policy_validation_failed": "if operators must approve the call, repeat the command once they have",
     "vertex_stopped": "ask the vertex's operators, who have stopped it",

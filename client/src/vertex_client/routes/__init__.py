@@ -5,6 +5,7 @@ from vertex_client.routes.admin import AdminRoutes
 from vertex_client.routes.keys import KeyRoutes
 from vertex_client.routes.ledger import LedgerRoutes
 from vertex_client.routes.moving import MovingRoutes
+from vertex_client.routes.payments import PaymentRoutes
 from vertex_client.routes.peers import PeerRoutes
 from vertex_client.routes.plans import PlanRoutes
 from vertex_client.routes.policies import PolicyRoutes
@@ -25,5 +26,6 @@ class Routes(
     WebhookRoutes,
     AddressRoutes,
     LedgerRoutes,
+    PaymentRoutes,
 ):
     """All routes of a vertex, as methods."""

@@ -1,0 +1,44 @@
+"""Answers about the payments that a vertex sends for Ethereum wallets. Their hashes and addresses begin with `0x`."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+
+@dataclass(frozen=True)
+class PaymentVersion:
+    """One transaction with a payment's nonce. `value` and the prices are wei, in decimal.
+
+    `kind` is `original`, `speed_up`, `cancellation`, `replacement` or `gap_filler`.
+    """
+
+    kind: str
+    transaction_hash: str | None
+    to: str | None
+    value: str
+    gas: int
+    max_fee_per_gas: str
+    max_priority_fee_per_gas: str
+    refusal: str | None
+    created_at: datetime | None
+
+
+@dataclass(frozen=True)
+class Payment:
+    """A payment and its versions, the oldest first. At most one of them is mined.
+
+    Until then `state` is `signing`, `pending`, `stuck` or `blocked`. Afterwards it is the outcome of the first version:
+    `paid`, `reverted`, `cancelled`, `replaced` or `unknown`. Don't pay anew before the outcome `is_final`.
+    """
+
+    payment_id: str
+    user_id: str
+    chain: int
+    sender: str
+    nonce: int
+    state: str
+    is_final: bool
+    cause: str | None
+    blocked_by: str | None
+    mined_hash: str | None
+    created_at: datetime
+    versions: tuple[PaymentVersion, ...]

@@ -1,0 +1,121 @@
+"""The commands that show, speed up and cancel the payments that one vertex sends for Ethereum wallets."""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import Annotated
+
+import typer
+from rich.table import Table
+
+from vertex_client.answers import Payment
+from vertex_client.arguments import printable
+from vertex_client.cli.failures import NEXT_STEPS
+from vertex_client.cli.session import AtOne, NameLists, Session, typed_id
+from vertex_client.cli.show import as_json, text_table, utc
+from vertex_client.cli.through import vertex_at
+from vertex_client.vertex import Vertex
+from vertex_input.amounts import WEI_UNITS, amount, written
+from vertex_input.errors import InputError
+
+app = typer.Typer(help="Show, speed up and cancel the payments of Ethereum wallets.", no_args_is_help=True)
+
+_USUAL = ("bad_answer", "access_denied", "not_paid", "policy_validation_failed", "vertex_stopped", "too_many_requests")
+STEPS = {name: NEXT_STEPS[name] for name in _USUAL} | {
+    "unreachable": "start the vertex or correct its url, then see `vertex-client payments list`",
+    "not_found": "check the vertex and the API key, because only the vertex that has sent a payment knows it",
+    "may_be_signed": "don't pay anew, and see its state: vertex-client payments show ID",
+}
+
+
+def _price(text: str) -> int:
+    if not text.strip().lower().endswith("wei"):  # tools differ in what a bare number means
+        raise typer.BadParameter("it must end with gwei or wei, such as 30gwei")
+    try:
+        return amount(text, 0, WEI_UNITS)
+    except InputError as error:
+        raise typer.BadParameter(f"it {error}") from None
+
+
+Name = Annotated[str, typer.Argument(help="The payment's id, or the hash of any of its versions")]
+Gas = Annotated[int | None, typer.Option(help="The gas limit. By default the vertex chooses", min=1)]
+Price = Annotated[
+    int | None, typer.Option(help="Such as 30gwei. By default the vertex chooses", parser=_price, metavar="PRICE")
+]
+
+
+@app.command("list", cls=NameLists)
+def list_payments(
+    context: typer.Context,
+    state: Annotated[str | None, typer.Option(help="Only this state, such as stuck, blocked, pending or paid")] = None,
+    at: AtOne = None,
+) -> None:
+    """List the payments, the oldest first. Without an admin token, list those of the user."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        call = Vertex.payments(state=state and state.strip().lower(), limit=1000)
+        found = list(vertex.each(replace(call, as_admin=True)))
+        if session.json:
+            session.line(as_json(found))
+        elif found:
+            session.console.print(_table(found))
+        else:
+            session.line("no payment has this state" if state else "no payments")
+
+
+@app.command(cls=NameLists)
+def show(context: typer.Context, payment: Name, at: AtOne = None) -> None:
+    """Show a payment's state and versions."""
+    with vertex_at(context.obj, at, STEPS) as vertex:
+        _print(context.obj, vertex.send(replace(Vertex.payment(typed_id("a payment", payment)), as_admin=True)))
+
+
+@app.command(
+    "speed-up", cls=NameLists, help="Send a payment again with higher fees, or its cancellation if it has one."
+)
+@app.command("cancel", cls=NameLists, help="Replace a payment with a self-transfer. It can still be mined first.")
+def send_version(
+    context: typer.Context,
+    payment: Name,
+    *,
+    gas: Gas = None,
+    max_fee_per_gas: Price = None,
+    max_priority_fee_per_gas: Price = None,
+    at: AtOne = None,
+) -> None:
+    """Have the vertex sign and send the version that the command's name asks for."""
+    fees = {"gas": gas, "max_fee_per_gas": max_fee_per_gas, "max_priority_fee_per_gas": max_priority_fee_per_gas}
+    with vertex_at(context.obj, at, STEPS) as vertex:
+        send = vertex.cancel_payment if context.command.name == "cancel" else vertex.speed_up_payment
+        _print(context.obj, send(typed_id("a payment", payment), **fees))
+
+
+def _print(session: Session, payment: Payment) -> None:
+    session.line(as_json(payment) if session.json else "\n".join(map(printable, _lines(payment))))
+
+
+def _state(payment: Payment) -> str:
+    if payment.is_final:
+        return f"{payment.state} (final)"
+    return f"{payment.state} (not final)" if payment.mined_hash else payment.state
+
+
+def _lines(payment: Payment) -> Iterator[str]:
+    yield f"payment {payment.payment_id} is {_state(payment)}"
+    yield f"  nonce {payment.nonce} of {payment.sender} on chain {payment.chain}"
+    facts = {"cause": payment.cause, "blocked by": payment.blocked_by, "mined": payment.mined_hash}
+    yield from (f"  {label}: {fact}" for label, fact in facts.items() if fact)
+    for each in payment.versions:
+        price, tip = (written(int(wei), 9) for wei in (each.max_fee_per_gas, each.max_priority_fee_per_gas))
+        yield f"  {each.kind} {each.transaction_hash or 'without a signature'}"
+        yield f"    {each.value} wei to {each.to or 'a new contract'}, {each.gas} gas at {price} gwei, tip {tip} gwei"
+        if each.refusal:
+            yield f"    {each.refusal}"
+    if not payment.is_final:
+        yield "→ don't pay anew, because the outcome is not final"
+
+
+def _table(payments: Iterable[Payment]) -> Table:
+    def row(each: Payment) -> tuple[str, ...]:
+        return each.payment_id, _state(each), str(each.chain), each.sender, str(each.nonce), utc(each.created_at)
+
+    return text_table(("payment", "state", "chain", "sender", "nonce", "asked (UTC)"), map(row, payments))

@@ -1,0 +1,66 @@
+"""Routes about the payments that a vertex sends for `eth_sendTransaction`."""
+
+from vertex_client.answers import Page, Payment
+from vertex_client.calls import Call, Route, path, without_none
+from vertex_client.decoding import read
+
+
+class PaymentRoutes:
+    """Payments. `payment` is a payment's id, or the hash of any of its versions, as text or bytes.
+
+    Prices are wei for a gas. The vertex chooses the fees that are left out.
+    """
+
+    @Route
+    def payments(
+        self, *, state: str | None = None, limit: int | None = None, after: str | None = None
+    ) -> Call[Page[Payment]]:
+        """List the caller's payments, or all for an admin."""
+        query = without_none(state=state, limit=limit, after=after)
+        return Call("GET", "/wallets/payments", read(Page[Payment]), query=query, idempotent=True)
+
+    @Route
+    def payment(self, payment: str | bytes) -> Call[Payment]:
+        """Return a payment's state and versions."""
+        return Call("GET", _path(payment), read(Payment), idempotent=True)
+
+    @Route
+    def speed_up_payment(
+        self,
+        payment: str | bytes,
+        *,
+        gas: int | None = None,
+        max_fee_per_gas: int | None = None,
+        max_priority_fee_per_gas: int | None = None,
+    ) -> Call[Payment]:
+        """Send the newest version again with higher fees, also if it is a cancellation.
+
+        The client doesn't retry this after a lost answer, because each call can raise the fees.
+        """
+        fees = _fees(gas, max_fee_per_gas, max_priority_fee_per_gas)
+        return Call("POST", f"{_path(payment)}/speed-up", read(Payment), fees)
+
+    @Route
+    def cancel_payment(
+        self,
+        payment: str | bytes,
+        *,
+        gas: int | None = None,
+        max_fee_per_gas: int | None = None,
+        max_priority_fee_per_gas: int | None = None,
+    ) -> Call[Payment]:
+        """Send a self-transfer of nothing with the payment's nonce. The payment can still be mined first."""
+        fees = _fees(gas, max_fee_per_gas, max_priority_fee_per_gas)
+        return Call("POST", f"{_path(payment)}/cancel", read(Payment), fees)
+
+
+def _path(payment: str | bytes) -> str:
+    name = payment.hex() if isinstance(payment, bytes) else str(payment)
+    if not name.strip():
+        raise ValueError("payment is empty: give a payment's id or a transaction's hash")
+    return path("wallets", "payments", name)
+
+
+def _fees(gas: int | None, price: int | None, tip: int | None) -> dict[str, object]:
+    prices = without_none(max_fee_per_gas=price, max_priority_fee_per_gas=tip)
+    return without_none(gas=gas) | {name: str(wei) for name, wei in prices.items()}
