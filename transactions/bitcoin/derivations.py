@@ -1,53 +1,73 @@
 """The proof that an input or an output is the key's. A PSBT only claims a path, so the script is derived here."""
 
 import struct
+from typing import NamedTuple
 
 from transactions.bitcoin.fields import AGAIN, Fields, In, Out, has, key
-from transactions.bitcoin.wallet import Wallet, path_text
+from transactions.bitcoin.wallet import CHANGE, HARDENED, RECEIVE, Wallet, path_text
 from transactions.effects import Unreadable
 
 MAX_DEPTH = 10  # steps of a path, because each costs a multiplication on the curve
+_MAX_TRIED = 4  # different ends of paths for one script, for the same reason
 SCRIPT_TREE = "it has a script tree, and only taproot's key path is supported: use a descriptor tr(KEY)"
 
 Path = tuple[int, ...]
 
 
-def claimed_path(fields: Fields, kinds: type[In] | type[Out], wallet: Wallet) -> Path | None:
-    """Return the path of the derivation that has the key's fingerprint, or None. Other derivations are ignored.
+class Hint(NamedTuple):
+    """A derivation in a PSBT. `is_claim` means that it has this key's fingerprint."""
 
-    The derivation's public key is the child at that path. The caller must still check the script.
+    public_key: bytes
+    path: Path
+    is_claim: bool
+
+
+def proven_path(fields: Fields, kinds: type[In] | type[Out], wallet: Wallet, script: bytes) -> Path | None:
+    """Return the path of the child that alone spends `script`, or None if no derivation leads to it.
+
+    A wallet that has imported a bare extended key invents its origin. So the last two steps of any path are tried too.
     """
-    fingerprint, claims = wallet.fingerprint, []
-    # A taproot derivation begins with the number of the leaves that use its key.
-    starts: dict[int, bytes] = {kinds.BIP32_DERIVATION: fingerprint, kinds.TAP_BIP32_DERIVATION: b"\0" + fingerprint}
-    for name, value in fields.items():
-        if name[0] == kinds.TAP_BIP32_DERIVATION and not value.startswith(b"\0"):
-            raise Unreadable(SCRIPT_TREE)
-        if name[0] in starts and value.startswith(starts[name[0]]):
-            claims.append((name[1:], value.removeprefix(starts[name[0]])))
-    if not claims:
-        return None
-    if len({steps for _, steps in claims}) > 1:
-        raise Unreadable("it has several derivations with this key's fingerprint: keep only the one of its script")
-    steps = claims[0][1]
-    if len(steps) % 4 or len(steps) > 4 * MAX_DEPTH:
+    hints = _hints(fields, kinds, wallet)
+    claimed = [hint.path for hint in hints if hint.is_claim and len(hint.path) <= MAX_DEPTH]
+    ends = dict.fromkeys(hint.path[-2:] for hint in hints if hint.path[-2:-1] in ((RECEIVE,), (CHANGE,)))
+    tried = (path for path in (*claimed[:1], *list(ends)[:_MAX_TRIED]) if max(path, default=0) < HARDENED)
+    return next((path for path in tried if wallet.script(path) == script), None)
+
+
+def refuse_claim(fields: Fields, kinds: type[In] | type[Out], wallet: Wallet) -> None:
+    """Raise Unreadable if an input or output without a `proven_path` has a derivation with this key's fingerprint."""
+    claim = next((hint for hint in _hints(fields, kinds, wallet) if hint.is_claim), None)
+    if claim is None:
+        return
+    if len(claim.path) > MAX_DEPTH:
         raise Unreadable(f"its derivation is not a path of at most {MAX_DEPTH} steps: use this key's descriptors")
-    path = struct.unpack(f"<{len(steps) // 4}I", steps)
-    child = wallet.child(path)
-    if any(public_key not in (child, child[1:]) for public_key, _ in claims):
-        raise Unreadable(f"its derivation names another public key than this key has at {path_text(path)}: {AGAIN}")
-    return path
+    child, place = wallet.child(claim.path), path_text(claim.path)
+    if claim.public_key not in (child, child[1:]):
+        raise Unreadable(f"its derivation names another public key than this key has at {place}: {AGAIN}")
+    raise Unreadable(
+        f"it claims to be this key's at {place}, but its script is not that of {wallet.address(claim.path)}: "
+        "make the PSBT with this key's descriptors"
+    )
 
 
-def check_script(fields: Fields, kinds: type[In] | type[Out], wallet: Wallet, path: Path, script: bytes) -> None:
-    """Raise Unreadable unless the child at `path` alone spends `script`, and no field claims otherwise."""
-    if script != wallet.script(path):
-        raise Unreadable(
-            f"it claims to be this key's at {path_text(path)}, but its script is not that of {wallet.address(path)}: "
-            "make the PSBT with this key's descriptors"
-        )
+def check_fields(fields: Fields, kinds: type[In] | type[Out], wallet: Wallet, path: Path) -> None:
+    """Raise Unreadable if a field contradicts the script at `path`. The wallet could then not spend the coin."""
     if has(fields, kinds.REDEEM_SCRIPT, kinds.WITNESS_SCRIPT):
         raise Unreadable("it has a redeem script or a witness script, which its address doesn't use: remove that")
     internal_key = fields.get(key(kinds.TAP_INTERNAL_KEY))
     if internal_key is not None and internal_key != wallet.child(path)[1:]:
         raise Unreadable(f"its taproot internal key is not this key's at {path_text(path)}: {AGAIN}")
+
+
+def _hints(fields: Fields, kinds: type[In] | type[Out], wallet: Wallet) -> list[Hint]:
+    """Return the derivations, except those of keys in a leaf of a script tree."""
+    # A taproot derivation begins with the number of the leaves that use its key.
+    starts: dict[int, bytes] = {kinds.BIP32_DERIVATION: b"", kinds.TAP_BIP32_DERIVATION: b"\0"}
+    fingerprint, hints = wallet.fingerprint, []
+    for name, value in fields.items():
+        if name[0] in starts and value.startswith(starts[name[0]]):
+            origin = value.removeprefix(starts[name[0]])
+            if len(origin) % 4:
+                raise Unreadable(f"its derivation is not a fingerprint with a path: {AGAIN}")
+            hints.append(Hint(name[1:], struct.unpack(f"<{len(origin) // 4}I", origin)[1:], origin[:4] == fingerprint))
+    return hints

@@ -25,6 +25,7 @@ class Global(IntEnum):
     """The types of a PSBT's global fields."""
 
     UNSIGNED_TX = 0x00
+    XPUB = 0x01
     TX_VERSION = 0x02
     INPUT_COUNT = 0x04
     OUTPUT_COUNT = 0x05

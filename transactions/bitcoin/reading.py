@@ -7,7 +7,7 @@ import wallycore as wally
 
 from transactions.bitcoin.addresses import address_of
 from transactions.bitcoin.coins import Coin, coins_of, output_of, txid_of
-from transactions.bitcoin.derivations import SCRIPT_TREE, Path, check_script, claimed_path
+from transactions.bitcoin.derivations import SCRIPT_TREE, Path, check_fields, proven_path, refuse_claim
 from transactions.bitcoin.fields import Fields, In, Out, has, key
 from transactions.bitcoin.psbt import Psbt, at, parse
 from transactions.bitcoin.sighashes import ALL, DEFAULT, Sighashes
@@ -76,13 +76,14 @@ def _input_path(fields: Fields, coin: Coin, wallet: Wallet) -> Path:
         raise Unreadable("it is already finalised: send the PSBT as it was before signing")
     if has(fields, In.TAP_MERKLE_ROOT, In.TAP_LEAF_SCRIPT, In.TAP_SCRIPT_SIG):
         raise Unreadable(SCRIPT_TREE)
-    path = claimed_path(fields, In, wallet)
+    path = proven_path(fields, In, wallet, coin.script)
     if path is None and coin.script != wallet.script(()):
+        refuse_claim(fields, In, wallet)
         raise Unreadable(
-            f"it is not this key's, because no derivation has the fingerprint {wallet.fingerprint.hex()}: "
-            "spend only this key's coins, from a wallet that has its descriptors"
+            "it is not this key's, or lacks the derivation that leads to its script: spend only this key's coins, "
+            f"from a wallet that has its descriptors, with the fingerprint {wallet.fingerprint.hex()}"
         )
-    check_script(fields, In, wallet, path or (), coin.script)
+    check_fields(fields, In, wallet, path or ())
     # BIP143 signs only the input's own amount. So two PSBTs, each with another false amount, could hide a fee.
     if not wallet.taproot and not coin.proven:
         raise Unreadable("its amount is not proven: add the whole previous transaction (non_witness_utxo)")
@@ -111,17 +112,20 @@ def _transfers(psbt: Psbt, wallet: Wallet) -> list[Effect]:
 
 
 def _is_change(fields: Fields, script: bytes, wallet: Wallet) -> bool:
+    path = proven_path(fields, Out, wallet, script)
+    if path is None:
+        # A recipient's script may have this key as one of several, which is no claim to be change.
+        if not has(fields, Out.TAP_TREE, Out.REDEEM_SCRIPT, Out.WITNESS_SCRIPT):
+            refuse_claim(fields, Out, wallet)
+        return False
     if has(fields, Out.TAP_TREE):
         raise Unreadable(SCRIPT_TREE)
-    path = claimed_path(fields, Out, wallet)
-    if path is None:
-        return False
     if len(path) != 2 or path[0] not in (RECEIVE, CHANGE) or path[1] >= MAX_CHANGE_INDEX:
         raise Unreadable(
             f"it claims to be change at {path_text(path)}, where a wallet would not find it: "
             f"use m/0/i or m/1/i with i below {MAX_CHANGE_INDEX:,}"
         )
-    check_script(fields, Out, wallet, path, script)
+    check_fields(fields, Out, wallet, path)
     return True
 
 

@@ -35,7 +35,8 @@ def validated(maps: list[Fields], inputs: int) -> Any:
 
 def _parsed(maps: list[Fields]) -> Any:
     """Return wallycore's PSBT, or None if wallycore refuses it."""
-    header = dict(maps[0])
+    # wallycore refuses an extended key whose depth differs from its origin's, which wallets invent. Nothing reads it.
+    header = {name: value for name, value in maps[0].items() if not _is_extended_key(name, value)}
     # BIP370 allows undefined flags, and wallycore doesn't. No flag changes what is signed.
     if len(flags := header.get(key(Global.TX_MODIFIABLE), b"")) == 1:
         header[key(Global.TX_MODIFIABLE)] = bytes([flags[0] & _KNOWN_FLAGS])
@@ -43,6 +44,10 @@ def _parsed(maps: list[Fields]) -> Any:
         return wally.psbt_from_bytes(join([header, *maps[1:]]), wally.WALLY_PSBT_PARSE_FLAG_STRICT)
     except ValueError:
         return None
+
+
+def _is_extended_key(name: bytes, origin: bytes) -> bool:
+    return name[0] == Global.XPUB and len(name) == 1 + wally.BIP32_SERIALIZED_LEN and len(origin) % 4 == 0
 
 
 def _fault(maps: list[Fields], inputs: int) -> str:

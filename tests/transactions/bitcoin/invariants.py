@@ -55,6 +55,6 @@ def check_signed(psbt: bytes, wallet: bitcoin.Wallet) -> None:
 
 
 def _is_change(output: bytes, fields: dict[bytes, bytes], wallet: bitcoin.Wallet) -> bool:
-    origins = [value[-12:] for name, value in fields.items() if (name[0], len(value)) in ((2, 12), (7, 13))]
-    paths = [struct.unpack("<2I", origin[4:]) for origin in origins if origin[:4] == wallet.fingerprint]
+    origins = [value for name, value in fields.items() if name[0] == 2 or (name[0], value[:1]) == (7, b"\0")]
+    paths = [struct.unpack("<2I", origin[-8:]) for origin in origins if len(origin) >= 12]
     return any(path[0] < 2 and path[1] < 100_000 and wallet.script(path) == reference.script(output) for path in paths)

@@ -120,7 +120,6 @@ FOR_ALL: dict[str, tuple[Spoil, str]] = {
     "derivation of another path": (input_claims(0, 2), "input 1: its derivation names another public key"),
     "hardened derivation": (input_claims(2**31 + 84, 0), "input 1: the path has a hardened step"),
     "long derivation": (input_claims(*[0] * 11), "input 1: its derivation is not a path of at most 10 steps"),
-    "two derivations": (in_input({b"\6" + POINT: ECDSA.fingerprint + u32(5)}), "input 1: it has several derivations"),
     "many derivations": (
         in_input({b"\6" + STRANGER.child((index,)): bytes(4) for index in range(32)}),
         "has more than 32 fields",
@@ -129,7 +128,6 @@ FOR_ALL: dict[str, tuple[Spoil, str]] = {
     "input with a witness script": (in_input({b"\5": b"\x51"}), "input 1: it has a redeem script or a witness"),
     "input with a merkle root": (in_input({b"\x18": b"\1" * 32}), "input 1: it has a script tree"),
     "input with a leaf": (in_input({b"\x15\xc0" + POINT[1:]: b"\x51\xc0"}), "input 1: it has a script tree"),
-    "key in a leaf": (in_input({b"\x16" + POINT[1:]: b"\1" + b"\1" * 36}), "input 1: it has a script tree"),
     "final witness": (in_input({b"\x08": b"\1\1\1"}), "input 1: it is already finalised"),
     "final script": (in_input({b"\7": b"\x51"}), "input 1: it is already finalised"),
     "unknown coin": (without(0x00, 0x01), "input 1: its coin is unknown"),
