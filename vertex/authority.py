@@ -41,12 +41,12 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "POST /wallets/bitcoin/psbt",
             "POST /wallets/ethereum/{chain_id}",
             "POST /wallets/ethereum/{chain_id}/geth",
-            "POST /wallets/transit/v1/transit/sign/{key}",
-            "PUT /wallets/transit/v1/transit/sign/{key}",
-            "POST /wallets/transit/v1/transit/sign/{key}/{hash}",
-            "PUT /wallets/transit/v1/transit/sign/{key}/{hash}",
-            "POST /wallets/transit/v1/auth/approle/login",
-            "PUT /wallets/transit/v1/auth/approle/login",
+            *(
+                f"{method} {root}/{route}"
+                for root in ("/wallets/transit/v1", "/v1/wallets/transit")
+                for route in ("transit/sign/{key}", "transit/sign/{key}/{hash}", "auth/approle/login")
+                for method in ("POST", "PUT")
+            ),
             "POST /api-keys",
             "DELETE /api-keys/{api_key}",
         ),

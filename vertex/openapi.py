@@ -202,7 +202,7 @@ class ContractSchema(AutoSchema):
 
     def get_tags(self) -> list[str]:
         """Return the first part of the path, or the group that `_TAGS` names for it."""
-        first = self.path.split("/")[1]
+        first = self.path.removeprefix("/v1").split("/")[1]
         return [_TAGS.get(first, first)]
 
     def _resolve_path_parameters(self, variables: Any) -> list[dict[str, Any]]:

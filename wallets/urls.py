@@ -4,6 +4,15 @@ from django.urls import URLPattern, path
 
 from wallets.views import accounts, bitcoin, ethereum, payments, transit
 
+# Most of Vault's clients put `v1` after the path of their address. Rust's vaultrs puts it before.
+_TRANSIT_ROOTS = ("wallets/transit/v1", "v1/wallets/transit")
+_TRANSIT: dict[str, type[transit.TransitView]] = {
+    "transit/keys/<str:key>": transit.Key,
+    "transit/sign/<str:key>": transit.Sign,
+    "transit/sign/<str:key>/<str:hash>": transit.Sign,
+    "auth/approle/login": transit.Login,
+}
+
 urlpatterns: list[URLPattern] = [
     path("wallets/payments", payments.Payments.as_view()),
     path("wallets/payments/<str:payment>", payments.OnePayment.as_view()),
@@ -12,9 +21,6 @@ urlpatterns: list[URLPattern] = [
     path("wallets/ethereum/<str:chain_id>", ethereum.Ethereum.as_view()),
     path("wallets/ethereum/<str:chain_id>/geth", ethereum.EthereumAsGeth.as_view()),
     path("wallets/bitcoin/psbt", bitcoin.Psbt.as_view()),
-    path("wallets/transit/v1/transit/keys/<str:key>", transit.Key.as_view()),
-    path("wallets/transit/v1/transit/sign/<str:key>", transit.Sign.as_view()),
-    path("wallets/transit/v1/transit/sign/<str:key>/<str:hash>", transit.Sign.as_view()),
-    path("wallets/transit/v1/auth/approle/login", transit.Login.as_view()),
+    *(path(f"{root}/{route}", view.as_view()) for root in _TRANSIT_ROOTS for route, view in _TRANSIT.items()),
     path("keys/<str:key_id>/accounts", accounts.Accounts.as_view()),
 ]

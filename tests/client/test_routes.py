@@ -412,7 +412,7 @@ def test_every_documented_route_has_a_method() -> None:
     other_names = {"GET /{s}/export/exportId/{}"}
     assert len(documented()) > 40
     for_wallets = {"POST /wallets/ethereum/{}", "POST /wallets/ethereum/{}/geth"}
-    for_wallets |= {route for route in documented() if " /wallets/transit/" in route}  # Vault's clients call these
+    for_wallets |= {route for route in documented() if "/wallets/transit/" in route}  # Vault's clients call these
     assert documented() - ours - other_names == for_wallets
 
 

@@ -213,3 +213,27 @@ def test_failed_logins_count_as_wrong_tokens_and_no_token_is_logged(
             liveness.connection().delete(name)
     assert written.getvalue().count("approle/login") >= 3
     assert not [token for token in ("hunter2", alice.token) if token in written.getvalue()]
+
+
+@pytest.mark.parametrize("root", [BASE, "/v1/wallets/transit"])
+def test_answers_have_the_fields_that_vaultrs_demands(vault: Vault, root: str) -> None:
+    """The fields are those of its `EndpointResult`, `AuthInfo` and `ReadKeyResponse` that are not optional."""
+
+    def has(found: dict[str, Any], **names: str) -> bool:
+        return all(type(found[name]).__name__ == kind for kind, each in names.items() for name in each.split())
+
+    call, token = Api(None).call, vault.owner.token
+    unset = dict.fromkeys(("key_version", "hash_algorithm", "context", "prehashed", "marshaling_algorithm"))
+    login = call(f"POST {root}/auth/approle/login", {"role_id": "a", "secret_id": token}, x_vault_token="")
+    read = call(f"GET {root}/transit/keys/Payroll", x_vault_token=token)
+    signed = call(f"POST {root}/transit/sign/Payroll", body_for(PAYMENT, **unset), x_vault_token=token)
+    assert is_signed(signed)
+    for answer in (login, read, signed):
+        assert has(answer.json(), str="lease_id", int="lease_duration", bool="renewable")
+        assert answer.json()["request_id"] == answer.headers["X-Request-Id"]
+    auth, key = login.json()["auth"], read.json()["data"]
+    assert has(auth, str="client_token accessor entity_id token_type", list="policies token_policies")
+    assert has(auth, int="lease_duration", bool="renewable orphan")
+    assert has(key, str="name type", bool="deletion_allowed derived exportable allow_plaintext_backup")
+    assert has(key, int="min_decryption_version min_encryption_version")
+    assert refusal(call(f"GET {root}/transit/keys/Payroll")) == (401, "access_denied")

@@ -40,7 +40,9 @@ def described(key: KeyShare, name: str) -> dict[str, Any]:
         "type": SCHEME,
         "supports_signing": _can_sign(key),
         **dict.fromkeys(("supports_encryption", "supports_decryption", "supports_derivation"), False),
-        **dict.fromkeys(("derived", "exportable", "deletion_allowed"), False),
+        **dict.fromkeys(("derived", "exportable", "deletion_allowed", "allow_plaintext_backup"), False),
+        "min_decryption_version": VERSION,
+        "min_encryption_version": 0,
         "latest_version": VERSION,
         "keys": {str(VERSION): {"name": SCHEME, "public_key": public_key, "creation_time": key.created_at}},
     }

@@ -16,6 +16,7 @@ from keys.views.protocols import SIGN_REFUSALS
 from vertex.errors import ApiError
 from vertex.http import OneRendererNegotiation
 from vertex.openapi import refuses
+from vertex.requests import request_id
 from wallets.signing import Asker
 from wallets.transit import keys, signatures
 from wallets.views.authentication import AppRoleAuthentication, VaultAuthentication
@@ -30,6 +31,12 @@ from wallets.views.transit_serializers import (
 
 _signs = extend_schema(request=TransitSignSerializer, responses={200: TransitSignAnswer})
 _logs_in = extend_schema(request=TransitLoginSerializer, responses={200: TransitLoginAnswer})
+_NO_LEASE = {"lease_duration": 0, "renewable": False}
+
+
+def _answer(**content: dict[str, Any]) -> Response:
+    """Return `data` or `auth` with the fields that each answer of Vault has, because typed clients demand them."""
+    return Response({"request_id": request_id(), "lease_id": "", **_NO_LEASE, **content})
 
 
 class AnyContentType(OneRendererNegotiation):
@@ -63,7 +70,7 @@ class Key(TransitView):
     @extend_schema(responses=TransitKeyAnswer)
     def get(self, request: Request, key: str) -> Response:
         """Describe an Ed25519 key as Vault Transit does. `key` is its public key in base58 or hex, or its name."""
-        return Response({"data": keys.described(keys.key_named(user_in(request), key), key)})
+        return _answer(data=keys.described(keys.key_named(user_in(request), key), key))
 
 
 class Sign(TransitView):
@@ -79,7 +86,7 @@ class Sign(TransitView):
         principal = principal_in(request)
         asker = Asker(user_in(request), principal.token_id or "", principal.time)
         with waiting_places.take(principal.actor):
-            return Response({"data": signatures.sign(asker, keys.key_named(asker.user, key), message)})
+            return _answer(data=signatures.sign(asker, keys.key_named(asker.user, key), message))
 
     @refuses(*SIGN_REFUSALS)
     @_signs
@@ -98,7 +105,17 @@ class Login(TransitView):
     def post(self, request: Request) -> Response:
         """Check an API key as Vault checks the login of an AppRole. The token in the answer is the same API key."""
         token = valid(TransitLoginSerializer, request.data)["secret_id"]
-        return Response({"auth": {"client_token": token, "lease_duration": 0, "renewable": False, "policies": []}})
+        auth = {
+            "client_token": token,
+            "accessor": "",
+            "entity_id": str(user_in(request).id),
+            "token_type": "service",
+            "orphan": True,
+            "policies": [],
+            "token_policies": [],
+            "metadata": {},
+        }
+        return _answer(auth=auth | _NO_LEASE)
 
     @_logs_in
     def put(self, request: Request) -> Response:

@@ -50,7 +50,9 @@ class TransitSignSerializer(RequestSerializer):
     }
 
     input = InputField(help_text="The whole message: a Solana transaction's, or a text.")
-    hash_algorithm = StrictChoiceField(HASHES, required=False, help_text="It has no effect, as in Vault.")
+    hash_algorithm = StrictChoiceField(
+        HASHES, required=False, allow_null=True, help_text="It has no effect, as in Vault."
+    )
 
 
 class TransitLoginSerializer(RequestSerializer):
@@ -79,6 +81,9 @@ class TransitKey(serializers.Serializer[Any]):
     derived = serializers.BooleanField()
     exportable = serializers.BooleanField()
     deletion_allowed = serializers.BooleanField()
+    allow_plaintext_backup = serializers.BooleanField()
+    min_decryption_version = serializers.IntegerField()
+    min_encryption_version = serializers.IntegerField()
     latest_version = serializers.IntegerField()
     keys = serializers.DictField(child=TransitKeyVersion())
 
@@ -88,15 +93,28 @@ class TransitAuth(serializers.Serializer[Any]):
     lease_duration = serializers.IntegerField(help_text="0, because a login has no lifetime of its own.")
     renewable = serializers.BooleanField()
     policies = serializers.ListField(child=serializers.CharField())
+    token_policies = serializers.ListField(child=serializers.CharField())
+    accessor = serializers.CharField(help_text="Empty.")
+    entity_id = serializers.UUIDField(help_text="The API user's id.")
+    token_type = serializers.CharField()
+    orphan = serializers.BooleanField()
+    metadata = serializers.DictField(child=serializers.CharField())
 
 
-class TransitSignAnswer(serializers.Serializer[Any]):
+class TransitAnswer(serializers.Serializer[Any]):
+    request_id = serializers.CharField(help_text="As in the header X-Request-Id.")
+    lease_id = serializers.CharField(help_text="Empty, because nothing is leased.")
+    lease_duration = serializers.IntegerField()
+    renewable = serializers.BooleanField()
+
+
+class TransitSignAnswer(TransitAnswer):
     data = TransitSignature()  # type: ignore[assignment]
 
 
-class TransitKeyAnswer(serializers.Serializer[Any]):
+class TransitKeyAnswer(TransitAnswer):
     data = TransitKey()  # type: ignore[assignment]
 
 
-class TransitLoginAnswer(serializers.Serializer[Any]):
+class TransitLoginAnswer(TransitAnswer):
     auth = TransitAuth()

@@ -1,6 +1,7 @@
 """Tests of the routes for Bitcoin's and Solana's programs. tests/chains runs those programs themselves."""
 
 from base64 import b64decode, b64encode
+from itertools import product
 
 import pytest
 import wallycore as wally
@@ -30,15 +31,17 @@ def test_psbt_from_the_keys_xpub_is_signed_by_peers(wallets: Wallets) -> None:
 
 
 def test_each_transit_route_serves_a_login_with_the_api_key(wallets: Wallets) -> None:
-    wallet, root = wallets(), "/wallets/transit/v1"
+    wallet = wallets()
     user, public_key = wallet["a"].user, Ed25519PublicKey.from_public_bytes(bytes.fromhex(wallet.public_key))
     vault = Caller(user.url, None)
 
-    for method in ("POST", "PUT"):
+    for root, method in product(("/wallets/transit/v1", "/v1/wallets/transit"), ("POST", "PUT")):
         token = vault.ok(f"{method} {root}/auth/approle/login", {"secret_id": user.token})["auth"]["client_token"]
         for end in ("", "/sha2-256"):
-            message, route = f"{method}{end}".encode(), f"{method} {root}/transit/sign/{wallet.public_key}{end}"
+            message, route = (
+                f"{method}{root[:3]}{end}".encode(),
+                f"{method} {root}/transit/sign/{wallet.public_key}{end}",
+            )
             signed = vault.ok(route, {"input": b64encode(message).decode()}, x_vault_token=token)["data"]
             public_key.verify(b64decode(signed["signature"].removeprefix("vault:v1:")), message)
-
-    assert user.ok(f"GET {root}/transit/keys/{wallet.public_key}")["data"]["type"] == "ed25519"
+        assert user.ok(f"GET {root}/transit/keys/{wallet.public_key}")["data"]["type"] == "ed25519"
