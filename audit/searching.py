@@ -17,6 +17,7 @@ MAX_SEARCH = 1_000  # maximum number of characters in a search
 AttemptFinder = Callable[[bytes], Mapping[str, list[UUID]]]
 _FINDERS: list[AttemptFinder] = []
 _UUID = re.compile(r"(?:urn:uuid:)?\{?((?:[0-9a-f]{4}-?){7}[0-9a-f]{4})\}?")
+_FORMATS = "[\u180e\u200b-\u200d\U000e0061-\U000e007f]*"  # a name may have these, and `cleaned` removes them
 _HEX = re.compile(r"(?:0x)?([0-9a-f]{16,})")
 _OTHER_ID = re.compile(r"vtx1[0-9a-f]+|[0-9a-f-]{36}:[0-9a-f-]{36}")  # a party, or a policy with one of its rules
 
@@ -57,7 +58,8 @@ def bytes_of(text: str) -> bytes | None:
 
 def pattern(text: str) -> str:
     """Return a regular expression for PostgreSQL that matches this text in any case, with either form of accents."""
-    return "".join(_letter(each) for each in normalize("NFC", " ".join(text.split())))
+    gap = "" if text.isascii() else _FORMATS
+    return gap + "".join(_letter(each) + gap for each in normalize("NFC", " ".join(text.split())))
 
 
 def whole_pattern(text: str) -> str:

@@ -1,7 +1,6 @@
 """Serializer fields of requests. None of them converts a value of another JSON type."""
 
 import re
-import unicodedata
 from typing import Any, ClassVar
 from uuid import UUID
 
@@ -15,6 +14,7 @@ from keys.request_names import MAX_UNKNOWN, RequestSerializer, Unsupported
 from mpc.derive import parse_path
 from mpc.wire import MAX_PATH
 from vertex.errors import MAX_ERRORS
+from vertex_input.characters import character_name, name_fault
 
 MAX_NAME = 200
 KEYGEN_ID = "^vtx1[0-9a-f]{72}$"
@@ -25,8 +25,7 @@ _NOT_HEX, _NOT_IN_UUID = re.compile("[^0-9a-fA-F]"), re.compile("[^0-9a-fA-F-]")
 
 def character_at(found: re.Match[str], offset: int = 0) -> str:
     """Return the place and the Unicode name of a character that was found, because it may be invisible."""
-    name = f"U+{ord(found[0]):04X} {unicodedata.name(found[0], '')}".strip()
-    return f"Character {offset + found.start() + 1} ({name})"
+    return f"Character {offset + found.start() + 1} ({character_name(found[0])})"
 
 
 def stray_in_uuid(text: str) -> str | None:
@@ -49,12 +48,10 @@ class StrictCharField(serializers.CharField):
 class NameField(StrictCharField):
     """A name that people see. Invisible characters are refused, because two names could then look the same."""
 
-    default_error_messages: ClassVar[Any] = {"invisible": "contains a character that people can't see"}
-
     def to_internal_value(self, data: Any) -> str:
         name = super().to_internal_value(data)
-        if not name.isprintable():
-            self.fail("invisible")
+        if fault := name_fault(name):
+            raise serializers.ValidationError(fault, "invisible")
         return name
 
 

@@ -3,27 +3,38 @@
 import re
 import unicodedata
 
+from vertex_input.characters import character_name, unprintable
+
 _HASH = 32  # bytes
 _HASH_IN_HEX = re.compile(b"(0[xX])?[0-9a-fA-F]{64}")
-# Letters and marks that are drawn as nothing (Unicode's Default_Ignorable_Code_Point). The last line allows one
-# variation selector after a character that may be an emoji.
+_IDEOGRAPH = r"[\u3400-\u9fff\uf900-\ufaff\U00020000-\U0003fffd]"
+# Letters and marks that are drawn as nothing (Unicode's Default_Ignorable_Code_Point). One variation selector may
+# follow a character that has variants: a Mongolian letter, an ideograph, or an emoji.
 _INVISIBLE = re.compile(
-    r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u3164\ufe00-\ufe0d\uffa0\U000e0100-\U000e01ef]"
+    r"[\u034f\u115f\u1160\u17b4\u17b5\u3164\ufe03-\ufe0d\uffa0\U000e0120-\U000e01ef]"
+    r"|(?<![\u1820-\u18aa])[\u180b-\u180d\u180f]"
+    rf"|(?<!{_IDEOGRAPH})[\ufe00-\ufe02\U000e0100-\U000e011f]"
     r"|(?<![\u203c-\u3299\U0001f000-\U0001faff©®])[\ufe0e\ufe0f](?!\u20e3)"
 )
 
 
-def readable_text(content: bytes) -> str | None:
-    """Return the text, or None if it may be a hash, such as that of a Safe's transaction, or can hide something."""
-    return None if len(content) == _HASH or _HASH_IN_HEX.fullmatch(content) else visible_text(content)
+def why_unreadable(content: bytes) -> str | None:
+    """Return why the content may be a hash, such as that of a Safe's transaction, or can hide something. Else None."""
+    if len(content) == _HASH:
+        return f"has exactly {_HASH} bytes, like a hash"
+    if _HASH_IN_HEX.fullmatch(content):
+        return f"is {2 * _HASH} hex digits, like a hash"
+    return why_invisible(content)
 
 
-def visible_text(content: bytes) -> str | None:
-    """Return the text, or None if it is not UTF-8 or has a character that a person can't see."""
+def why_invisible(content: bytes) -> str | None:
+    """Return the rest of a sentence about content that is not UTF-8 or has an invisible character. Else None."""
     try:
         text = content.decode()
-    except UnicodeDecodeError:
+    except UnicodeDecodeError as error:
+        return f"is not UTF-8 at byte {error.start + 1}"
+    hidden = (i for i in unprintable(text) if text[i] not in "\n\r\t" and unicodedata.category(text[i]) != "Zs")
+    index = found.start() if (found := _INVISIBLE.search(text)) else next(hidden, None)
+    if index is None:
         return None
-    # Control, format, private and unassigned characters are not printable. Bidirectional overrides are of the format.
-    visible = (each.isprintable() or each in "\n\r\t" or unicodedata.category(each) == "Zs" for each in set(text))
-    return text if all(visible) and not _INVISIBLE.search(text) else None
+    return f"has a character that a person can't see ({character_name(text[index])}, at position {index + 1})"

@@ -31,6 +31,7 @@ from keys.policies.received_rules import received_rules_attach
 from keys.selectors import public_key_hex
 from keys.shares.generations import present_shares
 from vertex.errors import ApiError
+from vertex_input.characters import stripped
 
 MAX_PARTY_NAME = PartyName._meta.get_field("name").max_length or 0
 
@@ -172,4 +173,4 @@ def _named(text: str) -> Q:
 
 
 def _printable(name: str) -> str:
-    return "".join(filter(str.isprintable, " ".join(name.split()))).strip()
+    return stripped(" ".join(name.split())).strip()

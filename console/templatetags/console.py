@@ -6,8 +6,10 @@ from django import template
 from django.conf import settings
 from django.db.models import Model
 from django.http import HttpRequest
+from django.template.defaultfilters import stringfilter
 
 from audit.passkeys import is_at_ip_address
+from console.toolkit.capitals import with_capital
 from console.toolkit.labels import badge, name_and_id, short, whole
 from console.toolkit.menu import TITLES, Section, menu
 from console.toolkit.parties import party_label
@@ -20,6 +22,7 @@ register.filter("vertex", party_label)
 register.filter("short", short)
 register.filter("whole", whole)
 register.filter("actor", actor_name)
+register.filter("with_capital", stringfilter(with_capital))
 
 
 @register.filter

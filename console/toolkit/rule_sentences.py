@@ -17,6 +17,7 @@ from keys.policies.builtin import KINDS
 from keys.policies.external import ALGORITHMS, check_key
 from keys.policies.request import ACTIONS, GuardedCall
 from vertex.errors import ApiError
+from vertex_input.characters import escaped
 from vertex_input.repeated_rules import RepeatedRules
 
 KNOWN_KINDS = {*SENTENCES, TRANSFERS}
@@ -200,7 +201,7 @@ def _value_html(value: str) -> SafeString:
 
 def printable(text: Any) -> str:
     """Return a text with escapes for the characters that are invisible, or that reorder the text around them."""
-    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in str(text))
+    return escaped(str(text))
 
 
 def _raw(value: Any) -> str:

@@ -4,6 +4,7 @@ In a sentence, `{actor}` and `{subject}` stand for the event's actor and subject
 All other names in braces stand for values in the event's `data`.
 """
 
+import re
 from collections.abc import Iterable, Mapping
 from string import Formatter
 from typing import Any
@@ -16,6 +17,7 @@ from audit.models import Event
 from audit.names import TypedName, names_of
 from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
 from audit.services.decisions import DECISION_KINDS
+from console.toolkit.capitals import begins_with_own_word
 from console.toolkit.labels import named, short, whole
 from console.toolkit.phrases import html
 from keys.address_book.vocabulary import Vocabulary, vocabularies
@@ -200,6 +202,7 @@ SENTENCES: dict[str, str] = {
     "webhook.retried": "{actor} sent a webhook's message again",
 }
 _DENIED_BY_NO_RULE = "This vertex refused {actor} a call ({action}) with {subject}: {reason}"
+_TAG = re.compile("<[^>]*>")
 _WAITS = "The rule “{rule}” asked for an approval of a call ({action}) of {actor} with {subject}"
 _WAITS_BY_NO_RULE = "This vertex asked for an approval of a call ({action}) of {actor} with {subject}"
 
@@ -243,8 +246,10 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     if effects := effects_in(event.data):
         wording = Wording(effects, (known or vocabularies_for([event]))[event.subject], sender=_sender(event))
         text, shown["effects"] = f"{text}. The request: {{effects}}", html(wording.phrase())
-    text = f'<span class="vx-sentence">{text}{" (concerns {other_peers})" if others else ""}</span>'
-    return format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
+    text += " (concerns {other_peers})" if others else ""
+    whole_text = format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
+    capital = " vx-capital" if begins_with_own_word(_TAG.sub("", whole_text)) else ""
+    return format_html('<span class="vx-sentence{}">{}</span>', capital, whole_text)
 
 
 def _sender(event: Event) -> str:

@@ -10,8 +10,10 @@ from django.core.exceptions import ValidationError
 from django.db.models import Q
 
 from audit.names import uuids_in
+from console.toolkit.capitals import with_capital
 from console.toolkit.typed_fields import Number, ServiceForm, Several, Text, Tick, whole_number
 from keys.models import ApiUser, Policy
+from keys.name_forms import has_name
 from peers.plans.members import Members
 from peers.plans.terms import MAX_KEYS_A_DAY, Terms
 from vertex.errors import ApiError
@@ -53,7 +55,7 @@ class RequestForm(ServiceForm):
         text = error.message if found is None else error.message[: found.start()] + error.message[found.end() :]
         text = in_console_words(text).removesuffix(".")
         begins_with_name = self.members.find(text.partition(" ")[0]) is not None or (found and found.start())
-        self.add_error(field, f"{text}." if begins_with_name else f"{text[:1].upper()}{text[1:]}.")
+        self.add_error(field, f"{text}." if begins_with_name else f"{with_capital(text)}.")
 
 
 def vertices_field(label: str, labels: dict[str, str], help_text: str = "", *, required: bool = False) -> Several:
@@ -85,7 +87,8 @@ class _Row(Text):
         if not (text := super().clean(value)):
             return None
         by_id = Q(id__in=uuids_in([text]))
-        found = list(self._rows.filter(by_id | Q(name=text) if self._typed else by_id).values_list("id", flat=True)[:2])
+        meant = by_id | has_name(self._rows, text) if self._typed else by_id
+        found = list(self._rows.filter(meant).values_list("id", flat=True)[:2])
         if len(found) != 1:
             raise ValidationError(
                 "Several have this name. Type the id." if found else "It doesn't exist. Choose again."

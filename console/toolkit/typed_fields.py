@@ -9,11 +9,13 @@ from django.core.exceptions import ValidationError
 
 from console.chains.table import hints_of
 from console.toolkit.assets import Asset
+from console.toolkit.capitals import with_capital
 from console.toolkit.number_words import in_words
 from keys.request_fields import MAX_NAME
 from transactions.chains import ETHEREUM
 from vertex.errors import ApiError
 from vertex_input import amounts
+from vertex_input.characters import name_fault
 from vertex_input.errors import InputError
 
 
@@ -31,8 +33,8 @@ class ServiceForm(forms.Form):
 
 
 def as_sentence(text: str) -> str:
-    """Return an error's message with a capital letter and a full stop."""
-    return f"{text[:1].upper()}{text[1:].removesuffix('.')}."
+    """Return an error's message as a sentence. A value at its beginning stays as it is."""
+    return f"{with_capital(text).removesuffix('.')}."
 
 
 class Text(forms.CharField):
@@ -49,8 +51,8 @@ class Name(Text):
 
     def validate(self, value: str) -> None:
         super().validate(value)
-        if not value.isprintable():
-            raise ValidationError("The name contains a character that people can't see. Type it again.")
+        if fault := name_fault(value):
+            raise ValidationError(f"The name {fault}. Type it again.")
 
 
 class Number(Text):

@@ -150,7 +150,7 @@ def _check_may_sign_in(operator: Operator) -> None:
 
 
 def _new_operator(claims: dict[str, Any], account: str) -> Operator:
-    name = str(claims.get(settings.VERTEX_OIDC_NAME) or "")
+    name = Operator.normalize_username(str(claims.get(settings.VERTEX_OIDC_NAME) or ""))
     if settings.VERTEX_PASSWORDS or Operator.objects.filter(username=name).exists():
         text = "no operator has this account yet: sign in with your password, and connect it on the page Your account"
         raise ApiError("policy_validation_failed", text)

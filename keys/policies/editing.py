@@ -4,11 +4,12 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
-from django.db import IntegrityError, transaction
+from django.db import transaction
 
 from audit.models import Decision
 from audit.services import DecisionKind, Question
 from keys.models import ApiUser, KeyShare, Policy, Rule
+from keys.name_forms import insert_named
 from keys.policies.admission import check_added_rule, check_new_policy
 from keys.policies.builtin import KINDS
 from keys.policies.callers import check_removable, lock_callers
@@ -60,16 +61,13 @@ def rule_store(name: str, kind: str, parameters: dict[str, Any], actor: str) -> 
     with transaction.atomic():
         rule = Rule(name=name, kind=kind, parameters=parameters)
         _unique(rule, "a rule")
-        record_change("rule.added", actor, str(rule.id), name=name, kind=kind, parameters=parameters)
+        record_change("rule.added", actor, str(rule.id), name=rule.name, kind=kind, parameters=parameters)
     return rule
 
 
 def _unique(row: Rule | Policy, what: str) -> None:
-    try:
-        with transaction.atomic():
-            row.save(force_insert=True)
-    except IntegrityError as error:
-        raise ApiError("unique_violation", f"{what} of this name exists already") from error
+    if not insert_named(row):
+        raise ApiError("unique_violation", f"{what} of this name exists already")
 
 
 @transaction.atomic

@@ -28,6 +28,7 @@ from keys.request_fields import MAX_NAME
 from keys.shares.identities import identity_open
 from mpc.identity import PUBLIC_BYTES, SIGNATURE_BYTES, encode_keygen_id, verify
 from vertex.errors import ApiError
+from vertex_input.characters import is_printable
 
 TYPE = "vertex-parties"
 MAX_PARTIES = 1_000  # maximum number of parties in one list
@@ -104,7 +105,7 @@ def read_list(signed: str) -> PartyList:
         raise ApiError("bad_request_params", "party_lists: this is not a list that a vertex has signed") from error
     if len(claims.parties) > MAX_PARTIES * _ENTRY:
         raise ApiError("bad_request_params", f"party_lists: a list has more than {MAX_PARTIES} parties")
-    if not claims.user.isprintable() or len(claims.user) > MAX_NAME:
+    if not is_printable(claims.user) or len(claims.user) > MAX_NAME:
         raise ApiError("bad_request_params", "party_lists: the name of a user is too long or has invisible characters")
     if len(claims.vertex) > _MAX_NAME or not _NAME.fullmatch(claims.vertex):
         text = f"party_lists: a vertex's name has 1 to {_MAX_NAME} letters, digits, spaces, or any of `_`, `.` and `-`"

@@ -7,7 +7,7 @@ from typing import Any
 from uuid import UUID
 
 from django.conf import settings
-from django.db import IntegrityError, transaction
+from django.db import transaction
 from django.db.models import Exists, OuterRef, Q
 from django.utils import timezone
 
@@ -17,8 +17,10 @@ from audit.services import DecisionKind, OperatorAnswer, Question
 from keys import clock
 from keys.accounts.tokens import token_digest
 from keys.models import ApiKey, ApiUser, KeyShare, Operator, ProtocolSession
+from keys.name_forms import insert_named
 from keys.policies.waiting import end_sessions_of_token
 from vertex.errors import ApiError, get_or_refuse
+from vertex_input.characters import name_fault
 
 MADE_WITH = "key:"  # prefix of `ApiKey.issued_to` if the key was made with another API key
 MAX_OWN_KEYS = 1000  # maximum number of API keys that a user has made, including revoked ones until they are deleted
@@ -49,15 +51,12 @@ def user_create(*, name: str | None, owner: Operator | None, actor: str) -> tupl
 
     Return (user, token). If `name` is empty, the user's id becomes its name.
     """
-    if name and not name.isprintable():
-        raise ApiError("bad_request_params", "the name contains a character that people can't see")
+    if name and (fault := name_fault(name)):
+        raise ApiError("bad_request_params", f"the name {fault}")
     user = ApiUser(owner=owner)
     user.name = name or str(user.id)
-    try:
-        with transaction.atomic():
-            user.save(force_insert=True)
-    except IntegrityError as error:
-        raise ApiError("user_name_already_exists", "another user has this name") from error
+    if not insert_named(user):
+        raise ApiError("user_name_already_exists", "another user has this name")
     key, token = _issue(user=user, issued_to=actor)
     data = {"name": user.name, "owner": user.owner_name, "api_key": key.public_id}
     audit.record(action="user.created", actor=actor, subject=str(user.id), data=data)

@@ -16,6 +16,7 @@ from mpc.quorums import deletions_range
 from mpc.schemes import scheme_of
 from peers.letters.fields import Hex32, Time
 from peers.letters.plan_kinds import MAX_KEYS, Vertices
+from vertex_input.characters import is_printable
 
 LIFE = timedelta(days=7)  # the longest time in which operators can decide and attempts can begin
 MAX_SEATS = 1_000  # keys times vertices of one plan, so that all seats fit into a letter
@@ -114,7 +115,7 @@ def most_keys(vertices: int) -> int:
 def is_sound(plan: Content) -> bool:
     """Return whether a plan names each vertex and each key once, and has possible quorums."""
     old, new, keys = plan.old, plan.new, plan.keys
-    if len(set(old)) < len(old) or len(set(new)) < len(new) or not all(key.name.isprintable() for key in keys):
+    if len(set(old)) < len(old) or len(set(new)) < len(new) or not all(is_printable(key.name) for key in keys):
         return False
     if not 2 <= plan.new_threshold <= len(new) <= settings.VERTEX_MAX_PARTIES or not {*(plan.callers or ())} <= {*new}:
         return False

@@ -11,10 +11,11 @@ from uuid import UUID, uuid4
 
 import msgspec
 from django.conf import settings
-from django.db.models import Q, Value
+from django.db.models import Q
 from django.db.models.functions import Lower
 
 from keys.models import ApiUser, KeyShare, Policy
+from keys.name_forms import OUTSIDE_ASCII, composed
 from keys.policies.changes import lock_policy
 from keys.policies.content import policies_with_rules
 from keys.request_fields import MAX_NAME
@@ -148,14 +149,18 @@ class _Names:
     def __init__(self, state: PlanState, owner: ApiUser | None) -> None:
         keys = state.content.keys if state.content.initiator != state.own else []
         shares = KeyShare.objects.filter(user=owner).exclude(state=KeyShare.State.DISCARDED).alias(lower=Lower("name"))
-        same = shares.filter(lower__in=[Lower(Value(key.name)) for key in keys if key.name])
+        same = shares.filter(OUTSIDE_ASCII | Q(lower__in=[_folded(key.name) for key in keys if key.name]))
         self._public_keys = defaultdict[str, set[str | None]](set)  # by name. None is for a key that is not made yet.
         for name, scheme, public_key in same.values_list("name", "scheme", "public_key"):
-            self._public_keys[name.lower()].add(public_key_hex(scheme, public_key))
+            self._public_keys[_folded(name)].add(public_key_hex(scheme, public_key))
 
     def take(self, key: Key, share_id: UUID) -> str:
         """Return the name for a key's new share. It has a suffix if another key has that name."""
-        named = self._public_keys[key.name.lower()]
+        named = self._public_keys[_folded(key.name)]
         named.add(key.public_key)
         suffix = f" ({share_id.hex[:8]})" if key.name and len(named) > 1 else ""
         return key.name[: MAX_NAME - len(suffix)] + suffix
+
+
+def _folded(name: str) -> str:
+    return composed(name).lower()

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from reshare.proofs.report import Report
 from reshare.proofs.words import Block
+from vertex_input.characters import escaped
 
 TITLE = "Report for auditors"
 _STYLE = Path(__file__).parents[1] / "static" / "reshare" / "report.css"
@@ -13,7 +14,7 @@ _STYLE = Path(__file__).parents[1] / "static" / "reshare" / "report.css"
 
 def visible(text: str) -> str:
     """Escape control characters, with which text from the file could add lines to the report or hide some."""
-    return text if text.isprintable() else "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+    return escaped(text)
 
 
 def as_lines(report: Report) -> Iterator[str]:

@@ -1,5 +1,7 @@
 """Tests of the console's form and sentences for rules `transfers` on Bitcoin and Solana."""
 
+from typing import Any
+
 import pytest
 
 from console.chains.table import hints_of
@@ -151,3 +153,9 @@ def test_keys_page_has_the_limits_of_the_assets_that_it_can_hold(alice: Api) -> 
 
 def test_form_of_the_rule_ethereum_offers_only_its_chains() -> None:
     assert {type(chain) for chain, _ in EthereumForm.base_fields["chains"].choices} == {int}  # type: ignore[attr-defined]
+
+
+def test_refusal_shows_the_address_as_it_was_typed(page: Page, settings: Any) -> None:
+    settings.VERTEX_BITCOIN_NETWORK, address = "regtest", "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"
+    answer = page.send(TYPED | {"recipients": f"{address}\n{BOB}"}).answer
+    assert f"{address} is of another Bitcoin network" in visible(answer)

@@ -107,6 +107,16 @@ def test_key_is_found_by_its_address_its_hex_or_its_name(vault: Vault) -> None:
         assert is_signed(vault.sign(key=name))
 
 
+def test_key_is_found_by_each_unicode_form_of_its_name(vault: Vault) -> None:
+    forms = [f"{each} \U0001f469\u200d\U0001f4bb" for each in ("L\u00f6hne", "Lo\u0308hne")]
+    for stored in forms:
+        KeyShare.objects.filter(id=vault.key.id).update(name=stored)
+        assert all(is_signed(vault.sign(key=name)) for name in forms)
+    new_key(vault.owner, s.ALICE, name=forms[0])
+    found = [b64decode(vault.read(name).json()["data"]["keys"]["1"]["public_key"]) for name in forms]
+    assert found == [s.raw(s.ALICE), s.raw(s.SIGNER)], "a program that names one of two stored forms keeps its key"
+
+
 def test_only_the_users_own_ed25519_keys_are_found(vault: Vault, new_user: Callable[[str], Api]) -> None:
     new_key(new_user("bob"), s.BOB, name="Of Bob")
     new_key(vault.owner, s.ALICE, name=s.MINT)

@@ -2,7 +2,7 @@
 
 from transactions.effects import Effect, Reading, Unreadable
 from transactions.ethereum.rlp import MAX_SIZE
-from transactions.texts import readable_text
+from transactions.texts import why_unreadable
 
 PREFIX = b"\x19Ethereum Signed Message:\n"
 
@@ -16,9 +16,15 @@ def read_text(message: bytes) -> Reading:
     """Return the reading of a message that begins with `PREFIX`. Raise Unreadable if it has a wrong length."""
     if len(message) > MAX_SIZE:
         raise Unreadable(f"the message has {len(message):,} bytes, and the limit for a text is {MAX_SIZE:,}")
-    text = readable_text(_content(message[len(PREFIX) :]))
+    content = _content(message[len(PREFIX) :])
+    text = None if why_unreadable(content) else content.decode()
     effect = Effect(kind="other", type="eip191") if text is None else Effect(kind="text")
     return Reading(form="text", effects=(effect,), text=text)
+
+
+def text_fault(message: bytes) -> str | None:
+    """Return the rest of a sentence about why `read_text` has found no text in a message, or None if it has."""
+    return why_unreadable(_content(message[len(PREFIX) :]))
 
 
 def _content(rest: bytes) -> bytes:

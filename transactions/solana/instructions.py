@@ -11,7 +11,7 @@ from transactions.effects import Effect
 from transactions.solana import programs
 from transactions.solana.addresses import token_account
 from transactions.solana.messages import Instruction
-from transactions.texts import visible_text
+from transactions.texts import why_invisible
 
 _TRANSFER, _ADVANCE_NONCE = b"\2\0\0\0", b"\4\0\0\0"  # of the System program
 _TRANSFER_CHECKED = b"\x0c"
@@ -106,7 +106,6 @@ def _new_token_account(instruction: Instruction, signer: str) -> Outcome:
 
 
 def _memo(instruction: Instruction) -> Outcome:
-    memo = visible_text(instruction.data)
-    if memo is None:
-        raise instruction.refusal("is not UTF-8, or has a character that a person can't see")
-    return Outcome(memo=memo)
+    if fault := why_invisible(instruction.data):
+        raise instruction.refusal(fault)
+    return Outcome(memo=instruction.data.decode())

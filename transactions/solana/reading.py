@@ -10,7 +10,7 @@ from transactions.solana.addresses import address_of
 from transactions.solana.fees import transaction_fee
 from transactions.solana.instructions import Outcome, outcome_of
 from transactions.solana.messages import Message, decode
-from transactions.texts import readable_text
+from transactions.texts import why_unreadable
 
 MAX_TEXT = 1 << 16  # bytes. Every transaction is shorter
 _OFFCHAIN = b"\xffsolana offchain"
@@ -28,9 +28,16 @@ def read(message: bytes, signer: bytes) -> Reading:
     if message.startswith(_OFFCHAIN):
         raise Unreadable("the message is in Solana's off-chain format, which is not supported: send the text itself")
     # A transaction of any format contains the keys of its signers. So a text without the key is no transaction.
-    if signer not in message and (text := readable_text(message)) is not None:
-        return Reading(form="text", effects=(Effect(kind="text", chain=SOLANA),), chain=SOLANA, text=text)
-    return _read_transaction(decode(message), address)
+    fault = "contains the key's own bytes" if signer in message else why_unreadable(message)
+    if fault is None:
+        return Reading(form="text", effects=(Effect(kind="text", chain=SOLANA),), chain=SOLANA, text=message.decode())
+    try:
+        decoded = decode(message)
+    except Unreadable as error:
+        if signer in message:
+            raise
+        raise Unreadable(f"{error}. As a text, it {fault}") from None
+    return _read_transaction(decoded, address)
 
 
 def _read_transaction(message: Message, signer: str) -> Reading:

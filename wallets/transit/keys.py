@@ -4,13 +4,17 @@ from base64 import b64encode
 from contextlib import suppress
 from typing import Any
 
+from django.db.models import Q, QuerySet
+
 from keys.key_ids import PublicKey, parse_public_key
 from keys.models import ApiUser, KeyShare
+from keys.name_forms import has_name
 from keys.selectors import key_of
 from keys.shares.permissions import require
 from transactions.effects import Unreadable
 from transactions.solana.addresses import address_of, parse_address
 from vertex.errors import ApiError
+from vertex_input.characters import is_printable
 
 SCHEME = "ed25519"
 VERSION = 1  # a reshare keeps the public key, so a key never gets another version
@@ -56,11 +60,11 @@ def _public_key_in(text: str) -> PublicKey | None:
 
 def _public_key_named(user: ApiUser, name: str) -> PublicKey:
     """Return the public key that has this name in any generation, and still has a share here."""
-    if not name or not name.isprintable():
+    if not name or not is_printable(name):
         raise _unknown()
     shares = KeyShare.objects.filter(user=user, scheme=SCHEME)
-    kept = shares.filter(public_key__in=shares.filter(name=name).values("public_key")).exclude(state__in=_GONE)
-    found = [bytes(each or b"") for each in kept.values_list("public_key", flat=True).distinct()[:2]]
+    # The exact form comes first, so that a program keeps its key if another key has another form of that name.
+    found = _kept(shares, Q(name=name)) or _kept(shares, has_name(shares, name))
     if not found:
         raise _unknown()
     if len(found) > 1:
@@ -68,6 +72,11 @@ def _public_key_named(user: ApiUser, name: str) -> PublicKey:
         text = f"several keys have this name, such as {examples}: use a key's address instead, or rename the others"
         raise ApiError("bad_request_params", text)
     return PublicKey(found[0])
+
+
+def _kept(shares: QuerySet[KeyShare], named: Q) -> list[bytes]:
+    kept = shares.filter(public_key__in=shares.filter(named).values("public_key")).exclude(state__in=_GONE)
+    return [bytes(each or b"") for each in kept.values_list("public_key", flat=True).distinct()[:2]]
 
 
 def _unknown() -> ApiError:

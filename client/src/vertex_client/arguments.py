@@ -13,6 +13,7 @@ from typing import TypeVar
 from uuid import UUID
 
 from vertex_input import values
+from vertex_input.characters import stripped
 from vertex_input.errors import InputError
 
 T = TypeVar("T")
@@ -131,7 +132,7 @@ def shown(text: str) -> str:
 
 def printable(text: str) -> str:
     """Return the text with a question mark for each character that could control a terminal."""
-    return "".join(character if character.isprintable() else "?" for character in text)
+    return stripped(text, "?")
 
 
 def _read(name: str, reader: Callable[[str], T], given: object) -> T:
