@@ -26,6 +26,7 @@ class Effect(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     A Solana token's `transfer` has the mint as `asset` and the token program as `contract`. It goes to `token_account`.
     `to` is that account's owner if the message proves the owner, and otherwise the token account again.
     A Solana `other` has the program as `contract`. Its `owner` is the signer, if the program gets the signer's account.
+    With a `type` instead, it is a known instruction that only maintains an `account` (`transactions.solana.upkeep`).
     """
 
     kind: Kind
@@ -41,6 +42,7 @@ class Effect(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     code_hash: str = ""  # `0x` and the Keccak-256 of a deployment's data
     trailing: int = 0  # the number of bytes after the arguments of a token's call
     token_account: str = ""  # the account that receives a Solana token
+    account: str = ""  # the Solana account that is maintained, unless it comes from a lookup table
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields that are set. Chain and amount are text, because large JSON numbers are not exact."""
@@ -64,4 +66,5 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
     chain: ChainId | None = None
     nonce: int | None = None  # the account's nonce, which only an Ethereum transaction has
     text: str | None = None  # the text of the effect `text`, or a Solana transaction's memos. The caller has chosen it
-    coin: str = ""  # the lowest `txid:index` that a Bitcoin transaction spends. Of all that spend it, one is run
+    coins: tuple[str, ...] = ()  # each `txid:index` that a Bitcoin transaction spends, sorted. A coin is spent once
+    fault: str = ""  # the rest of a sentence about why a message of the form `text` is not readable

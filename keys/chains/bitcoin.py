@@ -44,8 +44,8 @@ class Bitcoin(Family):
         facts = {"xpub": wallet.xpub, "zpub": wallet.zpub, "descriptors": list(wallet.descriptors)}
         return wallet.address(FIRST_RECEIVING), facts
 
-    def slot(self, reading: Reading, sender: str) -> bytes:
-        return f"{reading.chain} {reading.coin}".encode() if reading.coin else b""
+    def inputs(self, reading: Reading) -> tuple[bytes, ...]:
+        return tuple(f"{reading.chain} {coin}".encode() for coin in reading.coins)
 
     def recipient_mistakes(self, address: str) -> Iterator[str]:
         if of_other_networks([address]):

@@ -54,7 +54,10 @@ class Ethereum(Family):
         if judged.allowed.texts == "none":
             yield "the message is a text (EIP-191), and `texts` is none"
         elif judged.allowed.texts != "any" and any(effect.kind != "text" for effect in judged.reading.effects):
-            yield "the text (EIP-191) is not readable, and may be the hash of a payment: only `texts` any allows it"
+            yield (
+                f"the text (EIP-191) is not readable, and may be the hash of a payment: it {judged.reading.fault}. "
+                "Change the text. Otherwise only `texts` any allows it, which also signs a Safe's transactions"
+            )
 
     def other_faults(self, judged: Judged, effect: Effect) -> Iterator[str]:
         if effect.kind == "deploy":

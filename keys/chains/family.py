@@ -127,6 +127,10 @@ class Family(ABC):
         """Return bytes that are equal for messages of which a chain runs only one. If empty, each message counts."""
         return b""
 
+    def inputs(self, reading: Reading) -> tuple[bytes, ...]:
+        """Return a slot for each thing that a message uses up, if it can have several. They replace `slot`."""
+        return ()
+
     # Checking new rules
 
     def selector_fault(self, selector: bytes) -> str | None:

@@ -12,6 +12,8 @@ from mpc.schemes import scheme_of
 from transactions import solana
 from transactions.chains import CHAINS, SOLANA
 from transactions.effects import Effect, Reading, Unreadable
+from transactions.solana import upkeep
+from transactions.solana.programs import WRAPPED_SOL
 
 # A Solana transaction begins with its number of signatures, or with its version.
 _TRANSACTIONS = {f"{first:02x}" for first in range(0x01, 0x82)}
@@ -56,6 +58,8 @@ class Solana(Family):
         if effect.kind == "durable_nonce":
             if not judged.allowed.durable_nonces:
                 yield "the transaction has a durable nonce, so it never expires: only `durable_nonces` true allows it"
+        elif effect.kind == "other" and effect.type:
+            yield from _upkeep_faults(judged, effect)
         elif effect.kind == "other":
             yield from _instruction_faults(judged.allowed, effect)
         else:
@@ -107,6 +111,19 @@ class Solana(Family):
             yield ("A program gets the signer's account for an unread instruction. It can take all of its assets.",)
         elif effect.kind == "other":
             yield ("This vertex can't read an instruction that doesn't get the signer's account.",)
+
+
+def _upkeep_faults(judged: Judged, effect: Effect) -> Iterator[str]:
+    """Judge an instruction that gives nothing away. But closing an account can turn limited wrapped SOL into SOL."""
+    wrapped = judged.allowed.assets.get((SOLANA, WRAPPED_SOL[effect.contract])) if effect.type == upkeep.CLOSE else None
+    if wrapped is None or (wrapped.max_amount, wrapped.max_per_day, wrapped.approve_above) == (None, None, None):
+        return
+    mints = (mint for chain, mint in judged.allowed.assets if chain == SOLANA and mint not in ("", wrapped.contract))
+    if effect.account not in (solana.token_account(judged.sender, mint, effect.contract) for mint in mints):
+        yield (
+            f"closing a token account could evade the limits of wrapped SOL ({wrapped.contract}): "
+            "under this rule, close only the associated accounts of its other tokens"
+        )
 
 
 def _instruction_faults(allowed: Allowed, effect: Effect) -> Iterator[str]:

@@ -91,9 +91,12 @@ class CountedRequest(models.Model):
     ends = models.BigIntegerField(db_index=True)  # in seconds since 1970; from then on the request counts again
     # The largest amount that was counted under this mark. Transactions with the same nonce count only what exceeds it.
     amount = models.DecimalField(max_digits=80, decimal_places=0, default=0, db_default=0)
+    # If this is set, the mark is of an input that all transactions in this slot spend (`keys.policies.replacements`).
+    slot = models.BinaryField(null=True, max_length=32)
 
     class Meta:
         default_permissions = ()
+        indexes = [models.Index(fields=["slot"], condition=models.Q(slot__isnull=False), name="inputs_by_slot")]
 
 
 class RuleRequest(models.Model):

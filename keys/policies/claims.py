@@ -18,6 +18,7 @@ class Count:
 
     A rule with several counts names each by a ``subject`` (at most 80 characters). By default the call's key is the
     subject. Of all calls with one subject and one ``slot``, only one can take effect, so the largest amount counts.
+    A call with ``inputs`` excludes each call that has one of them. `keys.policies.replacements` chooses its slot.
     """
 
     seconds: int
@@ -28,6 +29,7 @@ class Count:
     subject: str = ""
     slot: bytes = b""
     note: str = ""
+    inputs: tuple[bytes, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -6,14 +6,15 @@ Claims with the same `Count.slot` count once too, by their largest amount.
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cached_property, partial
 from uuid import UUID
 
 from keys.models import Rule
 from keys.policies import queries
 from keys.policies.claims import DAY, Approval, Claim, Count
+from keys.policies.replacements import Slots, lock_slots
 from keys.policies.request import GuardedCall
 from mpc.hashing import TH
 
@@ -33,6 +34,7 @@ class Usage:
     claim: Claim
     now: int
     session: UUID | None = None
+    common: frozenset[bytes] = frozenset()  # the common inputs of the claim's slot, once this call has joined it
 
     @cached_property
     def mark(self) -> bytes:
@@ -44,14 +46,19 @@ class Usage:
             return TH("counted session", self.rule.id.bytes, self.session.bytes)
         return self.mark_under(self.rule.id) if self.call.action == "sign" else b""
 
-    def mark_under(self, rule_id: UUID) -> bytes:
-        """Return the mark that this claim of a signature has under a rule."""
+    def mark_under(self, rule_id: UUID, slot: bytes = b"") -> bytes:
+        """Return the mark that this claim of a signature has under a rule, or would have in another slot."""
         call, claim, rule = self.call, self.claim, rule_id.bytes
         if isinstance(claim, Approval):
             return TH("counted", rule, call.key.user_id.bytes + call.peer.encode(), call.approval_id)
         if claim.subject:
-            return TH("counted part", rule, claim.subject.encode(), claim.slot or call.signature_id)
+            return TH("counted part", rule, claim.subject.encode(), slot or claim.slot or call.signature_id)
         return TH("counted", rule, b"", call.signature_id)
+
+    @property
+    def earlier_rules(self) -> list[UUID]:
+        """The rules whose current counts this rule has taken over."""
+        return [UUID(rule) for rule, ends in self.rule.took_over.items() if ends > self.now]
 
     @property
     def largest(self) -> int:
@@ -76,6 +83,7 @@ class Planned:
     amounts: Counter[CountId] = field(default_factory=Counter)
     marks: dict[bytes, int] = field(default_factory=dict)
     payments: dict[tuple[UUID, bytes], bytes] = field(default_factory=dict)
+    common: dict[bytes, frozenset[bytes]] = field(default_factory=dict)  # as in `Slots`
 
     def add(self, amounts: Mapping[Usage, int]) -> None:
         """Add the amounts that `check_limits` has returned for a call that has passed."""
@@ -83,7 +91,9 @@ class Planned:
             if isinstance(usage.claim, Count):
                 self.amounts[usage.count_id(usage.claim)] += amount
                 if usage.mark:
-                    self.marks[usage.mark] = usage.largest
+                    self.marks[usage.mark] = max(usage.largest, self.marks.get(usage.mark, 0))
+                if usage.common:
+                    self.common[usage.claim.slot] = usage.common
 
     def add_approvals(self, usages: Sequence[Usage]) -> None:
         """Add the approvals that a call needs, after it has passed."""
@@ -119,10 +129,9 @@ def is_repetition(usage: Usage) -> bool:
 
 def inherit_marks(usages: Iterable[Usage]) -> None:
     """Let a request be a repetition under a rule that has taken over the count in which it is included."""
-    for usage in usages:
-        earlier = [rule for rule, ends in usage.rule.took_over.items() if ends > usage.now]
-        if earlier and usage.mark and isinstance(usage.claim, Count):
-            queries.copy_mark([usage.mark_under(UUID(rule)) for rule in earlier], to=usage.mark, now=usage.now)
+    for usage in _in_slots((each for each in usages if each.earlier_rules), Slots(), {}):
+        if usage.mark and isinstance(usage.claim, Count):
+            queries.copy_mark([usage.mark_under(rule) for rule in usage.earlier_rules], to=usage.mark, now=usage.now)
 
 
 def check_limits(usages: Sequence[Usage], planned: Planned) -> dict[Usage, int]:
@@ -130,7 +139,8 @@ def check_limits(usages: Sequence[Usage], planned: Planned) -> dict[Usage, int]:
 
     Nothing is stored.
     """
-    new = {}
+    usages = _in_slots(usages, Slots(dict(planned.common)), planned.marks)
+    new = {usage: 0 for usage in usages if usage.common}
     for usage in usages:
         if not isinstance(claim := usage.claim, Count) or planned.marks.get(usage.mark, -1) >= usage.largest:
             continue
@@ -148,6 +158,11 @@ def use_up(usages: Sequence[Usage]) -> list[Usage]:
     The caller must use up the approvals among them. The rows stay locked until the commit, so that simultaneous calls
     can't exceed a limit together. If this raises LimitExceeded, roll the transaction back.
     """
+    if any(isinstance(usage.claim, Count) and usage.claim.inputs for usage in usages):
+        slots, ends = Slots(), usages[0].now + ONCE_WITHIN
+        lock_slots(usages[0].call.subject, ends)
+        usages = _in_slots(usages, slots, {})
+        slots.store(ends)
     ascending = sorted(usages, key=lambda usage: usage.largest)
     distinct = list({usage.mark or index: usage for index, usage in enumerate(ascending)}.values())
     rows = [_row(usage) for usage in distinct if usage.mark or isinstance(usage.claim, Count)]
@@ -160,6 +175,27 @@ def use_up(usages: Sequence[Usage]) -> list[Usage]:
         if isinstance(usage.claim, Count):
             _check_total(usage, totals[usage.count_id(usage.claim)[:2]])
     return new
+
+
+def _in_slots(usages: Iterable[Usage], slots: Slots, planned_marks: Mapping[bytes, int]) -> list[Usage]:
+    """Return the usages, with a slot for each claim that has inputs."""
+    placed, pending = [], dict(planned_marks)
+    for usage in usages:
+        if not isinstance(claim := usage.claim, Count) or not claim.inputs:
+            placed.append(usage)
+            continue
+        slot = slots.join(usage.call.subject, claim, usage.now, partial(_counted_in, usage, pending))
+        joined = replace(usage, claim=replace(claim, slot=slot), common=slots.common.get(slot, frozenset()))
+        pending[joined.mark] = max(claim.amount, pending.get(joined.mark, 0))
+        placed.append(joined)
+    return placed
+
+
+def _counted_in(usage: Usage, pending: Mapping[bytes, int], slots: list[bytes]) -> dict[bytes, int]:
+    """Return the largest amount in each of these slots that a usage's rule has counted, or is about to."""
+    slot_of = {usage.mark_under(rule, slot): slot for rule in (usage.rule.id, *usage.earlier_rules) for slot in slots}
+    found = [*queries.amounts_of(list(slot_of), usage.now).items(), *pending.items()]
+    return {slot_of[mark]: amount for mark, amount in sorted(found, key=lambda each: each[1]) if mark in slot_of}
 
 
 def _row(usage: Usage) -> dict[str, str | int]:

@@ -114,3 +114,38 @@ def add_to_counts(
         if (mark := bytes.fromhex(str(usage["hex"]))) in stored and stored[mark] < int(usage["largest"]):
             execute_later("UPDATE keys_countedrequest SET amount = %s WHERE mark = %s", [str(usage["largest"]), mark])
     return set(stored), {(rule, subject): int(total) for _, rule, subject, total in found if rule is not None}
+
+
+def amounts_of(marks: list[bytes], now: int) -> dict[bytes, int]:
+    """Return the amounts of those marks that are counted."""
+    query = "SELECT mark, amount FROM keys_countedrequest WHERE mark = ANY(%s::bytea[]) AND ends > %s"
+    return {mark: int(amount) for mark, amount in fetch(query, [marks, now])}
+
+
+def lock_mark(mark: bytes, ends: int) -> None:
+    """Lock a mark until the commit, also if it has no record yet."""
+    query = """
+        INSERT INTO keys_countedrequest (mark, ends) VALUES (%s, %s)
+        ON CONFLICT (mark) DO UPDATE SET ends = excluded.ends
+    """
+    execute(query, [mark, ends])
+
+
+def common_inputs(inputs: list[bytes], now: int) -> dict[bytes, frozenset[bytes]]:
+    """Return the marks of all common inputs of each slot that has one of these inputs."""
+    query = """
+        SELECT slot, array_agg(mark) FROM keys_countedrequest WHERE slot IN (
+            SELECT slot FROM keys_countedrequest WHERE mark = ANY(%s::bytea[]) AND ends > %s
+        ) GROUP BY slot
+    """
+    return {slot: frozenset(marks) for slot, marks in fetch(query, [inputs, now])}
+
+
+def set_common_inputs(slot: bytes, inputs: list[bytes], ends: int) -> None:
+    """Replace the marks of a slot's common inputs."""
+    execute("DELETE FROM keys_countedrequest WHERE slot = %s AND mark <> ALL(%s::bytea[])", [slot, inputs])
+    query = """
+        INSERT INTO keys_countedrequest AS known (mark, slot, ends) SELECT unnest(%s::bytea[]), %s::bytea, %s::bigint
+        ON CONFLICT (mark) DO UPDATE SET slot = excluded.slot, ends = greatest(known.ends, excluded.ends)
+    """
+    execute(query, [inputs, slot, ends])

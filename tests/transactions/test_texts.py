@@ -78,7 +78,8 @@ def test_readable_text_is_a_text(text: str) -> None:
 
 @pytest.mark.parametrize("content", UNREADABLE.values(), ids=UNREADABLE)
 def test_hash_or_hidden_content_is_other(content: bytes) -> None:
-    assert read(text_message(content)) == Reading(form="text", effects=(Effect(kind="other", type="eip191"),))
+    reading = read(text_message(content))
+    assert (reading.form, reading.effects, reading.text) == ("text", (Effect(kind="other", type="eip191"),), None)
 
 
 @pytest.mark.parametrize(("message", "fault"), REFUSED.values(), ids=REFUSED)

@@ -55,7 +55,8 @@ def read(psbt: bytes, wallet: Wallet) -> Spend:
     if paid > available:
         raise Unreadable(f"the outputs have {paid:,} satoshi, and the inputs only {available:,}: add an input")
     fee = Effect(kind="fee", chain=BITCOIN, amount=available - paid)
-    reading = Reading(form="transaction", effects=(*transfers, fee), chain=BITCOIN, coin=min(coins).name)
+    spent = tuple(coin.name for coin in sorted(coins))
+    reading = Reading(form="transaction", effects=(*transfers, fee), chain=BITCOIN, coins=spent)
     return Spend(reading, txid_of(parsed.tx), inputs)
 
 

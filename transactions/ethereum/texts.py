@@ -17,14 +17,9 @@ def read_text(message: bytes) -> Reading:
     if len(message) > MAX_SIZE:
         raise Unreadable(f"the message has {len(message):,} bytes, and the limit for a text is {MAX_SIZE:,}")
     content = _content(message[len(PREFIX) :])
-    text = None if why_unreadable(content) else content.decode()
-    effect = Effect(kind="other", type="eip191") if text is None else Effect(kind="text")
-    return Reading(form="text", effects=(effect,), text=text)
-
-
-def text_fault(message: bytes) -> str | None:
-    """Return the rest of a sentence about why `read_text` has found no text in a message, or None if it has."""
-    return why_unreadable(_content(message[len(PREFIX) :]))
+    if fault := why_unreadable(content):
+        return Reading(form="text", effects=(Effect(kind="other", type="eip191"),), fault=fault)
+    return Reading(form="text", effects=(Effect(kind="text"),), text=content.decode())
 
 
 def _content(rest: bytes) -> bytes:

@@ -4,6 +4,8 @@ A program can use the signer's signature only if its instruction lists the signe
 effect only if it is known in full, with every place in which that account appears. Any other is an `other`.
 """
 
+from collections.abc import Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 from transactions.chains import SOLANA
@@ -11,10 +13,12 @@ from transactions.effects import Effect
 from transactions.solana import programs
 from transactions.solana.addresses import token_account
 from transactions.solana.messages import Instruction
+from transactions.solana.upkeep import CREATE_NONCE, nonce_deposit, upkeep_of
 from transactions.texts import why_invisible
 
 _TRANSFER, _ADVANCE_NONCE = b"\2\0\0\0", b"\4\0\0\0"  # of the System program
 _TRANSFER_CHECKED = b"\x0c"
+_WITH_FEE = b"\x1a\1"  # TransferCheckedWithFee of Token-2022. The mint's fee is a part of the amount
 _CREATE = (b"", b"\0", b"\1")  # Create in its old and its new form, and CreateIdempotent
 # A Token-2022 account grows with its mint's extensions. With all that a mint can demand today it has 195 bytes.
 _MAX_ACCOUNT_SIZE = {programs.TOKEN: 165, programs.TOKEN_2022: 256}
@@ -25,28 +29,50 @@ class Outcome(NamedTuple):
     """The part of a transaction's reading that comes from one instruction."""
 
     effect: Effect | None = None
-    rent: int = 0  # the most lamports that the signer pays for a new account
+    rent: int = 0  # the most lamports that the signer pays for a new token account
+    deposit: int = 0  # the lamports that the signer pays into a new nonce account of its own
     owner: tuple[str, str] | None = None  # a token account and its owner. The transaction fails if it has another
     memo: str | None = None
     funded: str | None = None  # the account that gets the rent. None also if it comes from a lookup table
 
 
-def outcome_of(instruction: Instruction, signer: str) -> Outcome:
-    """Return what an instruction does to the signer. Raise Unreadable if it is a known one, but can't be read."""
+def outcomes_of(instructions: Sequence[Instruction], signer: str) -> list[Outcome]:
+    """Return what each instruction does to the signer. Raise Unreadable if a known one can't be read."""
+    outcomes = [_outcome(instruction, signer) for instruction in instructions]
+    for index, (first, second) in enumerate(pairwise(instructions)):
+        if (deposit := nonce_deposit(first, second, signer)) is not None:
+            outcomes[index : index + 2] = Outcome(deposit=deposit), _upkeep(second, CREATE_NONCE)
+    return outcomes
+
+
+def _outcome(instruction: Instruction, signer: str) -> Outcome:
     program, data = instruction.program, instruction.data
     if program == programs.SYSTEM and data.startswith(_TRANSFER):
         return _transfer(instruction, signer)
     if program == programs.SYSTEM and data.startswith(_ADVANCE_NONCE) and instruction.number == 1:
         return _durable_nonce(instruction)
     if program in programs.TOKEN_PROGRAMS and data.startswith(_TRANSFER_CHECKED):
-        return _token_transfer(instruction, signer)
+        instruction.require("TransferChecked", size=10, accounts=4)
+        return _token_transfer(instruction, signer, amount=data[1:9])
+    if program == programs.TOKEN_2022 and data.startswith(_WITH_FEE):
+        instruction.require("TransferCheckedWithFee", size=19, accounts=4)
+        return _token_transfer(instruction, signer, amount=data[2:10])
     if program == programs.ASSOCIATED_TOKEN and data in _CREATE:
         return _new_token_account(instruction, signer)
     if program in (programs.MEMO, programs.MEMO_1):
         return _memo(instruction)
     if program == programs.COMPUTE_BUDGET or program in programs.PRECOMPILES:
         return Outcome()  # they only change the fee
-    return _other(instruction, signer)
+    name = upkeep_of(instruction, signer)
+    return _upkeep(instruction, name) if name else _other(instruction, signer)
+
+
+def _upkeep(instruction: Instruction, name: str) -> Outcome:
+    """Return an `other` with a `type`, because earlier releases can't open an event with a new kind of effect."""
+    selector, account = f"0x{instruction.data[:4].hex()}", instruction.accounts[0] or ""
+    return Outcome(
+        Effect(kind="other", chain=SOLANA, contract=instruction.program, selector=selector, type=name, account=account)
+    )
 
 
 def _other(instruction: Instruction, signer: str) -> Outcome:
@@ -69,13 +95,12 @@ def _durable_nonce(instruction: Instruction) -> Outcome:
     return Outcome(Effect(kind="durable_nonce", chain=SOLANA, contract=instruction.account(0, "the nonce account")))
 
 
-def _token_transfer(instruction: Instruction, signer: str) -> Outcome:
-    """Read TransferChecked, whose accounts are source, mint, destination and authority.
+def _token_transfer(instruction: Instruction, signer: str, amount: bytes) -> Outcome:
+    """Read a checked transfer, whose accounts are source, mint, destination and authority.
 
     The program verifies that the source has this mint, so the effect doesn't depend on the source. Further accounts
     are the members of a multisig, or go to a mint's transfer hook, which gets the authority without its signature.
     """
-    instruction.require("TransferChecked", size=10, accounts=4)
     if instruction.accounts[3] != signer:
         return _other(instruction, signer) if signer in instruction.accounts else Outcome()
     destination = instruction.account(2, "the recipient's token account")
@@ -83,7 +108,7 @@ def _token_transfer(instruction: Instruction, signer: str) -> Outcome:
         kind="transfer",
         chain=SOLANA,
         asset=instruction.account(1, "the mint"),
-        amount=int.from_bytes(instruction.data[1:9], "little"),
+        amount=int.from_bytes(amount, "little"),
         to=destination,
         contract=instruction.program,
         token_account=destination,

@@ -9,6 +9,11 @@ MEMO = "MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr"
 MEMO_1 = "Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo"
 
 TOKEN_PROGRAMS = (TOKEN, TOKEN_2022)
+# The mints of wrapped SOL. Closing one of their accounts turns its tokens into SOL.
+WRAPPED_SOL = {
+    TOKEN: "So11111111111111111111111111111111111111112",
+    TOKEN_2022: "9pan9bMn5HatX4EJdBwg9VgCa7Uz5HL8N1m5D3NdXejP",
+}
 # The runtime itself verifies the signatures in their data, and charges for each.
 PRECOMPILES = {
     "Ed25519SigVerify111111111111111111111111111": "Ed25519",

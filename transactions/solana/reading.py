@@ -8,7 +8,7 @@ from transactions.chains import SOLANA
 from transactions.effects import Effect, Reading, Unreadable
 from transactions.solana.addresses import address_of
 from transactions.solana.fees import transaction_fee
-from transactions.solana.instructions import Outcome, outcome_of
+from transactions.solana.instructions import Outcome, outcomes_of
 from transactions.solana.messages import Message, decode
 from transactions.texts import why_unreadable
 
@@ -44,7 +44,7 @@ def _read_transaction(message: Message, signer: str) -> Reading:
     if signer not in message.signers:
         raise Unreadable(f"the key's account {signer} is not a signer of the transaction")
     fee = transaction_fee(message)
-    outcomes = [outcome_of(instruction, signer) for instruction in message.instructions]
+    outcomes = outcomes_of(message.instructions, signer)
     owners = dict(each.owner for each in outcomes if each.owner)
     effects = [
         replace(effect, to=owners[effect.token_account]) if effect.token_account in owners else effect
@@ -52,7 +52,7 @@ def _read_transaction(message: Message, signer: str) -> Reading:
         if (effect := each.effect)
     ]
     effects += _gifts(outcomes, {effect.token_account for effect in effects}, signer)
-    paid = sum(each.rent for each in outcomes) + (fee if message.signers[0] == signer else 0)
+    paid = sum(each.rent + each.deposit for each in outcomes) + (fee if message.signers[0] == signer else 0)
     memos = [each.memo for each in outcomes if each.memo]
     return Reading(
         form="transaction",

@@ -42,9 +42,17 @@ class Transfers(BuiltIn):
         judgement = Judgement(call, call.reading or call.read(), Allowed.of(parameters))
         # Under a common limit each key has its own count too, which a later rule of that key takes over.
         holders = [call.subject] if parameters["daily_limit_of"] == "key" else ["", call.subject]
-        slot = call.family.slot(judgement.reading, call.sender)
+        slot, inputs = call.family.slot(judgement.reading, call.sender), call.family.inputs(judgement.reading)
         claims: list[Claim] = [
-            Count(DAY, amount, limit, limit_text=asset.text(limit), subject=_subject(holder, asset), slot=slot)
+            Count(
+                DAY,
+                amount,
+                limit,
+                limit_text=asset.text(limit),
+                subject=_subject(holder, asset),
+                slot=slot,
+                inputs=inputs,
+            )
             for asset, amount in judgement.amounts(fees=True).items()
             if amount and (limit := asset.max_per_day) is not None
             for holder in holders

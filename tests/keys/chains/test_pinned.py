@@ -36,7 +36,13 @@ def hashes(scheme: str, fields: Fields) -> str:
     arguments = {"action": "sign", "request": call.request, "rule": "r", "api_key": ""} | shown_arguments(call)
     assets = [each | {"max_per_day": "9"} for each in (COIN, TOKEN, BTC, SOL, SPL)]
     claims = RULE.claims(call, RULE.validated({"assets": assets, "daily_limit_of": "policy"}))
-    counts = repr([(each.subject, each.slot, each.amount) for each in claims if isinstance(each, Count)])
+    counts = repr(
+        [
+            (each.subject, each.inputs[0] if each.inputs else each.slot, each.amount)
+            for each in claims
+            if isinstance(each, Count)
+        ]
+    )
     found = statement_hash(statement_of(key, arguments)), call.approval_id, hashlib.sha256(counts.encode()).digest()
     return " ".join(each.hex()[:8] for each in found)
 

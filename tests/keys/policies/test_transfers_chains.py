@@ -28,15 +28,20 @@ from tests.transactions.solana.samples import (
     TOKEN_2022,
     advance_nonce,
     call,
+    close_account,
+    create_nonce,
     create_token_account,
     memo,
+    revoke,
     token_transfer,
     transfer,
+    transfer_with_fee,
     unit_limit,
     unit_price,
+    withdraw_nonce,
 )
 from transactions.solana import token_account
-from transactions.solana.programs import MEMO
+from transactions.solana.programs import MEMO, SYSTEM, WRAPPED_SOL
 
 RULE, NOW = KINDS["transfers"], datetime(2030, 1, 1, tzinfo=UTC)
 MOST = {"max_amount": "50000"}
@@ -48,6 +53,11 @@ WITH_RENT: Fields = {"assets": [SOL | {"max_fee": "3000000"}, SPL], "recipients"
 MIXED: Fields = {"assets": [BTC, SPL, ethereum.COIN], "recipients": [bitcoin.BOB, BOB, ethereum.FRIEND]}
 OWN, CHILD, PATH = {"own_accounts": True}, account_address(key_of("ed25519"), [7]), {"recipient_path": [7]}
 PAY, TEXT = transfer(BOB, 5), {"msg": b"Sign in to example.com"}
+WRAPPED: Fields = ONLY_SPL | {"assets": [SOL, SPL, SPL | MOST | {"contract": WRAPPED_SOL[TOKEN], "decimals": 9}]}
+UNWRAP, (CREATE, INITIALIZE) = close_account(mint=WRAPPED_SOL[TOKEN]), create_nonce()
+FOR_A_PROGRAM = call(SYSTEM, CREATE.data[:-1] + b"\1", SIGNER, NONCE)
+READABLE, CODE = ETHEREUM | {"texts": "readable"}, b"Log in to Example, code 48151623"
+JOINED = "Welcome \U0001f469\u200d\U0001f4bb"
 
 
 def calls(program: str = PROGRAM, selector: str = "0x0102") -> Fields:
@@ -117,6 +127,32 @@ CASES: dict[str, tuple[str, Fields, Fields, str | None]] = {
     "shorter instruction": ("ed25519", calls(), message(call(PROGRAM, b"\1")), "is not in `calls`"),
     "instruction of another program": ("ed25519", calls(NONCE), message(call(PROGRAM, b"\1\2")), "is not in `calls`"),
     "named instruction with the signer": ("ed25519", calls(), message(call(PROGRAM, b"\1\2", SIGNER)), "could evade"),
+    "token with its fee": ("ed25519", {}, message(transfer_with_fee(BOB, 500, 5)), None),
+    "token with its fee above the limit": ("ed25519", {}, message(transfer_with_fee(BOB, 50_001, 5)), "`max_amount`"),
+    "token with its fee to a stranger": ("ed25519", {}, message(transfer_with_fee(ALICE, 500, 5)), "`recipients`"),
+    "revoking and closing": ("ed25519", {}, message(revoke(), close_account(), UNWRAP), None),
+    "closing to a recipient": ("ed25519", {}, message(close_account(BOB)), "could evade"),
+    "closing to a lookup table": ("ed25519", {}, message(close_account(BOB), table=[BOB]), "could evade"),
+    "revoking at another program": ("ed25519", {}, message(revoke(program=PROGRAM)), "could evade"),
+    "closing limited wrapped SOL": ("ed25519", WRAPPED, message(UNWRAP), "the limits of wrapped SOL"),
+    "closing beside limited wrapped SOL": ("ed25519", WRAPPED, message(close_account()), None),
+    "new nonce account": ("ed25519", WITH_RENT, message(CREATE, INITIALIZE), None),
+    "nonce account above the fee": ("ed25519", WITH_RENT, message(*create_nonce(3_000_000)), "above `max_fee`"),
+    "nonce account of a recipient": ("ed25519", WITH_RENT, message(*create_nonce(authority=BOB)), "could evade"),
+    "the signer as a nonce account": ("ed25519", WITH_RENT, message(*create_nonce(nonce=SIGNER)), "could evade"),
+    "nonce account that is set up later": ("ed25519", WITH_RENT, message(CREATE, PAY, INITIALIZE), "could evade"),
+    "another account is set up": ("ed25519", WITH_RENT, message(CREATE, create_nonce(nonce=BOB)[1]), "could evade"),
+    "account of a program": ("ed25519", WITH_RENT, message(FOR_A_PROGRAM, INITIALIZE), "could evade"),
+    "deposit back to the signer": ("ed25519", {}, message(withdraw_nonce()), None),
+    "deposit to a recipient": ("ed25519", {}, message(withdraw_nonce(BOB)), "could evade"),
+    "joined emoji in a text": ("ed25519", {}, {"msg": JOINED.encode()}, None),
+    "joined emoji in a memo": ("ed25519", {}, message(PAY, memo(JOINED)), None),
+    "joined emoji on Ethereum": ("ecdsa", READABLE, ethereum.text(JOINED.encode()), None),
+    "text of 32 bytes": ("ed25519", {}, {"msg": CODE}, "has exactly 32 bytes"),
+    "text of 32 bytes on Ethereum": ("ecdsa", READABLE, ethereum.text(CODE), "has exactly 32 bytes"),
+    "hidden character in a text": ("ed25519", {}, {"msg": "a\u200bb".encode()}, "U+200B ZERO WIDTH SPACE"),
+    "hidden character in a memo": ("ed25519", {}, message(memo("a\u200bb")), "U+200B ZERO WIDTH SPACE"),
+    "hidden character on Ethereum": ("ecdsa", READABLE, ethereum.text("a\u200bb".encode()), "SPACE, at position 2"),
     "text": ("ed25519", {}, TEXT, None),
     "forbidden text": ("ed25519", {"texts": "none"}, TEXT, "the message is a text, and `texts` is none"),
     "bytes although any text passes": ("ed25519", {"texts": "any"}, {"msg": bytes(32)}, "transaction"),

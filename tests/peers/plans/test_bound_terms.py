@@ -90,6 +90,8 @@ def joined(scene, name="payroll", by="b"):
 def test_name_from_a_peer_hides_no_other_key_of_the_owner(scene):
     first, second, of_another_owner = joined(scene), joined(scene, "Payroll"), joined(scene, by="c")
     assert [first.name, second.name, of_another_owner.name] == ["payroll", f"Payroll ({second.id.hex[:8]})", "payroll"]
+    first, second = joined(scene, "Lo\u0308hne"), joined(scene, "L\u00d6HNE")
+    assert [first.name, second.name] == ["Lo\u0308hne", f"L\u00d6HNE ({second.id.hex[:8]})"]
 
 
 def test_limit_for_all_keys_stays_one_across_plans_but_not_across_companies(scene):

@@ -16,7 +16,7 @@ def check_spend(psbt: bytes, wallet: bitcoin.Wallet) -> None:
     assert spend.txid == tx.txid[::-1].hex()
     assert len(set(tx.outpoints)) == len(spend.inputs) <= bitcoin.MAX_INPUTS
     coins = [(each[31::-1].hex(), int.from_bytes(each[32:], "little")) for each in tx.outpoints]
-    assert spend.reading.coin == "{}:{}".format(*min(coins))
+    assert spend.reading.coins == tuple(f"{txid}:{number}" for txid, number in sorted(coins))
     for index, each in enumerate(spend.inputs):
         kind = int.from_bytes(maps[1 + index].get(b"\3", b"\0" if wallet.taproot else b"\1"), "little")
         assert reference.script(spent[index]) == wallet.script(each.path)

@@ -72,11 +72,11 @@ def test_coin_of_the_key_itself_needs_no_derivation(wallet: Wallet) -> None:
     check_signed(draft.encode(), wallet)
 
 
-def test_replacement_names_the_same_coin_in_any_order_of_inputs() -> None:
+def test_replacement_names_the_same_coins_in_any_order_of_inputs() -> None:
     first, second = s.draft(ECDSA, inputs=5), s.draft(ECDSA, inputs=5, change=19_000, fee=2_000)
     second.inputs.reverse()
     drafts = (first, second, s.draft(ECDSA, inputs=5, seed=1))
-    one, same, other = (bitcoin.read(each.encode(), ECDSA).reading.coin for each in drafts)
+    one, same, other = (bitcoin.read(each.encode(), ECDSA).reading.coins for each in drafts)
     assert one == same != other
 
 

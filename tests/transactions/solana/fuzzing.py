@@ -33,6 +33,9 @@ def seeds() -> list[bytes]:
         [s.advance_nonce(), s.unit_price(5), s.unit_limit(9000), s.transfer(s.BOB, 10**9), s.memo("Invoice 7")],
         [s.transfer(s.SIGNER, 5, source=s.ALICE), s.transfer(s.ALICE, 7), s.call(s.PROGRAM, b"data", s.BOB)],
         [s.unit_price(10**6), *(s.call(program, b"\1\0") for program in PRECOMPILES)],
+        s.create_nonce(),
+        [s.revoke(), s.close_account(), s.withdraw_nonce()],
+        [s.transfer_with_fee(s.ALICE, 500, 0, MINTS[s.TOKEN_2022])],
     ]
     for program, mint in MINTS.items():
         token = {"mint": mint, "program": program}

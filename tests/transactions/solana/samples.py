@@ -21,6 +21,7 @@ __all__ = ["TOKEN", "TOKEN_2022"]
 
 FORMATS = ("legacy", "v0", "v1")
 SIGNATURE_FEE, TOKEN_RENT, TOKEN_2022_RENT = 5000, 2_039_280, 2_672_640  # lamports. The last is an upper bound
+NONCE_RENT = 1_447_680
 BLOCKHASH = Hash(sha256(b"block").digest())
 
 
@@ -67,6 +68,28 @@ def create_token_account(
     written = [AccountMeta(key(payer), True, True), AccountMeta(key(token_account(owner, mint, program)), False, True)]
     others = [AccountMeta(key(each), False, False) for each in (owner, mint, SYSTEM, program)]
     return Instruction(key(ASSOCIATED_TOKEN), data, written + others)
+
+
+def transfer_with_fee(to: str, amount: int, fee: int, mint: str = MINT, program: str = TOKEN_2022) -> Instruction:
+    plain = token_transfer(to, amount, mint=mint, program=program)
+    return Instruction(plain.program_id, b"\x1a\1" + plain.data[1:] + fee.to_bytes(8, "little"), plain.accounts)
+
+
+def revoke(mint: str = MINT, program: str = TOKEN) -> Instruction:
+    return call(program, b"\5", token_account(SIGNER, mint, program), SIGNER, signers=[SIGNER])
+
+
+def close_account(to: str = SIGNER, mint: str = MINT, program: str = TOKEN) -> Instruction:
+    return call(program, b"\x09", token_account(SIGNER, mint, program), to, SIGNER, signers=[SIGNER])
+
+
+def create_nonce(lamports: int = NONCE_RENT, authority: str = SIGNER, nonce: str = NONCE) -> Sequence[Instruction]:
+    return system_program.create_nonce_account(key(SIGNER), key(nonce), key(authority), lamports)
+
+
+def withdraw_nonce(to: str = SIGNER, nonce: str = NONCE, authority: str = SIGNER) -> Instruction:
+    accounts = {"nonce_pubkey": key(nonce), "authorized_pubkey": key(authority), "to_pubkey": key(to)}
+    return system_program.withdraw_nonce_account(accounts | {"lamports": NONCE_RENT})
 
 
 def advance_nonce(nonce: str = NONCE, authority: str = SIGNER) -> Instruction:

@@ -7,9 +7,10 @@ import pytest
 from solders import system_program
 from solders.hash import Hash
 from solders.instruction import Instruction
+from solders.pubkey import Pubkey
 
 from tests.transactions.solana import samples as s
-from tests.transactions.solana.chain import MINTS, SOL, Chain, taken
+from tests.transactions.solana.chain import MINTS, SOL, TOKENS, Chain, taken
 from transactions.effects import Reading
 from transactions.solana import read, token_account
 from transactions.solana.programs import MEMO_1, PRECOMPILES, SYSTEM
@@ -131,3 +132,44 @@ def test_transaction_with_a_durable_nonce_outlives_its_block(chain: Chain, autho
     message = s.message(advance, payment, blockhash=nonce)
     assert [effect.kind for effect in reading_of(message).effects] == ["durable_nonce", "transfer", "fee"]
     assert loss(chain, message) == taken(reading_of(message))
+
+
+def test_stated_fee_of_a_token_is_a_part_of_the_amount(chain: Chain) -> None:
+    mint = MINTS[s.TOKEN_2022]
+    one_percent = bytes(8) + SOL.to_bytes(8, "little") + b"\x64\0"  # epoch, highest fee, basis points
+    extended = {mint: b"\1\1\0\x6c\0" + bytes(72) + 2 * one_percent}  # kind of account, extension, length, value
+    extended |= {token_account(each, mint, s.TOKEN_2022): b"\2\2\0\x08\0" + bytes(8) for each in (s.SIGNER, s.ALICE)}
+    for address, extension in extended.items():
+        chain.put(address, s.TOKEN_2022, chain.svm.get_account(s.key(address)).data.ljust(165, b"\0") + extension)
+    message = s.message(s.transfer_with_fee(s.ALICE, 500, 5, mint))
+    assert loss(chain, message) == taken(reading_of(message)) == {"": s.SIGNATURE_FEE, mint: 500}
+    assert chain.tokens(s.ALICE, s.TOKEN_2022) == TOKENS + 495
+
+
+@pytest.mark.parametrize("program", MINTS)
+def test_revoking_and_closing_take_nothing(chain: Chain, program: str) -> None:
+    token = {"mint": MINTS[program], "program": program}
+    message = s.message(s.revoke(**token), s.close_account(**token))
+    assert [effect.type for effect in reading_of(message).effects] == ["Revoke", "CloseAccount", ""]
+    assert loss(chain, message, fails=True) == {"": s.SIGNATURE_FEE}, "an account with tokens can't be closed"
+    assert chain.run(s.message(s.token_transfer(s.ALICE, TOKENS, **token))) is None
+    assert loss(chain, message) == {}
+
+
+def test_deposit_of_a_nonce_account_counts_and_only_the_signer_gets_it_back(chain: Chain) -> None:
+    signer = s.key(s.SIGNER)
+    seeded = Pubkey.create_with_seed(signer, "pay", s.key(SYSTEM))
+    with_seed = system_program.create_nonce_account_with_seed(signer, seeded, signer, "pay", signer, s.NONCE_RENT)
+    for instructions, signatures in ((s.create_nonce(), 2), (with_seed, 1)):
+        message = s.message(*instructions)
+        assert loss(chain, message) == taken(reading_of(message)) == {"": s.NONCE_RENT + signatures * s.SIGNATURE_FEE}
+    chain.svm.expire_blockhash()
+    later = chain.svm.latest_blockhash()
+    assign = system_program.assign({"pubkey": s.key(s.NONCE), "owner": s.key(s.PROGRAM)})
+    for by_its_key in (
+        s.withdraw_nonce(s.ALICE, authority=s.NONCE),
+        s.transfer(s.ALICE, s.NONCE_RENT, s.NONCE),
+        assign,
+    ):
+        assert chain.run(s.message(by_its_key, payer=s.ALICE, blockhash=later)) is not None
+    assert loss(chain, s.message(s.withdraw_nonce(), blockhash=later)) == {}
