@@ -47,7 +47,7 @@ def listed(vertex: Vertex, path: str) -> Iterator[dict[str, Any]]:
     page = call(vertex, f"GET {path}")
     yield from page["results"]
     while page["next"] is not None:
-        page = call(vertex, f"GET {path}?after={page['next']}")
+        page = call(vertex, f"GET {page['next']}")
         yield from page["results"]
 
 

@@ -19,6 +19,12 @@ from transactions.solana.programs import WRAPPED_SOL
 _TRANSACTIONS = {f"{first:02x}" for first in range(0x01, 0x82)}
 _TOKEN_TRANSFERS = ("0x03", "0x0c")  # Transfer and TransferChecked of Solana's token programs
 _MAX_SELECTOR = 8  # bytes of an instruction's data
+_UPKEEP = {  # the words before and after the account
+    upkeep.REVOKE: ("revoke the delegate of the token account ", ""),
+    upkeep.CLOSE: ("close the token account ", ", whose SOL goes to the signer"),
+    upkeep.CREATE_NONCE: ("create the signer's nonce account ", ", whose deposit counts as a fee"),
+    upkeep.WITHDRAW_NONCE: ("withdraw SOL from the nonce account ", " to the signer"),
+}
 
 
 class Solana(Family):
@@ -98,6 +104,9 @@ class Solana(Family):
             yield f"no Solana transaction has an allowed prefix, so none passes {names([*transfers, *prefixes])}"
 
     def other_deed(self, effect: Effect, party: Party) -> Phrase:
+        if effect.type in _UPKEEP:
+            before, after = _UPKEEP[effect.type]
+            return (before, *(party(effect.account) if effect.account else ("from a lookup table",)), after)
         data = (" with data that begins ", Address(effect.selector)) if effect.selector.removeprefix("0x") else ()
         account = (", giving it the signer's account",) if effect.owner else ()
         known = f"{solana.KNOWN_PROGRAMS[effect.contract]} " if effect.contract in solana.KNOWN_PROGRAMS else ""
@@ -109,7 +118,7 @@ class Solana(Family):
             yield ("The transaction never expires. Anyone who has it can send it at any time, ", *until)
         if effect.kind == "other" and effect.owner:
             yield ("A program gets the signer's account for an unread instruction. It can take all of its assets.",)
-        elif effect.kind == "other":
+        elif effect.kind == "other" and effect.type not in _UPKEEP:
             yield ("This vertex can't read an instruction that doesn't get the signer's account.",)
 
 

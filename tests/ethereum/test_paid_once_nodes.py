@@ -155,7 +155,7 @@ def test_node_that_reports_an_unused_nonce_as_used_loses_no_payment(payer: Payer
     payer.node.on(SEND, refuse("nonce too low"), payer.recipient)
     signed = payer.fail("may_be_signed", "is signed")["transaction_hash"]
     payer.node.on("eth_getTransactionCount", change(lambda _: "0x1"), payer.sender)
-    payer.fail("may_be_signed", "gets no second nonce")
+    payer.fail("may_be_signed", "reports this nonce as used")
     payer.heal()
     assert payer.pay() == signed
     assert (payer.verdict(), len(payer.sent())) == ((1, 1), 1)

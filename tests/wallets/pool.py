@@ -4,6 +4,7 @@ The rules are those of go-ethereum's `core/txpool/validation.go`, `legacypool/li
 `RPCTxFeeCap`, with the default settings, after the fork Osaka. This model runs no code.
 """
 
+import time
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Any
@@ -75,6 +76,7 @@ class Pool:
     mines: bool = True
     reverts: bool = False
     final: int = 0
+    age_of_blocks: int = 0
     mined: list[Signed] = field(default_factory=list)
     pool: dict[int, Signed] = field(default_factory=dict)
     signed: list[Signed] = field(default_factory=list)
@@ -158,7 +160,8 @@ class Pool:
                 tags = {"latest": len(self.mined), "pending": pending, "finalized": self.final}
                 return hex(tags[block]) if block in tags else block
             case "eth_getBlockByNumber", [number, True]:
-                return {"transactions": [each.json for each in self.mined[int(number, 16) - 1 :][:1]]}
+                listed = [each.json for each in self.mined[int(number, 16) - 1 :][:1]]
+                return {"transactions": listed, "timestamp": hex(int(time.time()) - self.age_of_blocks)}
             case "eth_getBlockByNumber", _:
                 fee = {} if self.base_fee is None else {"baseFeePerGas": hex(self.base_fee)}
                 return {"number": hex(len(self.mined)), "gasLimit": hex(BLOCK_GAS), **fee}

@@ -140,7 +140,7 @@ def test_node_cannot_invent_a_signature(scene: Scene) -> None:
     scene.pay(to=OTHER)
     scene.mishaps = ["withheld"]
     scene.pay()
-    forged = {"transactions": [scene.mined[0].json | {"nonce": "0x1"}]}
+    forged = {"timestamp": "0x1", "transactions": [scene.mined[0].json | {"nonce": "0x1"}]}
     scene.lies = {COUNT: lambda truth: "0x2", "eth_getBlockByNumber": lambda truth: forged}
     scene.lies["eth_getTransactionReceipt"] = lambda truth: {"transactionHash": truth.args[1][0], "blockNumber": "0x1"}
     scene.mishaps = [NO_QUORUM]
@@ -160,7 +160,7 @@ def test_node_cannot_replace_a_signature_by_its_invalid_twin(scene: Scene) -> No
     scene.mines = False
     sent, signed = scene.pay(), scene.signed[0]
     twin = signed.json | {"s": hex(ORDER - int(signed.signature["s"], 16)), "v": hex(1 - signed.signature["v"])}
-    block = {"transactions": [twin]}
+    block = {"timestamp": "0x1", "transactions": [twin]}
     scene.lies = {COUNT: lambda truth: "0x1", LOOK_UP: lambda truth: None, "eth_getBlockByNumber": lambda truth: block}
     scene.lies["eth_getTransactionReceipt"] = lambda truth: (
         None if truth.args[1] == [sent] else {"transactionHash": truth.args[1][0], "blockNumber": "0x1"}

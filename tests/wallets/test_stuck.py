@@ -60,7 +60,7 @@ def test_refused_payment_is_stuck_at_once_and_a_reverted_one_is_not_paid(scene):
 
 
 def test_retry_raises_no_fee_and_a_speed_up_takes_no_cancellation_back(scene):
-    first = scene.pay(gasPrice=20 * GWEI)
+    first = scene.pay(gasPrice=20 * GWEI, gas=90_000)
     scene.lies[SEND] = lambda truth: BUSY
     assert scene.order("speed-up", first)["err_type"] == "may_be_signed"
     scene.lies = {}
@@ -69,6 +69,7 @@ def test_retry_raises_no_fee_and_a_speed_up_takes_no_cancellation_back(scene):
         assert scene.order(verb, first, **fees)["state"] == "pending"
     kinds = [each["kind"] for each in scene.order("speed-up", first)["versions"]]
     assert kinds == ["original", "speed_up", "speed_up", "cancellation", "cancellation"]
+    assert [each.transaction.gas for each in scene.signed] == [90_000] * 3 + [21_000] * 2
 
 
 def test_rules_and_bad_fees_stop_a_new_version(scene):
@@ -119,3 +120,20 @@ def test_order_to_cancel_holds_the_payment_back_and_obeys_the_rules(scene, appro
     scene.work(2, later=2 * HOUR)
     assert scene.paid() == ([(0, SENDER.lower(), 0)] if approves else [])
     assert scene.shown(scene.signed[0].hash)["state"] == ("cancelled" if approves else "stuck")
+
+
+def test_caller_cannot_outbid_the_cancellation_of_operators(scene):
+    scene.pay(nonce=0)
+    order("cancel_payment")
+    scene.work()
+    assert (scene.pay(nonce=0, maxFeePerGas=90 * GWEI), len(scene.signed)) == ("may_be_signed", 2)
+
+
+@pytest.mark.parametrize(("mined", "ends"), [(0, ["paid", "replaced"]), (2, ["replaced", "paid"])])
+def test_payment_that_takes_the_nonce_of_another_has_its_own_outcome(scene, mined, ends):
+    hashes = [scene.pay(), scene.pay(to=OTHER, nonce=0, maxFeePerGas=50 * GWEI)]
+    own_id = scene.order("speed-up", hashes[1])["payment_id"]
+    assert f"{own_id} is replacing" in scene.order("cancel", hashes[0])["err_msg"]
+    scene.include(scene.signed[mined])
+    assert [scene.shown(each)["state"] for each in hashes] == states(scene.api) == ends
+    assert scene.shown(own_id) == scene.shown(scene.signed[2].hash) == scene.shown(hashes[1])

@@ -6,6 +6,7 @@ from importlib import import_module
 import pytest
 from django.apps import apps
 from django.db import connection
+from django.db.models.functions import Now
 
 from audit.models import Decision
 from tests.keys.policed import decide_waiting_call
@@ -13,6 +14,7 @@ from tests.wallets.cases import HIGHER, HOUR, NAMED, ONCE, REFUSED, SEND, UNSURE
 from tests.wallets.pool import ETHER, GWEI, SENDER, Signed
 from tests.wallets.scene import BUSY, OTHER, refusing, scene, signature_of
 from transactions.ethereum import keccak256
+from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
 
 pytestmark = pytest.mark.check
@@ -49,12 +51,13 @@ def test_every_repetition_gets_the_hash_of_the_mined_version(scene, key, other_k
     assert (answers, len(scene.signed), scene.paid()) == ({scene.mined[0].hash}, 2, ONCE)
 
 
-@pytest.mark.parametrize("price", [50, 11], ids=["a speed-up", "perhaps an earlier payment"])
-def test_equal_transaction_from_elsewhere_is_never_a_reason_to_pay_anew(scene, price):
+@pytest.mark.parametrize(("price", "age"), [(50, 0), (11, 0), (50, 900)], ids=["a speed-up", "cheaper", "earlier"])
+def test_equal_transaction_from_elsewhere_is_never_a_reason_to_pay_anew(scene, price, age):
+    scene.age_of_blocks = age
     scene.pay("A")
     scene.include(signed_elsewhere(scene, type=0, max_fee_per_gas=price * GWEI, max_priority_fee_per_gas=0))
     scene.finalize()
-    assert scene.pay("A") == (scene.mined[0].hash if price == 50 else UNSURE)
+    assert scene.pay("A") == (scene.mined[0].hash if (price, age) == (50, 0) else UNSURE)
 
 
 def test_speed_up_within_the_approved_fee_asks_nobody_and_counts_once(scene):
@@ -156,8 +159,36 @@ def test_cancelled_payment_is_not_sent_although_the_node_has_refused_its_cancell
     scene.lies[SEND] = refusing("insufficient funds")
     assert (scene.pay(), scene.pay(**NOTHING)) == (UNSURE, UNSURE)
     scene.lies, scene.mines = {}, True
+    assert scene.pay() == UNSURE
     scene.work()
     assert scene.mined == scene.signed[1:]
+
+
+def test_new_key_with_a_stale_nonce_does_not_get_an_earlier_payments_hash(scene):
+    scene.pay("A")
+    for _ in range(2):
+        assert (scene.pay("B", nonce=0), scene.error["data"]["advice"]) == ("executor_result", "check")
+        scene.mine()
+
+
+@pytest.mark.parametrize("reverts", [True, False])
+def test_node_that_takes_a_final_outcome_back_neither_blocks_nor_doubles(scene, reverts):
+    first = scene.pay()
+    if not reverts:
+        scene.order("cancel", first)
+    scene.become("geth", mined=scene.signed[:1], pool={}, final=1, reverts=reverts)
+    assert scene.shown(first)["is_final"]
+    scene.become("geth", mined=[], final=0, mines=True)
+    scene.work(2)
+    assert scene.mined == scene.signed[1:]
+
+
+def test_versions_are_deleted_together(scene):
+    scene.order("cancel", scene.pay())
+    for rows, left in ((Payment.objects.filter(original=None), 2), (Payment.objects.all(), 0)):
+        rows.update(due_at=None, used_at=Now() - 999 * HOUR)
+        delete_old_payments()
+        assert Payment.objects.count() == left
 
 
 def test_migration_links_the_replacements_of_an_earlier_release(scene):

@@ -33,6 +33,11 @@ class Migration(migrations.Migration):
 
     operations = [
         migrations.AddField(
+            model_name="payment",
+            name="is_replacement",
+            field=models.BooleanField(db_default=False, default=False),
+        ),
+        migrations.AddField(
             model_name='payment',
             name='account_nonce',
             field=models.BigIntegerField(null=True),

@@ -46,6 +46,7 @@ class Payment(models.Model):
     names_nonce = models.BooleanField(default=False)  # whether the caller has chosen the nonce
     fills_gap = models.BooleanField(default=False)
     original = models.UUIDField(null=True)  # the id of the first version, if this is a later one
+    is_replacement = models.BooleanField(default=False, db_default=False)  # another payment, with the nonce of that one
     named_fees = models.JSONField(null=True)  # those of the request that its message was made for
 
     visit = models.UUIDField(null=True)  # the HTTP request that waits for it or has closed it; see `wallets.visits`
@@ -113,7 +114,7 @@ class Payment(models.Model):
 
     @property
     def payment_id(self) -> uuid.UUID:
-        """The id that all versions of the payment have in the API."""
+        """The id of the first version with this nonce."""
         return self.original or self.id
 
     @property
@@ -128,5 +129,6 @@ class Payment(models.Model):
 
     @property
     def is_void(self) -> bool:
-        """True if it can never be paid. Its caller may have paid anew, so nothing takes that back."""
-        return self.is_final and self.outcome in (self.Outcome.CANCELLED, self.Outcome.REPLACED)
+        """True if it would pay something, and has finally failed. That stays so, because its caller may pay anew."""
+        is_unpaid = self.outcome not in (self.Outcome.PAID, self.Outcome.UNKNOWN)
+        return self.is_final and is_unpaid and bool(self.unsigned.value or self.unsigned.data)

@@ -53,7 +53,7 @@ class WalletPaymentAnswer(serializers.Serializer[Any]):
     chain = serializers.IntegerField()
     sender = serializers.CharField()
     nonce = serializers.IntegerField()
-    state = serializers.CharField(help_text=f"One of {', '.join(STATES)}. An outcome is that of the first version.")
+    state = serializers.CharField(help_text=f"One of {', '.join(STATES)}.")
     is_final = serializers.BooleanField(help_text="Whether the outcome can't change any more.")
     cause = serializers.CharField(allow_null=True, help_text="Why it is stuck or blocked, and what helps.")
     blocked_by = serializers.UUIDField(allow_null=True)
@@ -67,14 +67,14 @@ class WalletPaymentsAnswer(serializers.Serializer[Any]):
     next = serializers.CharField(allow_null=True)
 
 
-def to_data(status: Status) -> dict[str, Any]:
-    """Return a payment for the API."""
-    first = status.versions.first
+def to_data(status: Status, version: Payment) -> dict[str, Any]:
+    """Return the payment that has this version, for the API."""
+    first = status.versions.origin_of(version)
     return {
-        "payment_id": str(status.id),
+        "payment_id": str(first.id),
         "user_id": str(first.user_id),
         **fields_of(first, "chain", "sender", "nonce", "is_final", "mined_hash", "created_at"),
-        "state": status.state,
+        "state": status.of(first),
         "cause": status.cause or None,
         "blocked_by": status.blocked_by and str(status.blocked_by),
         "versions": [_version(status.versions, each) for each in status.versions.rows],

@@ -46,7 +46,7 @@ def _find(request: Request, name: str) -> Payment:
 
 
 def _answer(payment: Payment) -> Response:
-    return Response(to_data(states.status_of(versions_of(payment))))
+    return Response(to_data(states.status_of(versions_of(payment)), payment))
 
 
 def _replace(request: Request, name: str, order: str) -> Response:
@@ -63,16 +63,16 @@ class Payments(ApiView):
 
     @extend_schema(parameters=[PaymentsQuery], responses=WalletPaymentsAnswer)
     def get(self, request: Request) -> Response:
-        """List the payments of `eth_sendTransaction` that have a nonce. Users see their own, admins see all."""
-        query, rows = valid(PaymentsQuery, request.query_params.dict()), states.payments()
+        """List the Ethereum payments that have a nonce. Users see their own, admins see all."""
+        query, rows = valid(PaymentsQuery, request.query_params.dict()), states.origins()
         kept = {"state": query["state"]} if "state" in query else {}
         if kept:  # the last payment of the previous page may have another state now
             rows = states.in_state(rows, **kept) | Payment.objects.filter(id__in=[query.get("after")])
-        seen = seen_by(principal_in(request), rows).only("id")
-        page = paged(request, seen, lambda row: {"id": row.id}, serializer=PaymentsQuery, **kept)
-        ids = [each["id"] for each in page.data["results"]]
-        found = states.statuses(ids)
-        page.data["results"] = [to_data(found[each]) for each in ids if each in found]
+        seen = seen_by(principal_in(request), rows).only("original")
+        page = paged(request, seen, lambda row: {"row": row}, serializer=PaymentsQuery, **kept)
+        listed = [each["row"] for each in page.data["results"]]
+        found = states.statuses([each.payment_id for each in listed])
+        page.data["results"] = [to_data(found[each.payment_id], each) for each in listed if each.payment_id in found]
         return page
 
 
@@ -101,7 +101,7 @@ class SpeedUp(UserView):
     @_signs
     @_described
     def post(self, request: Request, payment: str) -> Response:
-        """Sign and send a payment's newest version again, with higher fees. A mined payment stays as it is."""
+        """Speed up a payment. Its newest version is signed and sent again with higher fees, unless one is mined."""
         return _replace(request, payment, Payment.Order.SPEED_UP)
 
 
@@ -113,5 +113,5 @@ class Cancel(UserView):
     @_signs
     @_described
     def post(self, request: Request, payment: str) -> Response:
-        """Sign and send a self-transfer of nothing with a payment's nonce. The payment can still be mined first."""
+        """Cancel a payment. A self-transfer of nothing gets its nonce, but the payment can still be mined first."""
         return _replace(request, payment, Payment.Order.CANCEL)

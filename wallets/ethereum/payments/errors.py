@@ -1,19 +1,25 @@
 """The errors about a payment that has a nonce. Each says what its caller must do, so that it pays once."""
 
 from typing import Any, Literal
+from uuid import UUID
 
 from transactions.ethereum import keccak256
 from vertex.errors import ApiError
-from wallets.ethereum.payments.versions import is_cancellation
+from wallets.ethereum.payments.versions import is_cancellation, versions_of
 from wallets.models import Payment
 
 Advice = Literal["repeat", "replace", "check", "none"]
+_OUTCOME = "GET /wallets/payments/{id} shows the outcome"
 _WORDS: dict[Advice, str] = {
-    "repeat": "The vertex goes on with it. Repeat exactly the same request, which pays nothing twice",
+    "repeat": "The vertex goes on with it. Repeat exactly the same request within an hour, which pays nothing twice",
     "replace": "Don't pay anew, because it may still be mined. Speed it up or cancel it, with nonce {nonce} or "
-    "POST /wallets/payments/{id}/speed-up or /cancel. Then repeat the first request to learn the outcome",
-    "check": "It gets no second nonce. Repeat exactly the same request later, or look up this nonce on the chain",
+    "POST /wallets/payments/{id}/speed-up or /cancel. " + _OUTCOME,
+    "check": f"It gets no second nonce. Look up this nonce on the chain, or wait until {_OUTCOME}",
 }
+
+
+def _public_id(version: Payment) -> UUID:
+    return version.id if version.original is None else versions_of(version).origin_of(version).id
 
 
 class PaymentError(ApiError):
@@ -25,7 +31,7 @@ class PaymentError(ApiError):
         decision_id, peers = (cause.decision_id, cause.peers) if cause else (None, [])
         super().__init__(err_type, text, decision_id=decision_id, peers=peers)
         known = {"transaction_hash": payment.hash, "state": payment.outcome, "mined_hash": payment.mined_hash}
-        self.facts: dict[str, Any] = {"payment_id": str(payment.payment_id), "nonce": payment.nonce, "advice": advice}
+        self.facts: dict[str, Any] = {"payment_id": str(_public_id(payment)), "nonce": payment.nonce, "advice": advice}
         self.facts |= {name: value for name, value in known.items() if value}
 
 
@@ -34,7 +40,7 @@ class Unconfirmed(PaymentError):
 
     def __init__(self, payment: Payment, why: str, advice: Advice = "repeat", cause: ApiError | None = None) -> None:
         signed = f"transaction {payment.hash} is signed" if payment.signed else "the payment may be signed"
-        words = _WORDS[advice].format(nonce=payment.nonce, id=payment.payment_id)
+        words = _WORDS[advice].format(nonce=payment.nonce, id=_public_id(payment))
         text = f"{signed}, with nonce {payment.nonce}, but {why}. {words}"
         super().__init__("may_be_signed", text, payment, advice, cause)
         self.digests = [keccak256(bytes(payment.message or b"")).hex()]
@@ -50,7 +56,7 @@ def not_paid(payment: Payment) -> PaymentError:
         return PaymentError(
             "not_paid", f"{text}. A new payment needs a new Idempotency-Key or nonce, if you name one", payment, "none"
         )
-    wait = "Its block is not final yet, so don't pay anew before a repetition of this request answers not_paid"
+    wait = "That is not final yet, so don't pay anew. Repeat this request every minute until it answers not_paid"
     return PaymentError("not_ready", f"{text}. {wait}", payment, "repeat")
 
 
@@ -62,6 +68,14 @@ def not_replaced(payment: Payment, cause: ApiError, *, names_nonce: bool) -> Pay
         text = f"{cause.message}. The payment may still be mined with its earlier fees, so keep its nonce"
         return PaymentError(cause.err_type, text, payment, advice, cause)
     return Unconfirmed(payment, f"its new fees were not ({reason_in(cause)})", advice, cause)
+
+
+def other_key(payment: Payment) -> PaymentError:
+    """Return the error for a new Idempotency-Key that may mean an earlier payment's speed-up, or a further payment."""
+    state = f"was mined as {payment.mined_hash}" if payment.mined_hash else "offers at least these fees"
+    text = f"nonce too low: an equal payment without this Idempotency-Key has nonce {payment.nonce}, and {state}"
+    advice = "Name another nonce only if you mean to pay a second time"
+    return PaymentError("executor_result", f"{text}. {advice}", payment, "check")
 
 
 def reason_in(error: ApiError) -> str:

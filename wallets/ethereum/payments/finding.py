@@ -53,6 +53,10 @@ class Payer:
             self._continue(Payment.objects.filter(id=found.id))
             return found
 
+    def has_other_key(self, payment: Payment) -> bool:
+        """Return whether only a nonce that the vertex has chosen ties this request's Idempotency-Key to a payment."""
+        return not payment.names_nonce and self._key not in (None, payment.idempotency_key)
+
     def bind_key(self, version: Payment, position: int) -> None:
         """Let the request's Idempotency-Key name a new version, unless it names an earlier one."""
         rows = Payment.objects.filter(user=self._asker.user)

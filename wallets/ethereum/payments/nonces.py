@@ -107,8 +107,9 @@ def take_nonce(payment: Payment, proposal: Proposal, operation: Operation, earli
             delete_gap(gap)
         stored.nonce, stored.message, stored.began_at = given.nonce, given.encode(), clock.now()
         stored.original = earlier[-1].payment_id if earlier else stored.original
+        stored.is_replacement = bool(earlier) and not means_to_replace(proposal.request, earlier)
         stored.named_fees = proposal.request.named_fees
-        _begin_call(stored, operation, "nonce", "message", "began_at", "original", "named_fees")
+        _begin_call(stored, operation, "nonce", "message", "began_at", "original", "is_replacement", "named_fees")
         return stored
 
 

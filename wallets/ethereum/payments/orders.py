@@ -100,7 +100,7 @@ def obey(chain: Chain, first: Payment) -> Steps[None]:
     rows = Payment.objects.filter(id=first.id, ordered_at=first.ordered_at)
     try:
         if not _is_signed(first):
-            yield from replacing.carry_out(chain, first, first.order)
+            yield from replacing.carry_out(chain, versions_of(first).leader, first.order)
     except ApiError as error:
         if not _is_signed(first):
             rows.update(order_error=reason_in(error))

@@ -1,6 +1,6 @@
 """The outcome of a payment: the transaction that has used its nonce, and whether that is final.
 
-Only a transaction that the account has signed counts. So a node can't make up that a payment was not made.
+Only a transaction that the account has signed counts, so a node can't invent a cancellation.
 """
 
 from datetime import timedelta
@@ -22,6 +22,7 @@ from wallets.steps import Steps
 
 Outcome = Payment.Outcome
 FINAL_AFTER = timedelta(hours=1)  # in a block, for nodes that report no finalized one
+_SLOT = 15  # seconds by which a block's time may precede its transactions
 UNMINED = {"used_at": None, "outcome": "", "mined_hash": None, "is_final": False}
 
 
@@ -30,6 +31,7 @@ class _Mined(NamedTuple):
     signed: bytes
     hash: str
     has_reverted: bool
+    time: int = 0  # of its block, in Unix seconds. It is read only for a transaction from elsewhere
 
 
 def mined_hash(chain: Chain, payment: Payment) -> Steps[str | None]:
@@ -42,7 +44,8 @@ def mined_hash(chain: Chain, payment: Payment) -> Steps[str | None]:
     except NodeError:
         is_known = payment.is_final
     payment.refresh_from_db()
-    if payment.is_void or (is_known and payment.outcome in (Outcome.CANCELLED, Outcome.REPLACED)):
+    is_known |= payment.is_void
+    if is_known and payment.outcome in (Outcome.CANCELLED, Outcome.REPLACED):
         raise not_paid(payment)
     if is_known and payment.outcome == Outcome.UNKNOWN:
         why = f"the equal transaction {payment.mined_hash} has this nonce, which this vertex has not sent"
@@ -104,8 +107,9 @@ def _outcome(version: Payment, fixed: list[Payment], mined: _Mined) -> Outcome:
     found = mined.transaction
     if not pays_the_same(found, version.unsigned):
         return Outcome.CANCELLED if is_cancellation(found, version.sender) else Outcome.REPLACED
-    # A lagging node can give a payment the nonce of an earlier, equal one. A speed-up from elsewhere has outbid it.
+    # A lagging node can give a payment the nonce of an earlier, equal one. A speed-up is later, and outbids it.
     outbids = any(each.is_accepted and each.unsigned.max_fee_per_gas < found.max_fee_per_gas for each in fixed)
+    outbids &= mined.time + _SLOT >= (fixed[0].began_at or version.created_at).timestamp()
     if not (fixed[0].names_nonce or outbids or found in (each.unsigned for each in fixed)):
         return Outcome.UNKNOWN
     return Outcome.REVERTED if mined.has_reverted else Outcome.PAID
@@ -123,6 +127,7 @@ def _find(chain: Chain, versions: Versions) -> Steps[_Mined]:
     try:
         found = mined_transaction(shown, chain.id)
         r, s, v = (quantity(name, shown.get(name)) for name in "rsv")
+        time = quantity("timestamp", shown.get("blockTimestamp"))
         parity = v if v < 2 else (v + 1) % 2
         signer = recover_address(keccak256(found.encode()), r, s, parity)
     except (BadParams, ValueError) as error:
@@ -132,7 +137,7 @@ def _find(chain: Chain, versions: Versions) -> Steps[_Mined]:
         raise NodeUnavailable("it shows an invalid signature")
     if (mined := (yield from _if_mined(chain, found, found.signed(r, s, parity)))) is None:
         raise NodeUnavailable("it has no receipt for the transaction with this nonce")
-    return mined
+    return mined._replace(time=time)
 
 
 def _if_mined(chain: Chain, transaction: Unsigned, signed: bytes) -> Steps[_Mined | None]:
@@ -162,4 +167,5 @@ def _mined_with_nonce(chain: Chain, payment: Payment) -> Steps[dict[str, Any]]:
     listed = block.get("transactions") if isinstance(block, dict) else None
     wanted = (payment.sender.lower(), hex(payment.nonce or 0))
     transactions = (each for each in listed if isinstance(each, dict)) if isinstance(listed, list) else ()
-    return next((each for each in transactions if (str(each.get("from")).lower(), each.get("nonce")) == wanted), {})
+    found = (each for each in transactions if (str(each.get("from")).lower(), each.get("nonce")) == wanted)
+    return next((each | {"blockTimestamp": block.get("timestamp")} for each in found), {})

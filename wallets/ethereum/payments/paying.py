@@ -8,7 +8,7 @@ from wallets.ethereum.accounts import signer_of
 from wallets.ethereum.chain import Chain
 from wallets.ethereum.params import BadParams, TransactionRequest
 from wallets.ethereum.payments import outcomes, replacing, sending, signing
-from wallets.ethereum.payments.errors import PaymentError, Unconfirmed, not_replaced, reason_in
+from wallets.ethereum.payments.errors import PaymentError, Unconfirmed, not_replaced, other_key, reason_in
 from wallets.ethereum.payments.finding import Payer
 from wallets.models import Payment
 from wallets.steps import Steps
@@ -56,9 +56,13 @@ def _begin(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps
 def _repeat(chain: Chain, payer: Payer, payment: Payment, request: TransactionRequest, position: int) -> Steps[str]:
     """Answer a request about a payment that may be signed. Sign a new version if it asks for other fees."""
     if (mined := (yield from outcomes.mined_hash(chain, payment))) is not None:
+        if payer.has_other_key(payment):
+            raise other_key(payment)
         return mined
     versions = yield from signing.continue_all(chain.asker, payment)
     if (wanted := versions.first_answering(request)) is not None:
+        if payer.has_other_key(payment):
+            raise other_key(payment)
         return (yield from sending.deliver(chain, wanted, signs_again=True))
     named = replace(request, nonce=payment.nonce)
     version = replacing.new_version(chain, payment, named)

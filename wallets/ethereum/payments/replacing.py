@@ -50,8 +50,10 @@ def carry_out(chain: Chain, payment: Payment, order: str, **fees: int | None) ->
         is_used = yield from outcomes.settle(chain, versions)
     versions = versions_of(payment)
     if is_used or versions.leader.is_void:
-        _check_in_time(versions.first, order)
+        _check_in_time(versions.origin_of(payment), order)
         return
+    if (newest := versions.origin_of(versions.leader)) != versions.origin_of(payment):
+        raise ApiError("executor_result", f"the payment {newest.id} is replacing this one: speed up or cancel that")
     if versions.rows != versions.fixed:
         raise ApiError("not_ready", "a version of this payment is being signed: repeat the call")
     request = _request(versions, cancels=Order.CANCEL in (order, versions.first.order), **fees)
@@ -61,7 +63,7 @@ def carry_out(chain: Chain, payment: Payment, order: str, **fees: int | None) ->
         else:
             yield from sign_and_send(chain, new_version(chain, payment, request), request)
     except ApiError:
-        if not (first := versions_of(payment).first).outcome:
+        if not (first := versions_of(payment).origin_of(payment)).outcome:
             raise
         _check_in_time(first, order)
     with suppress(NodeError):

@@ -4,11 +4,12 @@ from datetime import timedelta
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Q
+from django.db.models import Exists, OuterRef, Q
 from django.db.models.functions import Now
 
 from keys.retention import BATCH
 from wallets.ethereum.payments import approvals
+from wallets.ethereum.payments.versions import rows_of
 from wallets.models import Payment
 
 REFUSED_LIFE, WAITING_LIFE = timedelta(hours=1), timedelta(days=8)  # operators have 7 days to decide
@@ -23,6 +24,8 @@ def delete_old_payments() -> bool:
     for payment in never_signed:
         approvals.withdraw(payment)
     mined = Payment.objects.filter(due_at=None, used_at__lt=Now() - timedelta(seconds=settings.VERTEX_OPERATION_LIFE))
-    old = list(mined.select_for_update(skip_locked=True).values_list("id", flat=True)[:BATCH])
-    Payment.objects.filter(id__in=[*old, *(payment.id for payment in never_signed)]).delete()
+    watched = Payment.objects.filter(original=OuterRef("id"), due_at__isnull=False)
+    firsts = mined.exclude(Exists(watched)).exclude(Exists(Payment.objects.filter(id=OuterRef("original"))))
+    old = list(firsts.select_for_update(skip_locked=True).values_list("id", flat=True)[:BATCH])
+    rows_of([*old, *(payment.id for payment in never_signed)]).delete()  # a version alone would show a wrong outcome
     return BATCH in (len(old), len(never_signed))

@@ -48,7 +48,8 @@ def deliver(chain: Chain, wanted: Payment, *, signs_again: bool = False) -> Step
     if (mined := (yield from outcomes.mined_hash(chain.afresh(), wanted))) is not None:
         return mined
     if wanted.used_at is not None:
-        raise Unconfirmed(wanted, "the node reports this nonce as used, and doesn't show by which transaction", "check")
+        why = "the node reports this nonce as used, and doesn't show by what. If that lasts, look it up on the chain"
+        raise Unconfirmed(wanted, why)
     raise errors[0] if errors else Unconfirmed(wanted, "it is being cancelled or replaced, and may yet be mined first")
 
 

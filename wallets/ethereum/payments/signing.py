@@ -49,7 +49,7 @@ def _propose(chain: Chain, payment: Payment, request: TransactionRequest, earlie
     """Return the transaction for a version, and choose the approval that it needs."""
     same = [each for each in earlier if pays_the_same(each.unsigned, request) and each.user_id == payment.user_id]
     asked = request
-    if request.gas is None and same and same[-1].is_accepted and not same[-1].refusal:
+    if request.gas is None and same and (same[-1].is_accepted or not same[-1].refusal):
         asked = replace(request, gas=same[-1].unsigned.gas)  # a node may estimate as if that version had run already
     if request.type is None and means_to_replace(request, earlier) and earlier[-1].unsigned.type < 2:
         asked = replace(asked, type=0)  # or its tip would have to exceed that whole price

@@ -37,6 +37,15 @@ class Status:
     def since(self) -> datetime:
         return self.versions.first.began_at or self.versions.first.created_at
 
+    def of(self, origin: Payment) -> str:
+        """Return the state of the original, or of a replacement. They wait together, and end differently."""
+        return origin.outcome if origin.outcome and (origin.is_void or self.state not in UNMINED_STATES) else self.state
+
+
+def origins() -> QuerySet[Payment]:
+    """Return `payments`, and the other payments that have taken their nonces."""
+    return Payment.objects.filter(Q(original=None) | Q(is_replacement=True), message__isnull=False)
+
 
 def payments() -> QuerySet[Payment]:
     """Return the first version of each payment that has a nonce."""
@@ -48,14 +57,15 @@ def named(name: str) -> QuerySet[Payment]:
     rows = rows_of(list(map(UUID, uuids_in([name.lower()]))))
     if re.fullmatch("(0x)?[0-9a-f]{64}", name.lower()):
         wanted = f"0x{name[-64:].lower()}"
-        rows = Payment.objects.filter(Q(sent_hash=wanted) | Q(mined_hash=wanted))
+        if not (rows := Payment.objects.filter(sent_hash=wanted)).exists():
+            rows = Payment.objects.filter(mined_hash=wanted, outcome__in=("paid", "reverted"))
     return rows.filter(message__isnull=False).order_by("began_at")
 
 
 def in_state(rows: QuerySet[Payment], state: str) -> QuerySet[Payment]:
-    """Return those of these first versions whose payments have this state."""
+    """Return those of these origins whose payments have this state."""
     if state in UNMINED_STATES:
-        return rows.filter(id__in=[each.id for each in unmined() if each.state == state])
+        return rows & rows_of([each.id for each in unmined() if each.state == state])
     return rows.filter(outcome__in=[state, ""] if state == Payment.Outcome.UNKNOWN else [state], used_at__isnull=False)
 
 
@@ -98,19 +108,22 @@ def _of_account(queue: Iterable[Versions], now: datetime) -> Iterator[Status]:
             continue
         changed = max(changed, versions.leader.began_at or now)
         failed = versions.first.order_error and f"the operators' order is not signed ({versions.first.order_error})"
-        if cause := failed or _cause(versions.leader, is_late=now - changed >= STUCK_AFTER):
+        if _follows_gap(leader := versions.leader) and is_cancellation(leader.unsigned, leader.sender):
+            yield Status(versions, "pending", "the cancellation is mined only when the account reaches its nonce")
+        elif cause := failed or _cause(versions.leader, is_late=now - changed >= STUCK_AFTER):
             yield (stuck := Status(versions, "stuck", f"{cause}. Speed it up, or cancel it"))
         else:
             yield Status(versions, "pending" if any(each.signed for each in versions.rows) else "signing")
 
 
+def _follows_gap(version: Payment) -> bool:
+    return version.account_nonce is not None and version.account_nonce < (version.nonce or 0)
+
+
 def _cause(leader: Payment, *, is_late: bool) -> str:
-    follows_gap = leader.account_nonce is not None and leader.account_nonce < (leader.nonce or 0)
-    if follows_gap and is_cancellation(leader.unsigned, leader.sender):
-        return ""  # such as that of a mistyped nonce, for which nothing waits
     if leader.refusal or not is_late:
         return leader.refusal
-    if follows_gap:
+    if _follows_gap(leader):
         return f"the nonce {leader.account_nonce} before it is unused"
     if leader.signed is None:
         return f"it has no signature ({(leader.error or {}).get('err_msg', 'signing has not ended')})"

@@ -44,7 +44,14 @@ class Versions:
     @property
     def leader(self) -> Payment:
         """The version that the vertex tries to get mined."""
-        return next((each for each in reversed(self.fixed) if not self.is_superseded(each)), self.rows[-1])
+        living = (each for each in reversed(self.fixed) if not (each.is_void or self.is_superseded(each)))
+        return next(living, self.rows[-1])
+
+    def origin_of(self, version: Payment) -> Payment:
+        """Return the version that this one speeds up or cancels. An original or a replacement is its own origin."""
+        until = self.rows[: self.rows.index(version) + 1] if version in self.rows else self.rows
+        paying = [each for each in until if not is_cancellation(each.unsigned, each.sender)]
+        return next((each for each in paying if pays_the_same(each.unsigned, paying[-1].unsigned)), self.first)
 
     def is_superseded(self, version: Payment) -> bool:
         """Return whether another version has precedence, so that the vertex no longer sends this one.
@@ -54,7 +61,7 @@ class Versions:
         """
         if version.fills_gap:
             return any(each.is_accepted for each in self.rows if each != version)
-        later = [each for each in self.rows[self.rows.index(version) + 1 :] if each.is_fixed]
+        later = [each for each in self.rows[self.rows.index(version) + 1 :] if each.is_fixed and not each.is_void]
         return any(
             (each.is_accepted and not version.is_accepted)
             if each.fills_gap
@@ -72,9 +79,9 @@ class Versions:
         """Return `original`, `speed_up`, `cancellation`, `replacement` (another payment) or `gap_filler`."""
         if version.fills_gap:
             return "gap_filler"
-        if pays_the_same(version.unsigned, self.first.unsigned):
-            return "original" if version == self.first else "speed_up"
-        return "cancellation" if is_cancellation(version.unsigned, version.sender) else "replacement"
+        if (origin := self.origin_of(version)) == version:
+            return "original" if version == self.first else "replacement"
+        return "speed_up" if pays_the_same(version.unsigned, origin.unsigned) else "cancellation"
 
     def first_answering(self, request: TransactionRequest) -> Payment | None:
         """Return the oldest version that gives a repeated request what it asks for, or None if it needs a new one.
@@ -82,10 +89,10 @@ class Versions:
         Programs repeat a call with a new estimate. So without its nonce, only a full fee bump asks for a speed-up.
         """
         same = [each for each in self.fixed if pays_the_same(each.unsigned, request)]
-        if not any(map(self.may_send, same)):  # only a deliberate higher bid takes a cancellation back
+        if not any(map(self.may_send, same)):  # only a higher bid takes the caller's own cancellation back
             outbids = request.nonce is not None and (request.price or 0) > self.leader.unsigned.max_fee_per_gas
             is_new = all(each.named_fees != request.named_fees for each in same)
-            return None if outbids and is_new and not self.first.order else same[0]
+            return None if outbids and is_new and self.first.ordered_at is None else same[0]
         return next((each for each in same if _answers(each, request)), None)
 
 
