@@ -36,7 +36,7 @@ SPELLINGS = {
     "full width": lambda name: chr(ord(name[0]) + 0xFEE0) + name[1:],
     "brackets": lambda name: f"{name}[]",
     "doubled letter": lambda name: name[:2] + name[1:] if len(name) > 2 else name,
-    "plural or singular": lambda name: name.removesuffix("s") if name.endswith("s") else name + "s" * (len(name) > 2),
+    "plural or singular": lambda name: name[:-1] if name[3:].endswith("s") else name + "s" * (len(name) > 2),
     "dropped letter": lambda name: name[:1] + name[2:] if len(name) > 3 else name,
     "swapped letters": lambda name: name[0] + name[2] + name[1] + name[3:] if len(name) > 3 else name,
     "wrong letter": lambda name: f"{name[0]}q{name[2:]}" if len(name) > 3 else name,
