@@ -157,6 +157,7 @@ def _version_sent(version: Payment, status: Status) -> Sent:
     """Return a version with its own outcome, because a replacement can be paid although its original is not."""
     has_run = version.outcome in (Payment.Outcome.PAID, Payment.Outcome.REVERTED)
     has_cancelled = has_run and status.versions.kind_of(version) == "cancellation"
-    state = status.state if has_cancelled else version.outcome or status.state
+    origin = status.versions.origin_of(version)
+    state = status.of(origin if has_cancelled else version)
     shown = (has_run and version.mined_hash) or version.hash or ""
-    return Sent(status.id, shown, version.nonce, state, version.used_at is not None and not version.is_final)
+    return Sent(origin.id, shown, version.nonce, state, version.used_at is not None and not version.is_final)

@@ -7,6 +7,7 @@ from uuid import UUID
 from django.contrib import admin
 from django.contrib.auth.decorators import permission_required
 from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import get_object_or_404
 from django.template.response import TemplateResponse
 from django.views.decorators.http import require_safe
 
@@ -30,7 +31,7 @@ _OUTCOMES = {
     "paid": "One version was mined, and has paid.",
     "reverted": "It was mined, but has failed. Only its fee was paid.",
     "cancelled": "A cancellation was mined in its place.",
-    "replaced": "Another transaction was mined in place of the original.",
+    "replaced": "Another transaction was mined in its place.",
     "unknown": "Its nonce is used, but this vertex doesn't know by which transaction. Look it up on the chain.",
 }
 _may_view = permission_required("keys.view_keyshare", raise_exception=True)
@@ -41,7 +42,7 @@ _may_view = permission_required("keys.view_keyshare", raise_exception=True)
 def unmined_page(request: HttpRequest) -> HttpResponse:
     """Show the payments whose nonce is not used, the stuck ones first."""
     found = sorted(states.unmined(), key=lambda each: each.state != "stuck")
-    rows = [(each, each.versions.first, chain_name(each.versions.first.chain)) for each in found[:_SHOWN]]
+    rows = [(each, each.versions.leader, chain_name(each.versions.first.chain)) for each in found[:_SHOWN]]
     context = {"title": "Unmined payments", "rows": rows, "more": len(found) - len(rows)}
     return TemplateResponse(request, "console/unmined.html", admin.site.each_context(request) | context)
 
@@ -49,19 +50,25 @@ def unmined_page(request: HttpRequest) -> HttpResponse:
 @require_safe
 @_may_view
 def payment_page(request: HttpRequest, payment_id: UUID) -> HttpResponse:
-    """Show a payment's stored state, its versions, and the orders that operators can give."""
-    if (status := states.statuses([payment_id]).get(payment_id)) is None:
+    """Show a payment's stored state, its versions, and the possible orders. Any version's id names it."""
+    named = get_object_or_404(Payment, id=payment_id, message__isnull=False)
+    if (status := states.statuses([named.payment_id]).get(named.payment_id)) is None:
         raise Http404
-    first = status.versions.first
+    versions, shown = status.versions, list(_versions(status.versions))
+    origin, latest = versions.origin_of(named), versions.origin_of(versions.leader)
     context = {
         "title": "Payment",
         "status": status,
-        "payment": first,
-        "chain": chain_name(first.chain),
-        "outcome": _OUTCOMES.get(status.state, ""),
-        "is_pursued": orders.is_pursued(first, clock.now()),
-        "versions": list(_versions(status.versions)),
-        "choices": links({kind.name: str(payment_id) for kind in orders.KINDS}),
+        "state": status.of(origin),
+        "payment": origin,
+        "deed": shown[versions.rows.index(origin)]["deed"],
+        "rival": latest if latest != origin else None,
+        "chain": chain_name(origin.chain),
+        "outcome": _OUTCOMES.get(status.of(origin), ""),
+        "first": versions.first,
+        "is_pursued": orders.is_pursued(versions.first, clock.now()),
+        "versions": shown,
+        "choices": links({kind.name: str(status.id) for kind in orders.KINDS if latest == origin}),
         "names": {},
     }
     return TemplateResponse(request, "console/payment.html", admin.site.each_context(request) | context)
@@ -76,7 +83,7 @@ def _versions(versions: Versions) -> Iterator[dict[str, Any]]:
             "row": row,
             "kind": versions.kind_of(row).replace("speed_", "speed-").replace("_", " "),
             "deed": html(capitalized(Wording(its, words).phrase() if its else (UNREADABLE,))),
-            "is_mined": row.hash is not None and row.hash == versions.first.mined_hash,
+            "is_mined": row.hash is not None and row.hash == row.mined_hash,
             "fee": amount(unsigned.max_fee, [row.chain]),
             "gas": f"{unsigned.gas:,}",
             "price": amount_text(unsigned.max_fee_per_gas, 9, "gwei"),

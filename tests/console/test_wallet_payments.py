@@ -114,6 +114,18 @@ def test_summary_is_about_the_version_that_would_be_mined(kind, order, second, t
     assert (true in text, false in text) == (True, False)
 
 
+def test_replacement_has_its_own_page_and_outcome():
+    first = cases.payment(key := cases.new_key())
+    second, client = cases.payment(key, OTHER, original=first.id, is_replacement=True), client_of("operator")
+    old, new = (f"{LIST}{each.id}/" for each in (first, second))
+    assert [about(SPEED_UP, first) in client.get(url).text for url in (old, new)] == [False, True]
+    assert all(new in client.get(url).text for url in (old, LIST))
+    for row, outcome in ((first, "replaced"), (second, "paid")):
+        Payment.objects.filter(id=row.id).update(used_at=NOW, outcome=outcome)
+    assert f"replaced Pay 1 ETH to {FRIEND}" in visible(client.get(old))
+    assert f"paid Pay 1 ETH to {OTHER}" in visible(client.get(new))
+
+
 def test_token_payment_has_the_decimals_of_the_keys_rules():
     assets = [{"chain": 1, "contract": OTHER, "decimals": 6}]
     key = cases.new_key(policy=cases.policy("Tokens", kind="transfers", parameters={"assets": assets}))

@@ -24,9 +24,9 @@ class PaymentVersion:
 
 @dataclass(frozen=True)
 class Payment:
-    """A payment and its versions, the oldest first. At most one of them is mined.
+    """A payment and all versions with its nonce, the oldest first. At most one of them is mined.
 
-    Until then `state` is `signing`, `pending`, `stuck` or `blocked`. Afterwards it is the outcome of the first version:
+    Until then `state` is `signing`, `pending`, `stuck` or `blocked`. Afterwards it is this payment's outcome:
     `paid`, `reverted`, `cancelled`, `replaced` or `unknown`. Don't pay anew before the outcome `is_final`.
     """
 
