@@ -137,3 +137,11 @@ def test_payment_that_takes_the_nonce_of_another_has_its_own_outcome(scene, mine
     scene.include(scene.signed[mined])
     assert [scene.shown(each)["state"] for each in hashes] == states(scene.api) == ends
     assert scene.shown(own_id) == scene.shown(scene.signed[2].hash) == scene.shown(hashes[1])
+
+
+def test_order_does_not_pass_on_to_a_payment_that_operators_have_not_seen(scene):
+    scene.pay()
+    order("cancel_payment")
+    other = scene.pay(to=OTHER, nonce=0, maxFeePerGas=50 * GWEI)
+    scene.work(2)
+    assert (scene.pool[0].hash, Payment.objects.get(original=None).order) == (other, "")

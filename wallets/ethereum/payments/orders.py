@@ -21,7 +21,7 @@ from wallets.ethereum.chain import Chain
 from wallets.ethereum.payments import nonces, replacing
 from wallets.ethereum.payments.errors import reason_in
 from wallets.ethereum.payments.states import payments
-from wallets.ethereum.payments.versions import Versions, is_cancellation, versions_of
+from wallets.ethereum.payments.versions import Versions, versions_of
 from wallets.models import Payment
 from wallets.steps import Steps
 
@@ -99,19 +99,15 @@ def obey(chain: Chain, first: Payment) -> Steps[None]:
     """Try to carry out the order of a payment's first version. End the order once its version is signed."""
     rows = Payment.objects.filter(id=first.id, ordered_at=first.ordered_at)
     try:
-        if not _is_signed(first):
-            yield from replacing.carry_out(chain, versions_of(first).leader, first.order)
+        if (versions := versions_of(first)).order:
+            if not is_pursued(first, chain.asker.time):
+                return
+            yield from replacing.carry_out(chain, versions.leader, versions.order)
     except ApiError as error:
-        if not _is_signed(first):
+        if versions_of(first).order:
             rows.update(order_error=reason_in(error))
             return
     rows.update(order="", order_error="")
-
-
-def _is_signed(first: Payment) -> bool:
-    leader = versions_of(first).leader
-    is_new = leader.began_at is not None and first.ordered_at is not None and leader.began_at > first.ordered_at
-    return is_new and (first.order != Order.CANCEL or is_cancellation(leader.unsigned, leader.sender))
 
 
 def withdraw_proposals(first: Payment) -> None:

@@ -56,7 +56,7 @@ def carry_out(chain: Chain, payment: Payment, order: str, **fees: int | None) ->
         raise ApiError("executor_result", f"the payment {newest.id} is replacing this one: speed up or cancel that")
     if versions.rows != versions.fixed:
         raise ApiError("not_ready", "a version of this payment is being signed: repeat the call")
-    request = _request(versions, cancels=Order.CANCEL in (order, versions.first.order), **fees)
+    request = _request(versions, cancels=Order.CANCEL in (order, versions.order), **fees)
     try:
         if _is_repetition(versions, request, order):
             yield from sending.deliver(chain, versions.leader, signs_again=True)

@@ -107,7 +107,11 @@ def _of_account(queue: Iterable[Versions], now: datetime) -> Iterator[Status]:
             yield Status(versions, "blocked", cause, stuck.id)
             continue
         changed = max(changed, versions.leader.began_at or now)
-        failed = versions.first.order_error and f"the operators' order is not signed ({versions.first.order_error})"
+        failed = (
+            versions.order
+            and versions.first.order_error
+            and f"the operators' order is not signed ({versions.first.order_error})"
+        )
         if _follows_gap(leader := versions.leader) and is_cancellation(leader.unsigned, leader.sender):
             yield Status(versions, "pending", "the cancellation is mined only when the account reaches its nonce")
         elif cause := failed or _cause(versions.leader, is_late=now - changed >= STUCK_AFTER):

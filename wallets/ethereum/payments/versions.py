@@ -47,6 +47,16 @@ class Versions:
         living = (each for each in reversed(self.fixed) if not (each.is_void or self.is_superseded(each)))
         return next(living, self.rows[-1])
 
+    @property
+    def order(self) -> str:
+        """The operators' open order. A later version fulfils it, and it never passes on to another payment."""
+        first, leader = self.first, self.leader
+        if not first.order:
+            return ""
+        is_wanted = first.order == Payment.Order.SPEED_UP or is_cancellation(leader.unsigned, leader.sender)
+        began_at = (leader if is_wanted else self.origin_of(leader)).began_at
+        return "" if began_at and first.ordered_at and began_at > first.ordered_at else first.order
+
     def origin_of(self, version: Payment) -> Payment:
         """Return the version that this one speeds up or cancels. An original or a replacement is its own origin."""
         until = self.rows[: self.rows.index(version) + 1] if version in self.rows else self.rows
@@ -71,7 +81,7 @@ class Versions:
 
     def may_send(self, version: Payment) -> bool:
         """Return whether the vertex may sign a version again, and send it."""
-        if self.first.order == Payment.Order.CANCEL and not is_cancellation(version.unsigned, version.sender):
+        if self.order == Payment.Order.CANCEL and not is_cancellation(version.unsigned, version.sender):
             return False
         return version in self.rows and not (version.is_void or self.is_superseded(version))
 

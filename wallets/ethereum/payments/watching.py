@@ -94,7 +94,7 @@ def _advance(chain: Chain, payment: Payment, count: int | Exception) -> Steps[No
     elif is_used:
         yield from _record_use(chain, payment, now)
         return
-    elif orders.is_pursued(payment, now):  # without the caller's API key, which operators may have revoked
+    elif payment.order:  # without the caller's API key, which operators may have revoked
         yield from orders.obey(replace(chain, asker=replace(chain.asker, token="")), payment)
     Payment.objects.filter(id=payment.id).exclude(account_nonce=count).update(account_nonce=count)
     versions = versions_of(payment)
