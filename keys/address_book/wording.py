@@ -126,10 +126,12 @@ class Wording:
                 groups[each.kind, each.asset, each.owner].append(each)
         yield from map(self._total, groups.values())
         others = [each for each in self.deeds if each.kind not in _SUMMED]
-        if len(others) > MAX_LISTED:
-            yield (f"run {len(others):,} instructions that this vertex can't read",)
-        else:
-            yield from map(self.deed, others)
+        for is_upkeep, what in (True, "maintain the signer's accounts"), (False, "this vertex can't read"):
+            alike = [each for each in others if family_of(each.chain).is_upkeep(each) == is_upkeep]
+            if len(alike) > MAX_LISTED:
+                yield (f"run {len(alike):,} instructions that {what}",)
+            else:
+                yield from map(self.deed, alike)
 
     def _total(self, alike: list[Effect]) -> Phrase:
         """Return the sum of the payments, or of the allowances, of one asset from one account."""

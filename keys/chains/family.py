@@ -151,6 +151,10 @@ class Family(ABC):
 
     # Words
 
+    def is_upkeep(self, effect: Effect) -> bool:
+        """Return whether an effect of the kind `other` is known to only maintain the signer's accounts."""
+        return False
+
     def other_deed(self, effect: Effect, party: Party) -> Phrase:
         """Return the words for an effect of the kind `other`."""
         return ("sign data that this vertex can't read",)

@@ -103,6 +103,9 @@ class Solana(Family):
         if prefixes and not has_texts and not under_both(_TRANSACTIONS, common_prefixes(prefixes)):
             yield f"no Solana transaction has an allowed prefix, so none passes {names([*transfers, *prefixes])}"
 
+    def is_upkeep(self, effect: Effect) -> bool:
+        return effect.type in _UPKEEP
+
     def other_deed(self, effect: Effect, party: Party) -> Phrase:
         if effect.type in _UPKEEP:
             before, after = _UPKEEP[effect.type]

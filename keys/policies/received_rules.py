@@ -10,7 +10,7 @@ from django.db.models import Exists, OuterRef, Q
 
 from audit import services as audit
 from keys.models import ApiUser, KeyShare, Policy, Rule
-from keys.name_forms import composed
+from keys.name_forms import shortened
 from keys.policies.attaching import attach_to_keys
 from keys.policies.builtin import KINDS
 from keys.policies.changes import lock_key, lock_keys, lock_rules
@@ -94,7 +94,7 @@ def policy_with_rules(
     for number, given in enumerate(rule for each in received for rule in each["rules"]):
         effect = _effect(given["kind"], given["parameters"])
         if effect not in rules:
-            name = composed(f"{about} {number}: {given['name']}")[:200]
+            name = shortened(f"{about} {number}: {given['name']}", 200)
             rules[effect] = present.get(effect) or made.get(effect) or _received_rule(name, given, actor)
     policy_store(policy, lock_rules(rule.id for rule in (*held, *rules.values())), actor)
     made.update({effect: rule for effect, rule in rules.items() if effect not in present})

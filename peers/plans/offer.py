@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from keys.models import ApiUser, Policy, Rule
+from keys.name_forms import shortened
 from keys.policies.admission import check_rules_of_new_key
 from keys.policies.callers import effective_callers, judges_content, lock_callers
 from keys.policies.changes import lock_policy
@@ -222,7 +223,7 @@ class Offer:
         if has_callers and own.callers_sign_anything == waiver and not (group.received or group.refresh_days):
             return self.policy
         plan = self.state.content
-        what = plan.keys[0].name[:100] or "key" if len(plan.keys) == 1 else "keys"
+        what = shortened(plan.keys[0].name, 100) or "key" if len(plan.keys) == 1 else "keys"
         about = f"{what} from {self._initiator} ({self.state.digest.hex()[:12]}.{number})"
         grants = {"confirms_deletion": own.confirms_deletion, "allows": own.allows}
         policy = Policy(name=about, callers=callers, callers_sign_anything=waiver, **grants)

@@ -15,7 +15,7 @@ from django.db.models import Q
 from django.db.models.functions import Lower
 
 from keys.models import ApiUser, KeyShare, Policy
-from keys.name_forms import OUTSIDE_ASCII, composed
+from keys.name_forms import OUTSIDE_ASCII, looks, shortened
 from keys.policies.changes import lock_policy
 from keys.policies.content import policies_with_rules
 from keys.request_fields import MAX_NAME
@@ -159,8 +159,8 @@ class _Names:
         named = self._public_keys[_folded(key.name)]
         named.add(key.public_key)
         suffix = f" ({share_id.hex[:8]})" if key.name and len(named) > 1 else ""
-        return key.name[: MAX_NAME - len(suffix)] + suffix
+        return shortened(key.name, MAX_NAME - len(suffix)) + suffix if suffix else key.name[:MAX_NAME]
 
 
 def _folded(name: str) -> str:
-    return composed(name).lower()
+    return looks(name).lower()

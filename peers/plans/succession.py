@@ -7,7 +7,7 @@ from uuid import UUID, uuid4
 from django.db.models import QuerySet
 
 from keys.models import ApiUser, KeyShare, Policy
-from keys.name_forms import composed, has_name
+from keys.name_forms import has_name, shortened
 from keys.policies.attaching import attach_to_keys
 from keys.policies.callers import effective_callers, judges_content, replace_callers
 from keys.policies.changes import lock_keys, lock_rules
@@ -131,7 +131,7 @@ def _copy(
         callers=sorted({*kept, *joining} - set(leaving)),
         callers_sign_anything=granting.callers_sign_anything or base.callers_sign_anything,
     )
-    stem = f"{composed((own or granting).name)[:170]} (after move"
+    stem = f"{shortened((own or granting).name, 170)} (after move"
     mark = TH("copy", state.digest, repr([_grants(copy), sorted(str(rule.id) for rule in rules)]).encode())
     name = f"{stem} {mark.hex()[:8]})"
     made = Policy.objects.filter(has_name(Policy.objects.all(), name)).first()  # for an earlier key of this move

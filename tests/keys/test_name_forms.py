@@ -46,6 +46,14 @@ def test_name_is_taken_and_found_in_each_form(model: Any) -> None:
     assert CREATE[model]("Jose").name == "Jose"
 
 
+@pytest.mark.parametrize("model", CREATE)
+def test_joiner_makes_no_second_name_that_looks_the_same(model: Any) -> None:
+    for first, second in [("\u0639\u0644\u06cc", "\u0639\u0644\u06cc\u200c"), ("\u0e01\u200b\u0e02", "\u0e01\u0e02")]:
+        assert CREATE[model](first).name == first
+        with pytest.raises(ApiError, match="this name"):
+            CREATE[model](second)
+
+
 def test_name_that_grows_beyond_its_column_is_refused() -> None:
     with pytest.raises(ApiError, match="more than 200 characters"):
         CREATE[ApiUser]("\u0958" * 101)

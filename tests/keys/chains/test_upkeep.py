@@ -1,5 +1,6 @@
 """Tests of the words for the instructions that maintain a Solana signer's accounts."""
 
+from keys.address_book.wording import Wording
 from keys.chains.solana import Solana
 from tests.transactions.solana import samples as s
 from transactions.solana import read, token_account
@@ -15,3 +16,9 @@ def test_known_instruction_is_named_and_has_no_warning() -> None:
         f"withdraw SOL from the nonce account {s.NONCE} to the signer",
     ]
     assert [warning for each in effects for warning in Solana().warnings(each, lambda address: (address,))] == []
+
+
+def test_many_known_instructions_are_not_called_unreadable() -> None:
+    message = s.message(*[s.close_account()] * 4, s.call(s.PROGRAM, b"\1"))
+    sentence = Wording(read(message, s.raw(s.SIGNER)).effects).to_json()["sentence"]
+    assert sentence.startswith("Run 4 instructions that maintain the signer's accounts, and call the program")

@@ -94,6 +94,22 @@ def test_name_from_a_peer_hides_no_other_key_of_the_owner(scene):
     assert [first.name, second.name] == ["Lo\u0308hne", f"L\u00d6HNE ({second.id.hex[:8]})"]
 
 
+def test_name_from_a_peer_hides_no_other_key_by_a_joiner(scene):
+    first, second = joined(scene, "\u0639\u0644\u06cc"), joined(scene, "\u0639\u0644\u06cc\u200c")
+    assert second.name == f"{first.name}\u200c ({second.id.hex[:8]})"
+
+
+def test_name_that_is_cut_inside_an_emoji_stays_valid_for_the_next_plan(scene):
+    _, second = (joined(scene, "x" * 187 + "\U0001f469\u200d\U0001f4bb") for _ in range(2))
+    assert second.name == f"{'x' * 187}\U0001f469 ({second.id.hex[:8]})"
+
+
+def test_name_that_grows_when_composed_fits_into_the_name_of_its_policy(scene):
+    passed_on = {"name": "r", "kind": "message_prefix", "parameters": {"prefixes": ["00"]}}
+    scene.others["b"].policies = [{"name": "p", "rules": [passed_on]}]
+    assert joined(scene, "\u0958" * 100).policy.name.startswith("\u0915\u093c" * 50 + " from b")
+
+
 def test_limit_for_all_keys_stays_one_across_plans_but_not_across_companies(scene):
     common = rule("transfers", assets=LIMITED, daily_limit_of="policy")
     for other in scene.others.values():
