@@ -13,7 +13,7 @@ from wallets.steps import Steps, run_together
 PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32003
 # Foundry repeats a call whose error has one of these phrases, whatever its code is.
 _REPEATED_AFTER = re.compile("rate limit|rate exceeded|too many requests|request limit|header not found", re.IGNORECASE)
-_ASYNC = ", or use Prefer: respond-async"  # advice that wallets can't follow
+ASYNC_ADVICE = ", or use Prefer: respond-async"  # advice that wallets can't follow
 Json = dict[str, Any]
 Handler = Callable[[str, list[Any]], Steps[Any]]
 
@@ -29,7 +29,7 @@ class RpcError(Exception):
     def of(cls, error: ApiError, code: int = REFUSED, **more: Any) -> "RpcError":
         """Return an error of the API as that of a call. Its body, and `more`, are the member `data`."""
         body = name_peers_in(error).body
-        text = _REPEATED_AFTER.sub(lambda found: found[0].replace(" ", "-"), body["err_msg"].replace(_ASYNC, ""))
+        text = _REPEATED_AFTER.sub(lambda found: found[0].replace(" ", "-"), body["err_msg"].replace(ASYNC_ADVICE, ""))
         return cls({"code": code, "message": f"{error.err_type}: {text}", "data": body | {"err_msg": text} | more})
 
 

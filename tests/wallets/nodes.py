@@ -62,7 +62,7 @@ class _Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def handle(self) -> None:
-        with suppress(OSError):  # the client has given up
+        with suppress(OSError, json.JSONDecodeError):  # the client has given up
             super().handle()
 
     def do_POST(self) -> None:

@@ -12,7 +12,7 @@ from audit.models import Decision
 from tests.keys.policed import decide_waiting_call
 from tests.wallets.cases import HIGHER, HOUR, NAMED, ONCE, REFUSED, SEND, UNSURE, limit
 from tests.wallets.pool import ETHER, GWEI, SENDER, Signed
-from tests.wallets.scene import BUSY, OTHER, refusing, scene, signature_of
+from tests.wallets.scene import BUSY, FRIEND, OTHER, refusing, scene, signature_of
 from transactions.ethereum import keccak256
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
@@ -99,6 +99,7 @@ def test_key_without_a_nonce_speeds_up_only_for_a_full_fee_bump(scene):
     first = scene.pay("A", maxFeePerGas=20 * GWEI)
     assert scene.pay("A", maxFeePerGas=21 * GWEI, gas=22_000) == first
     assert scene.pay("A", maxFeePerGas=22 * GWEI) == scene.pool[0].hash != first
+    assert (scene.pay("A", maxFeePerGas=50 * GWEI, **{TIP: GWEI}), TIP in scene.error["message"]) == (UNSURE, True)
 
 
 @pytest.mark.parametrize("corrected", [{"gas": 21_000, "maxFeePerGas": 20 * GWEI}, {}, NOTHING])
@@ -127,6 +128,7 @@ def test_other_payment_with_the_same_nonce_is_not_raised_to_replace(scene):
 def test_caller_may_pay_anew_only_after_a_final_cancellation(scene, end):
     leave_open(scene)
     scene.pay(**NOTHING)
+    assert scene.pay(**FASTER) == UNSURE
     assert (scene.pay(maxFeePerGas=99 * GWEI), "being cancelled" in scene.error["message"]) == (UNSURE, True)
     scene.mine()
     assert (scene.pay(), scene.error["data"]["advice"]) == ("not_ready", "repeat")
@@ -181,6 +183,33 @@ def test_node_that_takes_a_final_outcome_back_neither_blocks_nor_doubles(scene, 
     scene.become("geth", mined=[], final=0, mines=True)
     scene.work(2)
     assert scene.mined == scene.signed[1:]
+
+
+def test_named_nonce_finds_its_payment_after_a_restore(scene):
+    first = scene.pay("A", nonce=0)
+    scene.mine()
+    Payment.objects.all().delete()
+    assert (scene.pay("A", nonce=0), scene.pay(nonce=0, to=OTHER)) == (first, "executor_result")
+
+
+def test_repeated_cancellation_outbids_a_transaction_from_elsewhere(scene):
+    first = scene.pay(maxFeePerGas=50 * GWEI)
+    scene.submit(signed_elsewhere(scene, max_fee_per_gas=56 * GWEI, max_priority_fee_per_gas=GWEI * 11 // 10))
+    assert [scene.order("cancel", first).get("err_type") for _ in range(2)] == [UNSURE, None]
+
+
+def test_vertex_outbids_a_named_fee_above_its_ceiling_but_not_without_end(scene):
+    first = scene.pay(gas=21_000, maxFeePerGas=2_500 * GWEI)
+    assert [scene.order("speed-up", first).get("err_type") for _ in range(4)] == [None] * 3 + ["executor_result"]
+
+
+def test_speed_up_with_too_little_gas_is_refused(scene):
+    scene.lies["eth_estimateGas"] = lambda truth: hex(50_000) if FRIEND in str(truth.args) else truth()
+    first = scene.pay()
+    assert [scene.order("speed-up", first, gas=gas).get("err_type") for gas in (25_000, 50_000)] == [
+        "executor_result",
+        None,
+    ]
 
 
 def test_versions_are_deleted_together(scene):

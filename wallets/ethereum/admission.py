@@ -12,7 +12,8 @@ from django.conf import settings
 from transactions.chains import CHAINS, amount
 from transactions.ethereum import Unsigned, keccak256
 from vertex.chain_settings import COIN
-from wallets.ethereum.chain import Chain, reason_of
+from vertex.errors import ApiError
+from wallets.ethereum.chain import Chain, before_signing, reason_of
 from wallets.ethereum.fees import Market, tip_of, to_replace
 from wallets.ethereum.node import NodeRefused
 from wallets.ethereum.params import TransactionRequest
@@ -65,11 +66,18 @@ def gas_fault(chain: Chain, request: TransactionRequest) -> Steps[str]:
         least = yield from _estimate(chain, twin)
     except NodeRefused as error:
         is_too_long = request.to is None and len(request.data) > _MAX_INIT_CODE
-        return f"max initcode size exceeded: {reason_of(error)}" if is_too_long else ""
+        return f"the deployment is too long (EIP-3860): {reason_of(error)}" if is_too_long else ""
     with suppress(NodeRefused):  # geth's estimate can be 1.5 % too high, unless it has a bound
         if least <= request.gas or (yield from _estimate(chain, twin, gas=hex(request.gas))) <= request.gas:
             return ""
     return f"intrinsic gas too low: the node needs {least:,} before any code runs. Name more gas, or none"
+
+
+def check_lowered_gas(chain: Chain, request: TransactionRequest) -> Steps[None]:
+    """Raise ApiError if a speed-up with less gas than its original would run out of it."""
+    with before_signing(), suppress(NodeRefused):
+        if (needed := (yield from _estimate(chain, request))) > (request.gas or 0):
+            raise ApiError("executor_result", f"nothing was signed: the call needs {needed:,} gas: name more, or none")
 
 
 def _estimate(chain: Chain, request: TransactionRequest, **more: str) -> Steps[int]:

@@ -43,6 +43,7 @@ class Rivals:
     held: Sequence[Unsigned] = ()
     sent: Sequence[Unsigned] = ()
     untaken: Sequence[Unsigned] = ()
+    ceiling: int = 0  # the fee in wei that the vertex may choose, if that is above VERTEX_ETHEREUM_MAX_FEE
 
     def to_exceed(self, market: Market) -> list[Unsigned]:
         """Return the transactions whose prices the vertex's own choice must exceed."""

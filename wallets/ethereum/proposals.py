@@ -89,8 +89,9 @@ def _filled(chain: Chain, request: TransactionRequest, rivals: Rivals) -> Steps[
     if count is not None:
         filled = replace(filled, nonce=count_in(count))
     transaction = filled.unsigned()
-    if None in (request.gas, request.price) and transaction.max_fee > settings.VERTEX_ETHEREUM_MAX_FEE:
-        fee, ceiling = (amount(wei, [chain.id]) for wei in (transaction.max_fee, settings.VERTEX_ETHEREUM_MAX_FEE))
+    most = max(settings.VERTEX_ETHEREUM_MAX_FEE, rivals.ceiling)
+    if None in (request.gas, request.price) and transaction.max_fee > most:
+        fee, ceiling = (amount(wei, [chain.id]) for wei in (transaction.max_fee, most))
         text = f"the fee would be up to {fee}, and VERTEX_ETHEREUM_MAX_FEE allows {ceiling}"
         raise ApiError("executor_result", f"nothing was signed: {text}. Name gas and fees yourself, or try later")
     return transaction, market
@@ -105,7 +106,7 @@ def _gas(question: Question, market: Market) -> int:
 
 def _nonce_fault(request: TransactionRequest, given: Unsigned, mined: int) -> str:
     if given.nonce < mined:
-        return f"nonce too low: the account's next nonce is {mined}"
+        return f"nonce too low: the account's next nonce is {mined}. If you repeat a payment, first look up its nonce"
     if request.nonce is None and given.nonce - mined >= MAX_PENDING:
         return f"the node reports {given.nonce - mined:,} unmined transactions: wait, or name a nonce"
     return ""

@@ -150,7 +150,7 @@ def _check_funds(given: Unsigned, earlier: list[bytes], proposal: Proposal) -> N
     """Raise ApiError if the account can't pay for a transaction after the unmined messages with lower nonces."""
     unmined = list(map(Unsigned.decode, earlier))
     if (cost := sum(each.value + each.max_fee + proposal.data_fee for each in (given, *unmined))) > proposal.balance:
-        others = f" with {len(unmined)} earlier payments" if unmined else ""
+        others = f" with the earlier payments ({len(unmined)})" if unmined else ""
         needed, there = (amount(wei, [given.chain_id]) for wei in (cost, proposal.balance))
         text = f"value and fee can be {needed}{others}, and the account has {there}"
         raise ApiError("executor_result", f"nothing was signed: insufficient funds: {text}")

@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 from typing import Any, ClassVar
 from uuid import UUID
 
-from django.conf import settings
 from django.db.models.functions import Now
 
 from audit import services as audit
@@ -20,8 +19,10 @@ from vertex.errors import ApiError, get_or_refuse
 from wallets.ethereum.chain import Chain
 from wallets.ethereum.payments import nonces, replacing
 from wallets.ethereum.payments.errors import reason_in
+from wallets.ethereum.payments.rivals import fee_ceiling
 from wallets.ethereum.payments.states import payments
 from wallets.ethereum.payments.versions import Versions, versions_of
+from wallets.json_rpc import ASYNC_ADVICE
 from wallets.models import Payment
 from wallets.steps import Steps
 
@@ -54,7 +55,7 @@ class PaymentOrder(DecisionKind):
             "version": versions.kind_of(leader),
             "transaction_hash": leader.hash,
             "effects": stored_effects(effects),
-            "max_fee": str(settings.VERTEX_ETHEREUM_MAX_FEE),
+            "max_fee": str(fee_ceiling(versions.rows)),
         }
         return Question(statement, first.user_id)
 
@@ -105,7 +106,7 @@ def obey(chain: Chain, first: Payment) -> Steps[None]:
             yield from replacing.carry_out(chain, versions.leader, versions.order)
     except ApiError as error:
         if versions_of(first).order:
-            rows.update(order_error=reason_in(error))
+            rows.update(order_error=reason_in(error).replace(ASYNC_ADVICE, ""))
             return
     rows.update(order="", order_error="")
 

@@ -3,6 +3,7 @@
 Only a transaction that the account has signed counts, so a node can't invent a cancellation.
 """
 
+from contextlib import suppress
 from datetime import timedelta
 from typing import Any, NamedTuple
 
@@ -13,7 +14,7 @@ from mpc.group import SECP256K1
 from transactions.ethereum import Unsigned, keccak256, recover_address
 from wallets.ethereum.chain import Chain
 from wallets.ethereum.node import NodeError, NodeUnavailable
-from wallets.ethereum.params import BadParams, mined_transaction, quantity
+from wallets.ethereum.params import BadParams, TransactionRequest, mined_transaction, quantity
 from wallets.ethereum.payments import approvals, nonces
 from wallets.ethereum.payments.errors import Unconfirmed, not_paid
 from wallets.ethereum.payments.versions import Versions, is_cancellation, pays_the_same, rows_of, versions_of
@@ -123,7 +124,20 @@ def _find(chain: Chain, versions: Versions) -> Steps[_Mined]:
     for each in reversed(versions.rows):
         if each.signed is not None and (mined := (yield from _if_mined(chain, each.unsigned, bytes(each.signed)))):
             return mined
-    shown = yield from _mined_with_nonce(chain, versions.first)
+    return (yield from _find_in_blocks(chain, versions.first))
+
+
+def forgotten_hash(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps[str | None]:
+    """Return the hash of an equal transaction with a request's named nonce. A restored database lacks its row."""
+    with suppress(NodeError):
+        if request.nonce is not None and (yield from chain.count(request.sender)) > request.nonce:
+            mined = yield from _find_in_blocks(chain, payment)
+            return mined.hash if pays_the_same(mined.transaction, request) else None
+    return None
+
+
+def _find_in_blocks(chain: Chain, payment: Payment) -> Steps[_Mined]:
+    shown = yield from _mined_with_nonce(chain, payment)
     try:
         found = mined_transaction(shown, chain.id)
         r, s, v = (quantity(name, shown.get(name)) for name in "rsv")
@@ -133,7 +147,7 @@ def _find(chain: Chain, versions: Versions) -> Steps[_Mined]:
     except (BadParams, ValueError) as error:
         raise NodeUnavailable("it doesn't show the transaction with this nonce") from error
     # Anybody can make a high s of a valid signature, and no chain takes it (EIP-2).
-    if signer != versions.first.sender or s > SECP256K1.order // 2:
+    if signer != payment.sender or s > SECP256K1.order // 2:
         raise NodeUnavailable("it shows an invalid signature")
     if (mined := (yield from _if_mined(chain, found, found.signed(r, s, parity)))) is None:
         raise NodeUnavailable("it has no receipt for the transaction with this nonce")

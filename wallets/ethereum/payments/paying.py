@@ -49,6 +49,8 @@ def _begin(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps
                 f"the equal payment that had nonce {request.nonce} has given it back: repeat that one, without a nonce"
             )
             raise ApiError("executor_result", f"nothing was signed: {text}")
+        if (mined := (yield from outcomes.forgotten_hash(chain, payment, request))) is not None:
+            return mined
         payment = yield from signing.sign_new(chain, payment, request)
     return (yield from sending.deliver(chain, payment))
 

@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 
+from django.conf import settings
+
 from vertex.errors import ApiError
 from wallets.ethereum.chain import Chain, before_signing
 from wallets.ethereum.fees import Rivals
@@ -44,5 +46,17 @@ def rivals_of(chain: Chain, request: TransactionRequest, earlier: Sequence[Payme
                 break
     if not is_meant and request.price is None:
         return Rivals([each.unsigned for each in held])
-    sent = [each.unsigned for each in earlier if each.is_accepted or each in held]
-    return Rivals([each.unsigned for each in held], sent, [each.unsigned for each in earlier if not each.is_accepted])
+    # The node may refuse the vertex's own prices because it has a transaction that the vertex doesn't know.
+    sent = [each.unsigned for each in earlier if each.is_accepted or each in held or not _names_price(each)]
+    untaken = [each.unsigned for each in earlier if not each.is_accepted]
+    return Rivals([each.unsigned for each in held], sent, untaken, fee_ceiling(earlier))
+
+
+def _names_price(version: Payment) -> bool:
+    return version.named_fees is None or version.named_fees[1:] != [None, None]
+
+
+def fee_ceiling(earlier: Sequence[Payment]) -> int:
+    """Return the highest fee (wei) that the vertex chooses for a new version. It can outbid a caller's higher one."""
+    named = [each for each in earlier if each.is_accepted and None not in (each.named_fees or ())[:2]]
+    return max([settings.VERTEX_ETHEREUM_MAX_FEE, *(each.unsigned.max_fee * 3 // 2 for each in named)])

@@ -8,7 +8,7 @@ from django.db.models.functions import Now
 from keys.calls import abandoned, operations
 from keys.models import Operation
 from vertex.errors import ApiError
-from wallets.ethereum import proposals
+from wallets.ethereum import admission, proposals
 from wallets.ethereum.accounts import Signer, signer_of
 from wallets.ethereum.chain import Chain
 from wallets.ethereum.fees import Rivals
@@ -49,8 +49,11 @@ def _propose(chain: Chain, payment: Payment, request: TransactionRequest, earlie
     """Return the transaction for a version, and choose the approval that it needs."""
     same = [each for each in earlier if pays_the_same(each.unsigned, request) and each.user_id == payment.user_id]
     asked = request
-    if request.gas is None and same and (same[-1].is_accepted or not same[-1].refusal):
-        asked = replace(request, gas=same[-1].unsigned.gas)  # a node may estimate as if that version had run already
+    if same and (same[-1].is_accepted or not same[-1].refusal):
+        gas = same[-1].unsigned.gas  # a node may estimate as if that version had run already
+        asked = replace(request, gas=gas if request.gas is None else request.gas)
+        if request.gas is not None and request.gas < gas:
+            yield from admission.check_lowered_gas(chain, request)
     if request.type is None and means_to_replace(request, earlier) and earlier[-1].unsigned.type < 2:
         asked = replace(asked, type=0)  # or its tip would have to exceed that whole price
     rivals = Rivals() if payment.fills_gap else (yield from rivals_of(chain, request, earlier))

@@ -96,13 +96,16 @@ class Versions:
     def first_answering(self, request: TransactionRequest) -> Payment | None:
         """Return the oldest version that gives a repeated request what it asks for, or None if it needs a new one.
 
-        Programs repeat a call with a new estimate. So without its nonce, only a full fee bump asks for a speed-up.
+        Programs repeat a call with a new estimate. So without its nonce, it must bump all named prices by a tenth, or
+        more than double a number.
         """
         same = [each for each in self.fixed if pays_the_same(each.unsigned, request)]
-        if not any(map(self.may_send, same)):  # only a higher bid takes the caller's own cancellation back
-            outbids = request.nonce is not None and (request.price or 0) > self.leader.unsigned.max_fee_per_gas
+        if not any(map(self.may_send, same)):  # a higher bid displaces another payment, but never a cancellation
+            leader = self.leader.unsigned
+            outbids = request.nonce is not None and (request.price or 0) > leader.max_fee_per_gas
             is_new = all(each.named_fees != request.named_fees for each in same)
-            return None if outbids and is_new and self.first.ordered_at is None else same[0]
+            is_cancelled = self.first.ordered_at is not None or is_cancellation(leader, request.sender)
+            return None if outbids and is_new and not is_cancelled else same[0]
         return next((each for each in same if _answers(each, request)), None)
 
 
@@ -112,8 +115,15 @@ def _answers(version: Payment, request: TransactionRequest) -> bool:
     if version.refusal and not version.is_accepted:
         return False
     signed, price, tip = version.unsigned, request.price or 0, request.tip or 0
+    factor = 2 if request.nonce is None else 1
+    if (
+        price > factor * signed.max_fee_per_gas
+        or tip > factor * tip_of(signed)
+        or (request.gas or 0) > factor * signed.gas
+    ):
+        return False
     if request.nonce is not None:
-        return price <= signed.max_fee_per_gas and tip <= tip_of(signed) and (request.gas or 0) <= signed.gas
+        return True
     bumps = zip((request.price, request.tip), to_replace([signed]), strict=True)
     return not (price or tip) or any(named is not None and named < least for named, least in bumps)
 
