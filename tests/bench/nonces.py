@@ -2,6 +2,8 @@
 
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import httpx
@@ -12,12 +14,23 @@ from cluster.peers import introduce, wait_until
 from cluster.process import StartError
 from tests.ethereum.accounts import Account, ether
 from tests.ethereum.at_once import pay_at_once
-from tests.ethereum.chain import CHAIN_ID, ETHER, anvil, new_address
+from tests.ethereum.chain import CHAIN_ID, ETHER, Chain, anvil, new_address
 from tests.ethereum.programs import install
 from tests.ethereum.proxies import RpcProxy, rpc_proxy
 
 PAYMENTS = 100
 IN_ARRAY, REQUESTS_BAR = 10, 40
+
+
+@contextmanager
+def funded_account(chain: Chain, node_url: str) -> Iterator[Account]:
+    settings = {"VERTEX_ETHEREUM_NODES": f"{CHAIN_ID}={node_url}"}
+    with tempfile.TemporaryDirectory() as folder, Cluster(3, Path(folder), settings=settings, say=say) as cluster:
+        introduce(cluster)
+        account = Account.generate(cluster)
+        account.set_rule(assets=[ether(max_per_day=50 * ETHER)])
+        chain.fund(account.address)
+        yield account
 
 
 def array_figure(account: Account, node: RpcProxy) -> Figure:
@@ -42,15 +55,10 @@ def main() -> None:
     except StartError as error:
         say(f"{error} Concurrent payments are not measured.")
         return
-    with tempfile.TemporaryDirectory() as folder, anvil(programs, Path(folder)) as chain, rpc_proxy(chain.url) as node:
-        settings = {"VERTEX_ETHEREUM_NODES": f"{CHAIN_ID}={node.url}"}
-        with Cluster(3, Path(folder), settings=settings, say=say) as cluster:
-            introduce(cluster)
-            account, other = Account.generate(cluster), Account.generate(cluster)
-            for each in (account, other):
-                each.set_rule(assets=[ether(max_per_day=50 * ETHER)])
-                chain.fund(each.address)
-            array_figure(other, node).show()
+    with tempfile.TemporaryDirectory() as folder, anvil(programs, Path(folder)) as chain:
+        with rpc_proxy(chain.url) as node, funded_account(chain, node.url) as account:
+            array_figure(account, node).show()
+        with funded_account(chain, chain.url) as account:  # the proxy would slow these payments down
             begun = time.monotonic()
             paid = pay_at_once(account, chain, PAYMENTS)
             more = {"seconds": time.monotonic() - begun, "repeated calls": len(paid.errors)}
