@@ -189,6 +189,9 @@ def test_named_nonce_finds_its_payment_after_a_restore(scene):
     first = scene.pay("A", nonce=0)
     scene.mine()
     Payment.objects.all().delete()
+    scene.lies["eth_blockNumber"] = lambda truth: BUSY
+    assert scene.pay("A", nonce=0) == "not_ready"
+    scene.lies = {}
     assert (scene.pay("A", nonce=0), scene.pay(nonce=0, to=OTHER)) == (first, "executor_result")
 
 

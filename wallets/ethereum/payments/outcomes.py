@@ -3,7 +3,6 @@
 Only a transaction that the account has signed counts, so a node can't invent a cancellation.
 """
 
-from contextlib import suppress
 from datetime import timedelta
 from typing import Any, NamedTuple
 
@@ -12,8 +11,8 @@ from django.db.models.functions import Now
 from keys import clock
 from mpc.group import SECP256K1
 from transactions.ethereum import Unsigned, keccak256, recover_address
-from wallets.ethereum.chain import Chain
-from wallets.ethereum.node import NodeError, NodeUnavailable
+from wallets.ethereum.chain import Chain, NodeFailed
+from wallets.ethereum.node import NodeBusy, NodeError, NodeUnavailable
 from wallets.ethereum.params import BadParams, TransactionRequest, mined_transaction, quantity
 from wallets.ethereum.payments import approvals, nonces
 from wallets.ethereum.payments.errors import Unconfirmed, not_paid
@@ -129,10 +128,13 @@ def _find(chain: Chain, versions: Versions) -> Steps[_Mined]:
 
 def forgotten_hash(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps[str | None]:
     """Return the hash of an equal transaction with a request's named nonce. A restored database lacks its row."""
-    with suppress(NodeError):
+    try:
         if request.nonce is not None and (yield from chain.count(request.sender)) > request.nonce:
             mined = yield from _find_in_blocks(chain, payment)
             return mined.hash if pays_the_same(mined.transaction, request) else None
+    except NodeError as error:
+        if isinstance(error, NodeBusy):  # other errors can last, because a node may have pruned that block's state
+            raise NodeFailed(error) from error
     return None
 
 

@@ -60,7 +60,7 @@ def watch_task(ids: list[str]) -> None:
             log.warning("payment_waits", **about, why=str(outcome))
         elif isinstance(outcome, Exception):
             log.error("payment_check_failed", **about, exc_info=outcome)
-        # A new order has made it due.
+        # A payment that operators have just ordered to change stays due.
         watched.filter(id=payment.id, ordered_at=payment.ordered_at).update(due_at=Now() + _pause(payment, now))
     for sender, count in counts.items():
         if isinstance(count, int):
