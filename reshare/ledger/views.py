@@ -37,7 +37,8 @@ class Ledger(ApiView):
         listed = Q(id__in=standing().values("key_id")) | Q(id__in=[after] if after else [])
         page = paged(request, Key.objects.filter(listed, Exists(seen)), lambda key: {"id": key.id})
         ledgers = selectors.ledgers_of_keys([each["id"] for each in page.data["results"]])
-        page.data["results"] = list(map(selectors.to_data, ledgers))
+        # A key's last holding may have ended between the two queries.
+        page.data["results"] = [selectors.to_data(each) for each in ledgers if each.exposure.generations]
         return page
 
 

@@ -19,7 +19,7 @@ ERROR_TYPES = frozenset(
         r"\w+",
         """already_performed_keygen already_voted api_key_not_found bad_n_and_t_params bad_receipt bad_request_params
         batch_too_large deletion_not_ready executor_result key_id_not_exists key_operation_before_keygen may_be_signed
-        not_paid policy_in_use_by_keys policy_in_use_by_users policy_not_found policy_validation_failed reshare_conflict
+        policy_in_use_by_keys policy_in_use_by_users policy_not_found policy_validation_failed reshare_conflict
         reshare_not_complete room_creation_problem rule_in_use rule_not_found rule_not_in_policy
         server_share_backup_setting_disabled share_erased share_superseded too_many_unused_keys unique_violation
         user_has_associated_keys user_id_not_exists user_name_already_exists vertex_stopped you_have_to_be_admin""",

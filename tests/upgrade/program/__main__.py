@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import vertex_client
 
+import vertex_input
 from tests.upgrade.program.world import World
 
 
@@ -16,6 +17,8 @@ def main(steps):
     folder = Path.cwd()
     setup = json.loads((folder / "setup.json").read_text())
     assert Path(vertex_client.__file__).is_relative_to(setup["client"]), f"wrong client: {vertex_client.__file__}"
+    # The program builds its transactions with today's code, which needs modules that an old client's package lacks.
+    vertex_input.__path__.append(str(Path(__file__).parents[3] / "vertex_input"))
     stored = folder / "kept.pickle"
     kept = pickle.loads(stored.read_bytes()) if stored.exists() else SimpleNamespace()
     with World(folder, setup, kept) as world:
