@@ -16,6 +16,7 @@ from typing import Any
 from mpc.channel import Received, Session
 from mpc.errors import Abort, Blame, CheckFailed, Malformed
 from mpc.findings import Findings, decode_all
+from mpc.forms import CORRECTED, Form
 from mpc.frost.signing import FrostRequest, frost_fields, run_frost
 from mpc.hashing import TH
 from mpc.identity import Identity
@@ -23,7 +24,7 @@ from mpc.protocol import Checkpoint, Protocol, Release, Rng
 from mpc.schemes import scheme_of
 from mpc.secret import Confidential
 from mpc.shares import PairState, Share
-from mpc.sign import EXTENSION_FAILED, ClaimSid, PairCheck, SignRequest, check_pairs, run_signing, sign_fields
+from mpc.sign import EXTENSION_FAILED, PairCheck, SignRequest, check_pairs, claim_session, run_signing, sign_fields
 from mpc.signature import Signature
 from mpc.signers import check_share_use, open_with_share, quorum_fields
 from mpc.wire import MAX_BATCH, BatchFields, BatchOffers, Bundle, Message, SealedBundle, encode
@@ -54,12 +55,17 @@ class BatchRequest:
 
 
 def batch_sign(
-    me: Identity, share: Share, pairs: Mapping[bytes, PairState], request: BatchRequest, rng: Rng
+    me: Identity,
+    share: Share,
+    pairs: Mapping[bytes, PairState],
+    request: BatchRequest,
+    rng: Rng,
+    offer: Form = CORRECTED,
 ) -> Protocol[tuple[Result, ...]]:
     """Sign a batch and return a signature or an Abort for each request.
 
     ``pairs``: the oblivious-transfer state with each counterparty, empty for schemes other than ECDSA. Raises the same
-    errors as `sign` and `frost_sign`, which end the whole batch.
+    errors as `sign` and `frost_sign`, which end the whole batch. ``offer``: as for `sign`.
     """
     check_share_use(me, share, request.size, rng)
     pairwise = scheme_of(share.scheme).pairwise
@@ -67,14 +73,15 @@ def batch_sign(
         raise ValueError("a request is for another scheme than the key's")
     hashes = tuple(b"" if item is None else _hash(share, item) for item in request.items)
     fields = BatchFields(**quorum_fields(share, request.room, request.size), count=len(request.items))
-    session = yield from open_with_share(me, share, "batch", fields, rng, extra=encode(BatchOffers(offers=hashes)))
+    extra, role = encode(BatchOffers(offers=hashes)), offer.role if pairwise else "party"
+    session = yield from open_with_share(me, share, "batch", fields, rng, extra=extra, role=role)
     agreed = _agreed_indices(session, hashes)
     if pairwise:
         check_pairs(session, share, pairs)
     results: dict[int, Result] = {}
     if agreed:
         if pairwise:
-            yield ClaimSid(session.sid)
+            yield from claim_session(session)
         items = {
             index: _item(_ItemChannel(session, index, hashes[index]), share, pairs, item, rng)
             for index, item in enumerate(request.items)
@@ -152,6 +159,7 @@ class _ItemChannel(Confidential):
         self.index = index
         self.sid = TH("batch/item", session.sid, index.to_bytes(4, "big"), request)
         self.me, self.parties, self.others = session.me, session.parties, session.others
+        self.roles = session.roles
         self._session = session
 
     @property

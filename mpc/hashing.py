@@ -48,7 +48,7 @@ def TH(tag: str, *parts: bytes) -> bytes:
 def XOF(n: int, tag: str, *parts: bytes) -> bytes:
     """Return the first n bytes of SHAKE-128 of the tag and the length-prefixed parts.
 
-    A short output is a prefix of a longer one, so the same tag must not be used with two lengths.
+    A short output is a prefix of a longer one, so the same tag and parts must not be used with two lengths.
     """
     return hashlib.shake_128(encode(tag, *parts)).digest(n)
 

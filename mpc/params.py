@@ -1,7 +1,7 @@
 """The constants of all protocols. If you change one, you must usually change `VERSION` too.
 
-`KAPPA` is the size of the group's order in bits. `LAMBDA_C` and `LAMBDA_S` are the computational and the statistical
-security in bits. All lengths are bytes unless a name says otherwise. Section 1 of cryptography.md explains the values.
+`LAMBDA_C` is the computational security in bits. All lengths are bytes unless a name says otherwise. Section 1 of
+cryptography.md explains the values. Those that differ between the forms of the multiplication are in `mpc.forms`.
 """
 
 from typing import Final
@@ -17,9 +17,7 @@ FORMAT: Final = 1
 # Order of secp256k1.
 Q: Final = 0xFFFFFFFF_FFFFFFFF_FFFFFFFF_FFFFFFFE_BAAEDCE6_AF48A03B_BFD25E8C_D0364141
 
-KAPPA: Final = 256
 LAMBDA_C: Final = 128
-LAMBDA_S: Final = 80
 
 HASH_LENGTH: Final = 32
 SCALAR_LENGTH: Final = 32
@@ -35,17 +33,11 @@ BASE_ANSWER_LENGTH: Final = BASE_OTS * 2 * POINT_LENGTH
 PPRF_GROUP_LENGTH: Final = 2 * SEED_LENGTH + 2 * HASH_LENGTH
 PPRF_LENGTH: Final = GROUPS * PPRF_GROUP_LENGTH
 
-XI: Final = KAPPA + 2 * LAMBDA_S  # number of extended OTs for one multiplication
 CHECK_BITS: Final = LAMBDA_C  # 128 bits, because cheaters can search offline for a message that passes the check
-CHOICES_LENGTH: Final = XI // 8
 CHECK_LENGTH: Final = CHECK_BITS // 8
-EXTENDED_LENGTH: Final = CHOICES_LENGTH + CHECK_LENGTH  # 416 choices and 128 bits for the check
-EXTENSION_LENGTH: Final = GROUPS * EXTENDED_LENGTH + CHECK_LENGTH + HASH_LENGTH
 
 # Multiplication: Alice's two inputs, and a random third value with which Bob checks them.
 INPUTS: Final = 2
 WIDTH: Final = INPUTS + 1
-CORRECTIONS_LENGTH: Final = XI * WIDTH * SCALAR_LENGTH
-MULTIPLICATION_LENGTH: Final = CORRECTIONS_LENGTH + SCALAR_LENGTH + HASH_LENGTH
 
 MIN_THRESHOLD: Final = 2

@@ -1,8 +1,8 @@
 """ECDSA signing: the protocol DKLs23, with three rounds after the hello (cryptography.md, section 8).
 
-    0   hello
-    1   broadcast  commitment to the nonce point;   private  oblivious transfers                   4,400 B
-    2   private    multiplication, nonce point, public key share, values to check them, echo     40,228 B
+    0   hello, with the offer of a form of the multiplication
+    1   broadcast  commitment to the nonce point;   private  oblivious transfers                   4,720 B
+    2   private    multiplication, nonce point, public key share, values to check them, echo     44,068 B
     3   broadcast  signature share                                                                   64 B
 
 Every two signers run two multiplications (`mpc.mul`). Each signer's nonce and key share are multiplied by a random
@@ -24,6 +24,7 @@ from mpc import derive
 from mpc.channel import Channel
 from mpc.errors import Abort, Blame, CheckFailed, Malformed
 from mpc.findings import Findings
+from mpc.forms import CORRECTED, Form, agreed_form, offer_of
 from mpc.group import SECP256K1, Point
 from mpc.hashing import TH, XOF
 from mpc.identity import Identity
@@ -36,7 +37,7 @@ from mpc.signature import Signature, assemble
 from mpc.signers import check_share_use, open_with_share, quorum_fields
 from mpc.wire import Commitment, SignExtension, SignFields, SignProduct, SignShare
 
-__all__ = ["ClaimSid", "PairCheck", "Release", "SignRequest", "Signature", "sign"]
+__all__ = ["ClaimSid", "Offered", "PairCheck", "Release", "SignRequest", "Signature", "sign"]
 
 _GROUP = SECP256K1
 _WIDE = 48
@@ -67,6 +68,16 @@ class SignRequest:
 
 
 @dataclass(frozen=True)
+class Offered(Checkpoint):
+    """The checkpoint with the form of the multiplication that each other signer has offered in its signed hello.
+
+    The driver throws an exception to refuse the old form. This party has sent only its hello so far.
+    """
+
+    forms: Mapping[bytes, Form]
+
+
+@dataclass(frozen=True)
 class ClaimSid(Checkpoint):
     """The checkpoint before this party uses its oblivious-transfer state in a session.
 
@@ -91,21 +102,28 @@ class PairCheck(Confidential, Checkpoint):
 
 
 def sign(
-    me: Identity, share: Share, pairs: Mapping[bytes, PairState], request: SignRequest, rng: Rng
+    me: Identity,
+    share: Share,
+    pairs: Mapping[bytes, PairState],
+    request: SignRequest,
+    rng: Rng,
+    offer: Form = CORRECTED,
 ) -> Protocol[Signature]:
     """Sign ``request.digest`` with the shared key, or with its child at ``request.path``.
 
     Raises ValueError if the request does not fit this share, ParameterMismatch if the signers' requests differ, Blame
     for cheating parties, and Abort for a failure without a known culprit. If a Blame has ``ban`` set, the
-    oblivious-transfer state with each culprit must be destroyed.
+    oblivious-transfer state with each culprit must be destroyed. With the ``offer`` `OLD`, this party signs as
+    release 0.2.0 does.
     """
     if share.scheme != "ecdsa":
         raise ValueError("not an ECDSA share: sign with an ECDSA key")
     check_share_use(me, share, request.size, rng)
 
-    session = yield from open_with_share(me, share, "sign", sign_fields(share, request), rng, index=request.index)
+    fields = sign_fields(share, request)
+    session = yield from open_with_share(me, share, "sign", fields, rng, index=request.index, role=offer.role)
     check_pairs(session, share, pairs)
-    yield ClaimSid(session.sid)
+    yield from claim_session(session)
     return (yield from run_signing(session, share, pairs, request, rng))
 
 
@@ -118,10 +136,16 @@ def check_pairs(session: Channel, share: Share, pairs: Mapping[bytes, PairState]
         raise Abort("this party has no OT set-up with one of the signers: refresh the key to make one")
 
 
+def claim_session(session: Channel) -> Protocol[None]:
+    """Pass the checkpoints that come before any use of the oblivious-transfer state."""
+    yield Offered({peer: offer_of(session.roles[peer]) for peer in session.others})
+    yield ClaimSid(session.sid)
+
+
 def run_signing(
     session: Channel, share: Share, pairs: Mapping[bytes, PairState], request: SignRequest, rng: Rng
 ) -> Protocol[Signature]:
-    """Run the signing rounds after the checkpoint ``ClaimSid``.
+    """Run the signing rounds after `claim_session`.
 
     All signers must have agreed on the request. Each request needs a session id of its own.
     """
@@ -136,6 +160,8 @@ def run_signing(
     )
     commitments = {party: message.commitment for party, message in round_1.broadcasts(Commitment).items()}
     extensions = round_1.privates(SignExtension)
+    if wrong := {peer for peer, each in extensions.items() if len(each.extension) != signer.form.extension_length}:
+        raise Blame(wrong, "an OT extension does not have the length of the agreed form")
     for peer in session.others:
         yield from _check_extension(signer, pairs[peer], extensions[peer].extension)
 
@@ -168,7 +194,7 @@ def _check_extension(signer: _Signer, pair: PairState, extension: bytes) -> Prot
     """
     psid = _psid(signer.sid, pair.alice_pair)
     try:
-        checked = yield PairCheck(pair.peer, psid, lambda: verify_extension(pair.alice, psid, extension))
+        checked = yield PairCheck(pair.peer, psid, lambda: verify_extension(pair.alice, psid, extension, signer.form))
     except CheckFailed as error:
         raise Blame({pair.peer}, EXTENSION_FAILED, ban=True) from error
     signer.senders[pair.peer] = checked
@@ -179,6 +205,7 @@ class _Signer(Confidential):
 
     def __init__(self, session: Channel, share: Share, pairs: Mapping[bytes, PairState], delta: int, rng: Rng) -> None:
         self.sid = session.sid
+        self.form = agreed_form(session.roles)
         self.senders: dict[bytes, MulSender] = {}
         self._session = session
         self._rng = rng
@@ -195,7 +222,8 @@ class _Signer(Confidential):
         self._receivers: dict[bytes, MulReceiver] = {}
         for peer in session.others:
             psid = _psid(self.sid, pairs[peer].bob_pair)
-            self._receivers[peer], message = MulReceiver.start(pairs[peer].bob, psid, scoped(rng, f"bob/{peer.hex()}"))
+            draw = scoped(rng, f"bob/{peer.hex()}")
+            self._receivers[peer], message = MulReceiver.start(pairs[peer].bob, psid, draw, self.form)
             self.extensions[peer] = SignExtension(extension=message)
         self._products: dict[bytes, tuple[int, int]] = {}
         # Sums for the signature share. `_take_product` adds each counterparty's values.

@@ -39,7 +39,15 @@ def quorum_fields(share: Share, room: str, size: int) -> dict[str, Any]:
 
 
 def open_with_share(
-    me: Identity, share: Share, protocol: str, fields: QuorumFields, rng: Rng, *, index: int = 0, extra: bytes = b""
+    me: Identity,
+    share: Share,
+    protocol: str,
+    fields: QuorumFields,
+    rng: Rng,
+    *,
+    index: int = 0,
+    extra: bytes = b"",
+    role: str = "party",
 ) -> Protocol[Session]:
     """Open a session among parties that have shares of a key. This party's random bytes also depend on its share.
 
@@ -51,7 +59,7 @@ def open_with_share(
         yield from open_session(
             me,
             protocol,
-            "party",
+            role,
             fields,
             room=fields.room,
             size=fields.size,

@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Meta
 
 from mpc.errors import Malformed
+from mpc.forms import CORRECTED, OLD
 
 MAX_PARTIES = 32
 MAX_PATH = 32
@@ -44,8 +45,8 @@ Tweak = Annotated[bytes, Meta(max_length=32)]
 # The hash of one request of a batch, empty if the sender does not have the request or refuses it.
 Offer = Annotated[bytes, Meta(max_length=32)]
 Offers = Annotated[tuple[Offer, ...], Meta(max_length=MAX_BATCH)]
-# An encoded message for one request of a batch. The longest kind of message is SignProduct, with 40,228 B of payload.
-Item = Annotated[bytes, Meta(max_length=41_000)]
+# An encoded message for one request of a batch. The longest kind of message is SignProduct, with 44,068 B of payload.
+Item = Annotated[bytes, Meta(max_length=45_000)]
 Items = Annotated[tuple[Item, ...], Meta(max_length=MAX_BATCH)]
 
 
@@ -327,13 +328,13 @@ class ReshareDeal(SecretMessage):
 class SignExtension(SecretMessage):
     """Bob's private oblivious-transfer message in signing (S1), which extends the pair's base transfers."""
 
-    extension: Annotated[bytes, Meta(min_length=4_400, max_length=4_400)]
+    extension: Annotated[bytes, Meta(min_length=OLD.extension_length, max_length=CORRECTED.extension_length)]
 
 
 class SignProduct(SecretMessage):
-    """Alice's private multiplication message in signing (S2), 40,228 B of payload."""
+    """Alice's private multiplication message in signing (S2). The session's form fixes its exact length."""
 
-    product: Annotated[bytes, Meta(min_length=40_000, max_length=40_000)]
+    product: Annotated[bytes, Meta(min_length=OLD.product_length, max_length=CORRECTED.product_length)]
     nonce_point: CompressedPoint
     blind: Hash
     key_point: CompressedPoint

@@ -21,7 +21,7 @@ from keys.models import Operator
 from keys.sessions.relays import relay, resolve
 from keystore import keystore
 from keystore.vault import VaultKeystore
-from node import queries, server_checks
+from node import multiplication_check, queries, server_checks
 from node.certificate_check import refused_certificates
 from node.chain_check import wrong_nodes
 from node.clock_check import read_offsets, wrong_clocks
@@ -206,6 +206,10 @@ def _peers() -> Iterator[Fault]:
         yield Fault(f"the peer {peer.name} {UNFINISHED}", "ask its operators why, or suspend it on the page Peers")
 
 
+def _multiplication() -> Iterator[Fault]:
+    yield from starmap(Fault, multiplication_check.refused_signers())
+
+
 def _keystore() -> Iterator[Fault]:
     in_vault = settings.VERTEX_KEYSTORE_KIND == "vault"  # there, reading every record can take minutes
     try:
@@ -234,4 +238,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "siem": _siem,
     "people": _people,
     "peers": _peers,
+    "multiplication": _multiplication,
 }
+# Further advice of checks that have found no fault.
+ADVICE: dict[str, Callable[[], str]] = {"multiplication": multiplication_check.advice}

@@ -5,7 +5,8 @@ from typing import Any
 import psycopg
 from django.db import OperationalError, connection
 
-from vertex.postgres.rows import execute
+from keys.models import KeyShare
+from vertex.postgres.rows import execute, fetch
 
 _UNATTENDED = """
     SELECT FROM keys_operation AS call WHERE state = 'pending' AND created_at < now() - interval '1 second'
@@ -72,3 +73,20 @@ def report_of_copies() -> str | None:
         )
         row = cursor.fetchone()
         return str(row[0]) if row else None
+
+
+def parties_without_correction() -> list[tuple[bytes, bool]]:
+    """Return the other parties of ECDSA keys that are not known to offer the corrected multiplication.
+
+    Each comes with whether it is known as old: by its peer's last letter, or by its own last signature.
+    """
+    query = """
+        SELECT party, coalesce(activity.corrected, offer.corrected) IS NOT NULL
+          FROM (SELECT DISTINCT decode(jsonb_array_elements_text(parties), 'hex') AS party FROM keys_keyshare
+                 WHERE scheme = 'ecdsa' AND state = ANY(%s)) AS signer
+          LEFT JOIN keys_partyoffer AS offer USING (party)
+          LEFT JOIN peers_peerparty USING (party) LEFT JOIN peers_activity AS activity USING (peer_id)
+         WHERE NOT coalesce(activity.corrected, offer.corrected, false)
+           AND NOT EXISTS (SELECT FROM keys_partyidentity WHERE public = party) ORDER BY party
+    """
+    return fetch(query, [[*KeyShare.SIGNING, KeyShare.State.QUARANTINED]])

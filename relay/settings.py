@@ -52,7 +52,7 @@ class Settings:
     max_room_size: int = 64
     max_message: int = 8 << 20
     max_messages: int = 20_000
-    max_room_bytes: int = 128 << 20
+    max_room_bytes: int = 144 << 20
     max_memory: int = 1 << 30
     max_body: int = 16 << 20
     max_answer: int = 16 << 20

@@ -94,6 +94,7 @@ SETTINGS = {
     "VERTEX_RELAY_ALLOWED": optional(addresses.keys_by_host, {}, secret=True),
     "VERTEX_PEER_TIMEOUT": Setting(peer_timeout, 2.0),
     # Rules and limits
+    "VERTEX_CORRECTED_ONLY": Setting(switch, False),
     "VERTEX_TWO_PERSON": Setting(switch, True),
     "VERTEX_EXPORT": optional(switch, False),
     "VERTEX_MAX_PARTIES": Setting(Whole(2, 10_000), 32),

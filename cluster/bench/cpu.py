@@ -18,6 +18,7 @@ from typing import Any
 from cluster.bench import bare, floor
 from cluster.bench.figures import Figure, of_times, say
 from cluster.in_memory import Run, run
+from mpc.forms import CORRECTED, OLD, Form
 from mpc.hashing import TH
 from mpc.identity import Identity
 from mpc.keygen import KeygenConfig, KeygenResult, keygen
@@ -29,7 +30,8 @@ QUORUMS = ((2, 2), (2, 3), (3, 5), (5, 9), (11, 20))
 MANY, FEWER = 5, 25  # quorums of more than MANY parties are slow, so divide their number of runs by FEWER
 SIGN_BAR, SETUP_BAR = 6.0, 45.0  # upper limits of a party's CPU time for each counterparty, in ms
 SIGN_RATIO_BAR, SETUP_RATIO_BAR = 2.0, 1.4
-PAYLOAD_BARS = {"sign": 45_000, "setup": 15_500}  # upper limits of the bytes from one party to another
+CORRECTION_BAR = 1.1  # upper limit of a signature's CPU time, divided by that with the old multiplication
+PAYLOAD_BARS = {"sign": 49_000, "setup": 15_500}  # upper limits of the bytes from one party to another
 Results = dict[bytes, KeygenResult]
 
 
@@ -57,6 +59,7 @@ def measure(*, runs: int) -> Iterator[Figure]:
         signatures, set_ups = max(1, runs // share), max(1, runs // 10 // share)
         signed = _measured(signatures, floor.sign(t), partial(run_sign, parties[:t], keys))
         yield from _figures("sign", quorum, signed, t - 1, SIGN_BAR, SIGN_RATIO_BAR)
+        yield _correction(quorum, signatures, partial(run_sign, parties[:t], keys))
         made = _measured(set_ups, floor.keygen(t, n), partial(run_keygen, parties, t))
         yield from _figures("keygen", quorum, made, n - 1, SETUP_BAR, SETUP_RATIO_BAR)
         reshared = _measured(set_ups, floor.reshare(t, n), partial(run_refresh, parties, keys, t))
@@ -84,11 +87,14 @@ def run_keygen(parties: list[Identity], t: int) -> Run:
     return run({one.public: keygen(one, config, SystemRng()) for one in parties})
 
 
-def run_sign(signers: list[Identity], keys: Results) -> Run:
+def run_sign(signers: list[Identity], keys: Results, form: Form = CORRECTED) -> Run:
     """Run a signature with these signers."""
     request = SignRequest(room="bench", size=len(signers), digest=bytes(range(32)))
     return run(
-        {one.public: sign(one, keys[one.public].share, keys[one.public].pairs, request, SystemRng()) for one in signers}
+        {
+            one.public: sign(one, keys[one.public].share, keys[one.public].pairs, request, SystemRng(), form)
+            for one in signers
+        }
     )
 
 
@@ -135,6 +141,15 @@ def _figures(
     yield of_times(f"{what} floor {quorum}", [each.floor for each in measured])
     yield _of_numbers(f"{what} ratio {quorum}", [ratio for each in measured for ratio in each.ratios], "", ratio_bar)
     yield _of_numbers(f"{what} bytes {quorum}", [size for each in measured for size in each.run.posted.values()], "B")
+
+
+def _correction(quorum: str, count: int, signed: Callable[[Form], Run]) -> Figure:
+    """Return the CPU time of a corrected signature, divided by that of the old form. The forms take turns."""
+    ratios = []
+    for _ in range(count):
+        a, b, c, d = (sum(signed(form).cpu.values()) for form in (OLD, CORRECTED, CORRECTED, OLD))
+        ratios.append((b + c) / (a + d))
+    return _of_numbers(f"sign corrected to old {quorum}", ratios, "", CORRECTION_BAR)
 
 
 def _payload(what: str, measured: list[Measured]) -> Figure:

@@ -20,12 +20,10 @@ from cluster.bench.bare import (
     sha,
     shake,
 )
+from mpc.forms import CORRECTED
 from mpc.params import (
     BASE_OTS,
     CHECK_BITS,
-    CHOICES_LENGTH,
-    CORRECTIONS_LENGTH,
-    EXTENDED_LENGTH,
     GROUPS,
     HASH_LENGTH,
     INPUTS,
@@ -34,7 +32,6 @@ from mpc.params import (
     SCALAR_LENGTH,
     SEED_LENGTH,
     WIDTH,
-    XI,
 )
 
 # Average number of hashes until one is the x coordinate of a curve point. About half of all hashes are.
@@ -113,16 +110,17 @@ def _dealing(t: int, n: int) -> list[Operation]:
 
 
 def _multiplications(peers: int) -> list[Operation]:
-    stretched, hashed = (LEAVES + LEAVES - 1) * GROUPS, (1 + 2) * XI
-    corrections, matrix = GROUPS * EXTENDED_LENGTH, CHECK_BITS * CHOICES_LENGTH
+    stretched, hashed = (LEAVES + LEAVES - 1) * GROUPS, (1 + 2) * CORRECTED.xi
+    corrections, matrix = GROUPS * CORRECTED.extended_length, CHECK_BITS * CORRECTED.choices_length
     return [
-        shake(peers * stretched, EXTENDED_LENGTH, "row", HASH_LENGTH, 1, 1, SEED_LENGTH),
+        shake(peers * stretched, CORRECTED.extended_length, "row", HASH_LENGTH, 1, 1, SEED_LENGTH),
         shake(peers * 2, matrix, "check", HASH_LENGTH, corrections),
         sha(peers * 2, "tt", HASH_LENGTH, CHECK_BITS * BASE_OTS // 8),
         shake(peers * hashed, WIDTH * SCALAR_LENGTH, "rowhash", HASH_LENGTH, 2, SEED_LENGTH),
-        Sha(peers * 2, bytes(CORRECTIONS_LENGTH)),
-        shake(peers * 2, INPUTS * SCALAR_LENGTH, "theta", HASH_LENGTH, HASH_LENGTH),
-        sha(peers * 2, "mu", HASH_LENGTH, XI * SCALAR_LENGTH),
+        Sha(peers * 2, bytes(CORRECTED.corrections_length)),
+        Sha(peers * 2, bytes(CORRECTED.extension_length)),
+        shake(peers * 2, INPUTS * SCALAR_LENGTH, "theta", HASH_LENGTH, HASH_LENGTH, HASH_LENGTH),
+        sha(peers * 2, "mu", HASH_LENGTH, CORRECTED.xi * SCALAR_LENGTH),
         sha(peers * 2, "pair/mul", HASH_LENGTH, HASH_LENGTH),
         shake(peers, _WIDE, "zero-share", HASH_LENGTH, HASH_LENGTH),
         base_mul(peers * 4),

@@ -3,7 +3,7 @@
 from keys.models.addresses import NamedAddress
 from keys.models.boxes import BoxKey
 from keys.models.heads import PeerHead
-from keys.models.node import Inbox, Node, PartyName, Stop
+from keys.models.node import Inbox, Node, PartyName, PartyOffer, Stop
 from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passkey
 from keys.models.policies import CountedRequest, Policy, Rule, RuleCount, RuleRequest
 from keys.models.receipts import Receipt, Statement
@@ -27,6 +27,7 @@ __all__ = [
     "PairState",
     "PartyIdentity",
     "PartyName",
+    "PartyOffer",
     "Passkey",
     "PeerHead",
     "Policy",

@@ -1,4 +1,4 @@
-"""The vertex's identity, its inbox and its emergency stop (tables with at most one row), and the names of parties."""
+"""The vertex's identity, its inbox and its emergency stop (tables with at most one row), and facts about parties."""
 
 import secrets
 
@@ -67,3 +67,13 @@ class PartyName(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class PartyOffer(models.Model):
+    """The form of ECDSA's multiplication that another party has offered in its last signature with this vertex."""
+
+    party = models.BinaryField(primary_key=True, max_length=32)
+    corrected = models.BooleanField()
+
+    class Meta:
+        default_permissions = ()

@@ -1,5 +1,6 @@
 """The SQL of the services that create keys and sign."""
 
+from collections.abc import Mapping
 from uuid import UUID
 
 from keys.models import ApiUser, KeyShare, Operation, PairState
@@ -38,3 +39,14 @@ def find_pairs(share_id: UUID, peers: list[bytes], *, lock: bool = False) -> lis
     """Return the rows of these counterparties without their secrets. With ``lock``, lock them until the commit."""
     condition = "share_id = %s AND peer = ANY(%s)" + " FOR UPDATE" * lock
     return select(PairState, condition, [share_id, peers], without="sealed")
+
+
+def store_offers(corrected: Mapping[bytes, bool]) -> None:
+    """Store whether each party offers the corrected multiplication. An unchanged row is neither written nor locked."""
+    query = """
+        INSERT INTO keys_partyoffer (party, corrected)
+        SELECT * FROM unnest(%s::bytea[], %s::boolean[]) AS given (party, corrected)
+         WHERE corrected IS DISTINCT FROM (SELECT corrected FROM keys_partyoffer WHERE party = given.party)
+         ORDER BY party ON CONFLICT (party) DO UPDATE SET corrected = excluded.corrected
+    """
+    execute(query, [list(corrected), list(corrected.values())])

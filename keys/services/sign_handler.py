@@ -7,6 +7,7 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any, ClassVar, cast
 
+from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
@@ -18,6 +19,7 @@ from keys.policies.check import Permit, ask_rule_servers, denials_recorded, use_
 from keys.policies.waiting import end_if_refused
 from keys.services import queries
 from keys.services.signature_counts import Ending, Outcome, count, outcome_of
+from keys.sessions.faults import OldFormRefused
 from keys.sessions.handler import SessionHandler, handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.services import running_fields
@@ -46,7 +48,7 @@ from mpc.errors import Abort, Blame, CheckFailed
 from mpc.frost.signing import frost_sign
 from mpc.protocol import Checkpoint, Protocol, Release, Rng
 from mpc.schemes import scheme_of
-from mpc.sign import ClaimSid, PairCheck, SignRequest, sign
+from mpc.sign import ClaimSid, Offered, PairCheck, SignRequest, sign
 from vertex.errors import ApiError
 
 RELEASED = 4  # value of a session's `round` once its signature share may have been sent
@@ -93,6 +95,8 @@ class SignHandler(SessionHandler):
         return frost_sign(me, share, request, rng)
 
     def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
+        if isinstance(checkpoint, Offered):
+            return check_offers(checkpoint)
         if isinstance(checkpoint, ClaimSid):
             return begin(session, lease, checkpoint.sid)
         if isinstance(checkpoint, PairCheck):
@@ -170,6 +174,14 @@ def end_of(item: Item, result: Any) -> tuple[Outcome | None, ApiError | None]:
         return "failed", ApiError("may_be_signed", result.reason)
     error = result if isinstance(result, ApiError) else None
     return outcome_of(error), error
+
+
+def check_offers(offered: Offered) -> None:
+    """Record the other signers' offers for `doctor`. Raise OldFormRefused if this vertex refuses one of them."""
+    queries.store_offers({party: form.is_corrected for party, form in offered.forms.items()})
+    old = [party for party, form in offered.forms.items() if not form.is_corrected]
+    if old and settings.VERTEX_CORRECTED_ONLY:
+        raise OldFormRefused(old)
 
 
 def begin(session: ProtocolSession, lease: Lease, sid: bytes) -> None:

@@ -21,6 +21,7 @@ from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, PartyFault
 from keys.sessions.handler import SessionHandler
 from keys.sessions.lateness import SLOW
 from keys.sessions.lease import Lease
+from keys.sessions.long_frames import FrameReader, to_messages
 from keys.sessions.message_log import SessionLog
 from keys.sessions.receipt_exchange import RECEIPT
 from keys.sessions.relays import exchange
@@ -80,6 +81,7 @@ class Driver:
         self._log = SessionLog(session, lease) if handler.durable else None
         self._computing = computing[handler.queue]
         self._cursor = ""
+        self._reader = FrameReader()
         self._unread: list[Frame] = []  # some are for later rounds, because another party may be ahead
         self._unread_bytes = 0
         self._unread_of: Counter[bytes] = Counter()  # number of unread messages by sender
@@ -136,7 +138,7 @@ class Driver:
 
         The wait is interrupted once, after `SLOW` seconds, to find the parties whose messages are still missing.
         """
-        outgoing = [Message(PROTOCOL_SLOT, f.round, f.sender.hex(), f.receiver.hex(), f.body) for f in step.frames]
+        outgoing = list(to_messages(step.frames))
         begun, punctual, follows_notice = time.monotonic(), None, False
         quiet_until = begun + self._patience(step.round)
         try:
@@ -314,10 +316,8 @@ class Driver:
         self._keep_frames(answer.messages)
 
     def _keep_frames(self, messages: Iterable[Message]) -> None:
-        for message in messages:
-            if message.session == PROTOCOL_SLOT:
-                sender, receiver = bytes.fromhex(message.sender), bytes.fromhex(message.receiver)
-                self._keep_unread(Frame(message.round, sender, receiver, message.body))
+        for frame in self._reader.read(messages, self._others):
+            self._keep_unread(frame)
 
     def _refused(self, answer: Exchanged, err_type: str) -> Refused:
         """Return the error for a refusal. If it is about time, find the parties that are missing here."""

@@ -3,10 +3,13 @@
 from collections.abc import Collection
 from dataclasses import dataclass
 
+from mpc.identity import encode_keygen_id
 from vertex.errors import ApiError
 
 # The causes that the other parties learn if this party has given up waiting for them, or was late itself.
 TIMED_OUT, TOO_LATE = "timed_out", "too_late"
+# This cause is a sentence, because older vertices show it (40 characters) to their callers.
+OLD_FORM = "old_multiplication_upgrade_all_signers"
 
 
 @dataclass(frozen=True)
@@ -52,3 +55,15 @@ class PartyFault(WaitEnded):
     ) -> None:
         super().__init__(message, cause, attendance)
         self.suspects = frozenset(suspects)
+
+
+class OldFormRefused(PartyFault):
+    """The error for signers that offer only the old multiplication, if this vertex refuses it. It bans no party."""
+
+    def __init__(self, parties: Collection[bytes]) -> None:
+        names = ", ".join(sorted(map(encode_keygen_id, parties)))
+        text = (
+            f"these signers offer only the old multiplication, which VERTEX_CORRECTED_ONLY refuses here: {names}. "
+            "Sign with other parties, or ask these to upgrade"
+        )
+        super().__init__(text, OLD_FORM, parties)

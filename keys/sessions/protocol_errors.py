@@ -6,7 +6,7 @@ from django.db import InterfaceError, OperationalError
 
 from keys.sessions.driver import Refused, TimedOut
 from keys.sessions.failure_notices import PartyFailed
-from keys.sessions.faults import PartyFault
+from keys.sessions.faults import OldFormRefused, PartyFault
 from keys.sessions.message_log import RolledBack
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError, KeystoreUnavailable
@@ -70,7 +70,7 @@ def api_error(error: Exception) -> ApiError:
 
 def cause_of(error: Exception) -> str:
     """Return the code that the other parties get. It has no details, because policies are each company's own matter."""
-    if isinstance(error, TimedOut):
+    if isinstance(error, TimedOut | OldFormRefused):
         return error.cause
     if isinstance(error, ParameterMismatch):
         return f"{re.split('[^a-z_]', error.field)[0]}_differs"

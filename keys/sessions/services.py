@@ -27,7 +27,7 @@ from keys.sessions.crews import step_aside
 from keys.sessions.dispatch import dispatch
 from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.failure_notices import send_notice
-from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, WaitEnded
+from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, WaitEnded
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.refusals import send_refusal
@@ -365,7 +365,7 @@ def report_failure(
         first_round = HELLO_ROUND + 1 if goes_on else HELLO_ROUND
         if not send_notice(session, cause or error.err_type, round=first_round, sign=by_worker):
             return False
-    return goes_on or leave(session, refused=cause if cause in (TIMED_OUT, TOO_LATE) else error.err_type)
+    return goes_on or leave(session, refused=cause if cause in (TIMED_OUT, TOO_LATE, OLD_FORM) else error.err_type)
 
 
 def leave(session: ProtocolSession, *, refused: str | None = None) -> bool:

@@ -35,12 +35,16 @@ class BadLetter(Exception):
 
 
 class Claims(msgspec.Struct, frozen=True):
-    """The signed part of a letter. `aud` is the recipient's fingerprint, and `jti` is new for each letter."""
+    """The signed part of a letter. `aud` is the recipient's fingerprint, and `jti` is new for each letter.
+
+    `corrected`: the sender knows the corrected multiplication. It is only for `doctor`, and 0.2.0 ignores it.
+    """
 
     aud: str
     iat: Time
     jti: UUID
     content: Content
+    corrected: bool = False
 
 
 _CLAIMS = msgspec.json.Decoder(Claims)
@@ -60,7 +64,7 @@ class Channel:
 
     def write(self, content: Content, *, now: int) -> bytes:
         """Return a letter to the peer. `now` is in Unix seconds."""
-        claims = msgspec.json.encode(Claims(self.fingerprint, now, uuid4(), content))
+        claims = msgspec.json.encode(Claims(self.fingerprint, now, uuid4(), content, corrected=True))
         return self.seal(jwt.api_jws.encode(claims, self.own.identity, "ES256", headers={"typ": TYPE}).encode())
 
     def seal(self, signed: bytes) -> bytes:

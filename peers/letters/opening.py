@@ -42,7 +42,7 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> Received | None:
     found = queries.peer_of_letterbox(letterbox)
     if found is None:
         return None
-    peer, last_contact, now = found
+    peer, last_contact, corrected, now = found
     try:
         if peer.suspended_at is not None:
             raise BadLetter("suspended")
@@ -57,6 +57,6 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> Received | None:
     received = Received(peer, relay, claims.content, claims.iat, now)
     if not received.is_timely:
         count_refusal(letterbox, "clock")
-    elif last_contact is None or last_contact < now - _CONTACT_EVERY:
-        queries.record_contact(peer.id)
+    elif last_contact is None or last_contact < now - _CONTACT_EVERY or corrected != claims.corrected:
+        queries.record_contact(peer.id, corrected=claims.corrected)
     return received

@@ -55,6 +55,9 @@ class Activity(models.Model):
 
     peer = models.OneToOneField(Peer, primary_key=True, on_delete=models.CASCADE, related_name="activity")
     last_contact = models.DateTimeField(null=True)  # the last valid letter, or the last signature
+    corrected = models.BooleanField(
+        null=True
+    )  # whether its last letter stated that it knows the corrected multiplication
     invited_done = models.BigIntegerField(default=0)
     invited_refused = models.BigIntegerField(default=0)
     invited_failed = models.BigIntegerField(default=0)

@@ -8,7 +8,7 @@ from keys.calls import operations
 from keys.models import ProtocolSession
 from keys.services.sign_handler import RELEASED, SignHandler, end_of
 from keys.services.signature_counts import Ending
-from keys.sessions.faults import PartyFault
+from keys.sessions.faults import OldFormRefused, PartyFault
 from keys.sessions.rooms import PartyRefused
 from keys.sessions.signing_requests import batch_answer, items_of, may_be_signed
 from keys.shares.generations import BEHIND
@@ -79,7 +79,7 @@ class InvitedHandler(SignHandler):
             count_unsigned(session.peer, len(outcomes), is_abandoned=False)
             return
         _count(session, [error] * len(items_of(session)), ended)
-        refused = len(outcomes) if error.err_type in _REFUSALS else 0
+        refused = len(outcomes) if error.err_type in _REFUSALS or isinstance(error, OldFormRefused) else 0
         queries.count_asked_later(session.peer, refused=refused, failed=len(outcomes) - refused)
         count_unsigned(session.peer, len(outcomes), is_abandoned=not refused and _is_abandoned(session, error))
 

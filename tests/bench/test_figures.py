@@ -143,8 +143,8 @@ def test_all_figures_of_a_quorum_are_measured() -> None:
     assert bars == BARS
     for what in ("sign", "keygen", "reshare"):
         assert by_name[f"{what} channel"].value < by_name[f"{what} cpu"].value
-    assert (by_name["sign payload per pair"].bar, by_name["setup payload per pair"].bar) == (45_000, 15_500)
-    assert 4_400 + 40_228 + 64 < by_name["sign payload per pair"].value <= 45_000
+    assert (by_name["sign payload per pair"].bar, by_name["setup payload per pair"].bar) == (49_000, 15_500)
+    assert 4_720 + 44_068 + 64 < by_name["sign payload per pair"].value <= 49_000
     assert 65 + 8_480 + 6_144 + 64 < by_name["setup payload per pair"].value <= 15_500
 
 

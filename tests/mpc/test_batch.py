@@ -193,7 +193,7 @@ def test_session_id_of_an_item_depends_on_the_batch_the_index_and_the_request() 
     places = [("one", 0, "a"), ("one", 1, "a"), ("one", 0, "b"), ("two", 0, "a")]
     made = [
         batch._ItemChannel(
-            SimpleNamespace(sid=TH(session), me=None, parties=(), others=()),  # type: ignore[arg-type]
+            SimpleNamespace(sid=TH(session), me=None, parties=(), others=(), roles={}),  # type: ignore[arg-type]
             index,
             TH(request),
         )
@@ -230,6 +230,7 @@ def test_checkpoints_are_reached_once_per_batch(scheme: str) -> None:
         others = tuple(other.public for other in PARTIES if other != one)
         sids.add(release.sid)
         if scheme == "ecdsa":  # a pair's OT state must be used only once for each session id
+            assert isinstance(pairs.pop(0), sign.Offered)
             assert pairs.pop(0) == ClaimSid(release.sid)
         assert [pair.peer for pair in pairs if isinstance(pair, PairCheck)] == (
             list(others) if scheme == "ecdsa" else []
@@ -307,9 +308,9 @@ def test_extensions_are_checked_in_order_until_one_fails() -> None:
     verified: list[bytes] = []
     real = sign.verify_extension
 
-    def counted(state: Any, psid: bytes, message: bytes) -> Any:
+    def counted(state: Any, psid: bytes, *more: Any) -> Any:
         verified.append(psid)
-        return real(state, psid, message)
+        return real(state, psid, *more)
 
     def one_party(party: bytes, checkpoint: Checkpoint) -> Any:
         if party != VICTIM and isinstance(checkpoint, PairCheck):
@@ -473,8 +474,8 @@ def test_bundle_is_only_a_few_bytes_longer_than_its_items(count: int) -> None:
     head = 2 if count < 16 else 4
     samples = {
         (1, False): 32 + 3,  # the encoding adds 2 bytes for the field, and 1 for the message
-        (1, True): 4_400 + 4,
-        (2, True): 40_228 + 3 + 7 * 2 + 1,
+        (1, True): 4_720 + 4,
+        (2, True): 44_068 + 3 + 7 * 2 + 1,
         (3, False): 64 + 2 * 2 + 1,
     }
     for place, length in samples.items():

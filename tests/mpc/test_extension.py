@@ -14,8 +14,8 @@ from mpc.ot.state import ALICE_STATE_LENGTH, BOB_STATE_LENGTH, AliceState, BobSt
 from tests.mpc.pairs import flip, set_up
 
 PSID = TH("test/psid", b"extension")
-CHOICES = XOF(68, "test", b"choices")
-ROW = (1 << 416) - 1
+CHOICES = XOF(73, "test", b"choices")
+ROW = (1 << 456) - 1
 
 
 def integer(data):
@@ -29,15 +29,15 @@ def reference(state, psid, choices, lies=()):
     """
     x, sent, columns = integer(choices), b"", []
     for g in range(64):
-        r = [integer(XOF(68, "row", psid, bytes((g,)), bytes((y,)), state.leaves[g, y].tobytes())) for y in range(4)]
+        r = [integer(XOF(73, "row", psid, bytes((g,)), bytes((y,)), state.leaves[g, y].tobytes())) for y in range(4)]
         u = r[0] ^ r[1] ^ r[2] ^ r[3] ^ x
         for group, bit in lies:
             u ^= (group == g) << bit
-        sent += u.to_bytes(68, "little")
+        sent += u.to_bytes(73, "little")
         columns += [r[2] ^ r[3], r[1] ^ r[3]]
-    stream = XOF(128 * 52, "check", psid, sent)
-    matrix = [integer(stream[52 * i : 52 * i + 52]) for i in range(128)]
-    bit = lambda i, v: ((matrix[i] & v & ROW).bit_count() & 1) ^ (v >> 416 + i & 1)  # noqa: E731
+    stream = XOF(128 * 57, "check", psid, sent)
+    matrix = [integer(stream[57 * i : 57 * i + 57]) for i in range(128)]
+    bit = lambda i, v: ((matrix[i] & v & ROW).bit_count() & 1) ^ (v >> 456 + i & 1)  # noqa: E731
     check = sum(bit(i, x) << i for i in range(128)).to_bytes(16, "little")
     rows = [sum(bit(i, v) << c for c, v in enumerate(columns)).to_bytes(16, "little") for i in range(128)]
     return columns, sent + check + TH("tt", psid, b"".join(rows))
@@ -48,22 +48,22 @@ def test_extension_matches_the_specification_bit_by_bit():
     columns, expected = reference(pair.bob, PSID, CHOICES)
     rows, message = extend(pair.bob, PSID, CHOICES)
     assert message == expected
-    assert len(message) == 4400
+    assert len(message) == 4720
     assert [integer(row.tobytes()) for row in rows] == [
-        sum((v >> j & 1) << c for c, v in enumerate(columns)) for j in range(416)
+        sum((v >> j & 1) << c for c, v in enumerate(columns)) for j in range(456)
     ]
 
 
-ALL_CHOICES = {"mixed": CHOICES, "zeros": bytes(68), "ones": b"\xff" * 68, "a single one": b"\x01" + bytes(67)}
+ALL_CHOICES = {"mixed": CHOICES, "zeros": bytes(73), "ones": b"\xff" * 73, "a single one": b"\x01" + bytes(72)}
 
 
 @pytest.mark.parametrize("choices", ALL_CHOICES.values(), ids=ALL_CHOICES)
 def test_rows_of_both_parties_are_correlated(choices):
     pair = set_up("extension")
     rows, message = extend(pair.bob, PSID, choices)
-    beta = unpack(choices)[:416, None]
+    beta = unpack(choices)[:456, None]
     difference = beta * np.frombuffer(pair.alice.delta, np.uint8)
-    assert rows.shape == (416, 16)
+    assert rows.shape == (456, 16)
     assert (verify(pair.alice, PSID, message) == rows ^ difference).all()
 
 
@@ -74,7 +74,7 @@ def fails(message, *, psid=PSID, pair="extension"):
 
 
 @pytest.mark.parametrize("bit", [0, 5, 7])
-@pytest.mark.parametrize("at", [0, 51, 52, 67, 68, 2200, 4351, 4352, 4360, 4367, 4368, 4399])
+@pytest.mark.parametrize("at", [0, 56, 57, 72, 73, 2200, 4671, 4672, 4680, 4687, 4688, 4719])
 def test_message_with_a_flipped_bit_is_refused(at, bit):
     """Flip one bit of Bob's message. The test cases cover all parts of the message."""
     assert fails(flip(extend(set_up("extension").bob, PSID, CHOICES)[1], at, bit))
@@ -86,7 +86,7 @@ def test_message_of_another_session_or_pair_is_refused():
     assert fails(message, pair="extension, other")
 
 
-@pytest.mark.parametrize("bit", [0, 415, 416, 543])
+@pytest.mark.parametrize("bit", [0, 455, 456, 583])
 def test_consistent_lie_in_one_group_is_detected_unless_delta_is_zero_there(bit):
     """A failed check tells Bob that Alice's two bits of Δ in this group are not zero, so he is banned after it."""
     pair = set_up("extension")
@@ -99,7 +99,7 @@ def test_consistent_lie_in_one_group_is_detected_unless_delta_is_zero_there(bit)
         if group in loud:
             assert fails(message)
         else:
-            assert verify(pair.alice, PSID, message).shape == (416, 16)
+            assert verify(pair.alice, PSID, message).shape == (456, 16)
 
 
 def test_check_covers_each_column():
@@ -115,7 +115,7 @@ def test_check_covers_each_column():
             verify(state, PSID, message)
 
 
-@pytest.mark.parametrize("forge", [lambda m: b"", lambda m: m[:-1], lambda m: m + b"\x00", lambda m: m[68:]])
+@pytest.mark.parametrize("forge", [lambda m: b"", lambda m: m[:-1], lambda m: m + b"\x00", lambda m: m[73:]])
 def test_wrong_lengths_are_malformed(forge):
     pair = set_up("extension")
     with pytest.raises(Malformed):
@@ -142,5 +142,5 @@ def test_state_has_a_fixed_length_and_its_repr_shows_no_secret(kind, length, byt
 
 def test_decoded_state_gives_correct_rows():
     pair = set_up("extension")
-    rows, message = extend(BobState.decode(pair.bob.encode()), PSID, bytes(68))
+    rows, message = extend(BobState.decode(pair.bob.encode()), PSID, bytes(73))
     assert (verify(AliceState.decode(pair.alice.encode()), PSID, message) == rows).all()

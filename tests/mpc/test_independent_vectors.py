@@ -1,4 +1,4 @@
-"""Tests of OT extension and multiplication with vectors of a second implementation (tests/mpc/independent)."""
+"""Tests of the old form of the multiplication with vectors of a second implementation (tests/mpc/independent)."""
 
 import hashlib
 import json
@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 
 from mpc.errors import CheckFailed, Malformed
+from mpc.forms import OLD
 from mpc.mul import MulReceiver, verify_extension
 from mpc.ot.bits import unpack
 from mpc.ot.extension import extend, verify
@@ -43,10 +44,10 @@ class Pair:
         self.bob, self.alice = BobState(leaves), AliceState(delta, known)
 
     def receiver(self) -> tuple[MulReceiver, bytes]:
-        return MulReceiver.start(self.bob, self.psid, lambda label, size: self.choices)
+        return MulReceiver.start(self.bob, self.psid, lambda label, size: self.choices, OLD)
 
     def product(self) -> tuple[tuple[int, int], bytes]:
-        sender = verify_extension(self.alice, self.psid, self.receiver()[1])
+        sender = verify_extension(self.alice, self.psid, self.receiver()[1], OLD)
         wide = bytes.fromhex(self.vector["a_hat"]).rjust(48, b"\0")
         return sender.multiply(number(self.vector, "a_1"), number(self.vector, "a_2"), lambda label, size: wide)
 
@@ -54,9 +55,9 @@ class Pair:
 @pytest.mark.parametrize("name", HONEST)
 def test_honest_run_gives_the_same_bytes_as_the_vector(name: str) -> None:
     vector, pair = HONEST[name], Pair(HONEST[name])
-    rows, first = extend(pair.bob, pair.psid, pair.choices)
+    rows, first = extend(pair.bob, pair.psid, pair.choices, OLD)
     assert (sha(first), sha(rows.tobytes())) == (vector["message_1_sha256"], vector["rows_t_sha256"])
-    assert sha(verify(pair.alice, pair.psid, first).tobytes()) == vector["rows_w_sha256"]
+    assert sha(verify(pair.alice, pair.psid, first, OLD).tobytes()) == vector["rows_w_sha256"]
     receiver, _ = pair.receiver()
     shares, second = pair.product()
     assert sha(second) == vector["message_2_sha256"]
@@ -77,7 +78,7 @@ def test_cheating_message_gets_the_same_answer_as_in_the_vector(cheat: dict[str,
     output: dict[str, str] = {}
     try:
         if cheat["message"] == 1:
-            output = {"rows_w_sha256": sha(verify(pair.alice, pair.psid, bytes(message)).tobytes())}
+            output = {"rows_w_sha256": sha(verify(pair.alice, pair.psid, bytes(message), OLD).tobytes())}
         else:
             d_1, d_2 = receiver.finish(bytes(message))
             output = {"d_1": f"{d_1:064x}", "d_2": f"{d_2:064x}"}

@@ -1,21 +1,24 @@
 """Tests of the multiplication against a simple implementation of the specification. Cheaters must fail the check."""
 
 import hashlib
+from contextlib import nullcontext
 
 import pytest
 
 from mpc.errors import CheckFailed, Malformed
+from mpc.forms import CORRECTED, OLD
 from mpc.hashing import TH, XOF
 from mpc.mul import MulReceiver, MulSender, verify_extension
 from mpc.ot.bits import unpack
 from mpc.ot.extension import verify
-from mpc.params import XI, Q
+from mpc.params import Q
 from tests.mpc.pairs import Draws, flip, set_up
 
+XI = 456
 PSID = TH("test/psid", b"mul")
-GADGET = [int.from_bytes(XOF(32 * XI, "gadget")[32 * j : 32 * j + 32], "big") % Q for j in range(XI)]
+GADGET = [int.from_bytes(XOF(32 * XI, "gadget", b"\x01\xc8")[32 * j : 32 * j + 32], "big") % Q for j in range(XI)]
 A = [int.from_bytes(XOF(32, "test/input", bytes((k,))), "big") % Q for k in (1, 2)]
-BETA = XOF(68, "test", b"beta")
+BETA = XOF(73, "test", b"beta")
 
 
 def scalar(value):
@@ -30,10 +33,10 @@ def bob(psid=PSID, beta=BETA):
     return MulReceiver.start(set_up("mul").bob, psid, Draws("bob", {"beta": beta}))
 
 
-def reference(rows, inputs, a_hat, lies=()):
+def reference(rows, inputs, a_hat, lies=(), hashed=None):
     """Return Alice's two shares and message (cryptography.md, section 6), computed with Python integers.
 
-    For each (row, column) in `lies`, Alice adds 1 to this masked input.
+    For each (row, column) in `lies`, Alice adds 1 to this masked input. `hashed` replaces Bob's message in θ.
     """
     delta = set_up("mul").alice.delta
     a = (*inputs, a_hat)
@@ -44,7 +47,8 @@ def reference(rows, inputs, a_hat, lies=()):
         one = scalars(XOF(96, "rowhash", PSID, index, other))
         corrections.append([zero[j][k] - one[k] + a[k] + ((j, k) in lies) for k in range(3)])
     sent = b"".join(scalar(value) for row in corrections for value in row)
-    theta = scalars(XOF(64, "theta", PSID, hashlib.sha256(sent).digest()))
+    parts = (sent, *([bob()[1]] if hashed is None else hashed))
+    theta = scalars(XOF(64, "theta", PSID, *(hashlib.sha256(part).digest() for part in parts)))
     eta = scalar(a_hat + theta[0] * a[0] + theta[1] * a[1])
     check = b"".join(scalar(z[2] + theta[0] * z[0] + theta[1] * z[1]) for z in zero)
     c = tuple(-sum(g * z[k] for g, z in zip(GADGET, zero, strict=True)) % Q for k in (0, 1))
@@ -60,7 +64,7 @@ INPUTS = {
     "not reduced": [Q + 5, 2**256 - 1],
     "negative": [-1, -A[1]],
 }
-BETAS = {"random": BETA, "zeros": bytes(68), "ones": b"\xff" * 68}
+BETAS = {"random": BETA, "zeros": bytes(73), "ones": b"\xff" * 73}
 
 
 @pytest.mark.parametrize("beta", BETAS.values(), ids=BETAS)
@@ -69,7 +73,7 @@ def test_shares_add_up_to_the_products(inputs, beta):
     receiver, first = bob(beta=beta)
     c, second = verify_extension(set_up("mul").alice, PSID, first).multiply(*inputs, Draws("alice"))
     d = receiver.finish(second)
-    assert (len(first), len(second)) == (4400, 40000)
+    assert (len(first), len(second)) == (4720, 43840)
     assert receiver.b == sum(g for g, bit in zip(GADGET, unpack(beta), strict=False) if bit) % Q
     assert [(x + y) % Q for x, y in zip(c, d, strict=True)] == [a * receiver.b % Q for a in inputs]
     assert all(0 <= x < Q for x in (*c, *d, receiver.b))
@@ -103,7 +107,7 @@ def beta_is(bit, count):
 @pytest.mark.parametrize(
     "at",
     [32 * (3 * j + k) + byte for bit in (0, 1) for j in beta_is(bit, 2) for k in range(3) for byte in (8, 31)]
-    + [39936 + 8, 39936 + 31, 39968, 39999],
+    + [43776 + 8, 43776 + 31, 43808, 43839],
 )
 def test_message_with_a_flipped_bit_is_refused(at):
     """Bob must notice a flipped bit in every part of Alice's message, even in inputs that he does not use."""
@@ -123,6 +127,27 @@ def test_consistent_lie_in_one_row_is_detected_only_if_its_beta_is_one(column):
         with pytest.raises(CheckFailed) as failure:
             bob()[0].finish(reference(rows, A, 7, {(row, column)})[1])
         assert failure.value.check == "mu"
+
+
+@pytest.mark.parametrize("at", [None, 0, 4671, 4672, 4719])
+def test_theta_of_another_extension_or_of_none_is_refused(at):
+    receiver, first = bob()
+    rows = verify(set_up("mul").alice, PSID, first)
+    with pytest.raises(CheckFailed, match="mu"):
+        receiver.finish(reference(rows, A, 7, hashed=[] if at is None else [flip(first, at)])[1])
+
+
+@pytest.mark.parametrize(("form", "is_noticed"), [(OLD, False), (CORRECTED, True)])
+def test_only_the_corrected_form_notices_an_answer_to_another_extension(form, is_noticed):
+    """The two extensions differ only in the bits that hide Bob's choices, so both give Alice the same rows."""
+    pair, beta = set_up("mul"), BETA[: form.extended_length]
+    (receiver, first), (_, other) = (
+        MulReceiver.start(pair.bob, PSID, Draws("bob", {"beta": each}), form) for each in (beta, flip(beta, -1))
+    )
+    assert first != other
+    answer = verify_extension(pair.alice, PSID, other, form).multiply(*A, Draws("alice"))[1]
+    with pytest.raises(CheckFailed) if is_noticed else nullcontext():
+        receiver.finish(answer)
 
 
 def test_inputs_that_differ_between_rows_are_refused():
@@ -164,10 +189,10 @@ MALFORMED = {
     "a row short": lambda m: m[96:],
     "first scalar = q": lambda m: Q.to_bytes(32, "big") + m[32:],
     "a scalar in the middle = 2^256 − 1": lambda m: m[:19200] + b"\xff" * 32 + m[19232:],
-    "last scalar of ã = q": lambda m: m[:39904] + Q.to_bytes(32, "big") + m[39936:],
-    "η = q": lambda m: m[:39936] + Q.to_bytes(32, "big") + m[39968:],
-    "η = 2^256 − 1": lambda m: m[:39936] + b"\xff" * 32 + m[39968:],
-    "η + q instead of a small η": lambda m: m[:39936] + (Q + 1).to_bytes(32, "big") + m[39968:],
+    "last scalar of ã = q": lambda m: m[:43744] + Q.to_bytes(32, "big") + m[43776:],
+    "η = q": lambda m: m[:43776] + Q.to_bytes(32, "big") + m[43808:],
+    "η = 2^256 − 1": lambda m: m[:43776] + b"\xff" * 32 + m[43808:],
+    "η + q instead of a small η": lambda m: m[:43776] + (Q + 1).to_bytes(32, "big") + m[43808:],
 }
 
 

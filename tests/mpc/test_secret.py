@@ -79,7 +79,8 @@ PUBLIC = {
     "mpc.quorums": {"ReshareConfig"},
     "mpc.reshare": {"Promises"},
     "mpc.schemes": {"Scheme"},
-    "mpc.sign": {"ClaimSid", "SignRequest"},
+    "mpc.forms": {"Form"},
+    "mpc.sign": {"ClaimSid", "Offered", "SignRequest"},
     "mpc.signature": {"Signature"},
     "mpc.statements": {"ReshareRecord", "ReshareStatement"},
     "mpc.wire": {
@@ -142,7 +143,7 @@ def holders():
     """Yield one object of each class that can hold a secret, and the secret in it."""
     pair = set_up("secret")
     psid, alice, bob = bytes(32), pair.alice, pair.bob
-    receiver, message = MulReceiver.start(bob, psid, Draws("canary", {"beta": CANARY * 2 + bytes(4)}))
+    receiver, message = MulReceiver.start(bob, psid, Draws("canary", {"beta": CANARY * 2 + bytes(9)}))
     share = next(iter(key("AB", 2).values())).share
     yield AliceState(CANARY[:16], alice.leaves), CANARY[:16]
     yield BobState(alice.leaves), alice.leaves.tobytes()[:16]

@@ -43,14 +43,14 @@ def in_product(field: str, to: Any) -> Lie:
 
 def every_scalar_flipped(data: bytes) -> bytes:
     """Change every masked input in Alice's message, because Bob ignores about half of them."""
-    return b"".join(flipped(data[at : at + 32]) for at in range(0, 39_936, 32)) + data[39_936:]
+    return b"".join(flipped(data[at : at + 32]) for at in range(0, 43_776, 32)) + data[43_776:]
 
 
 OTHER_POINT = G.base_mul(77).to_bytes()
 # A changed message for each check of round 2 that leads to a ban.
 BANNED_IN_ROUND_2: dict[str, Lie] = {
     "every row of the product": in_product("product", every_scalar_flipped),
-    "η": in_product("product", lambda data: flipped(data, 39_936 + 31)),
+    "η": in_product("product", lambda data: flipped(data, 43_776 + 31)),
     "μ": in_product("product", flipped),
     "R": in_product("nonce_point", OTHER_POINT),
     "pk": in_product("key_point", OTHER_POINT),

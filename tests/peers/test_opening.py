@@ -12,7 +12,7 @@ from django.utils import timezone
 from audit.models import Event
 from keys import clock
 from peers import delivery
-from peers.letters import opening
+from peers.letters import envelope, opening
 from peers.letters.envelope import MAX_LETTER
 from peers.letters.kinds import Answer, Content, Decided, Reply, Settled, WhichParties
 from peers.letters.opening import MAX_SKEW, Received, open_letter
@@ -48,6 +48,16 @@ def test_timely_letter_is_opened_and_counts_as_contact(beta: Sender, ahead: int)
     assert received is not None
     assert (received.peer, received.relay, received.content, received.is_timely) == (beta.peer, RELAY, CONTENT, True)
     assert (had_contact(beta), beta.refused()) == (True, {})
+
+
+def test_last_letter_shows_whether_the_peer_knows_the_corrected_multiplication(beta, monkeypatch):
+    new, claims = written(beta), envelope.Claims
+    monkeypatch.setattr(
+        envelope, "Claims", lambda *fields, **_: dict(zip(claims.__struct_fields__, fields, strict=False))
+    )
+    for letter, known in ((written(beta), False), (new, True), (written(beta), False)):
+        opened(beta, letter)
+        assert Activity.objects.get().corrected is known
 
 
 BAD: dict[str, Callable[[Sender], bytes]] = {

@@ -93,6 +93,13 @@ class Installation(Cluster):
         self.manage(name, "migrate", "--no-input", as_owner=True)
         self._start_again(vertex)
 
+    def refuse_old_form(self, name):
+        """Restart the worker of an upgraded vertex with VERTEX_CORRECTED_ONLY."""
+        vertex = self.vertex(name)
+        vertex.settings["VERTEX_CORRECTED_ONLY"] = "1"
+        vertex.restart(WORKER)
+        self.wait_ready()
+
     def go_back(self, name, *, migrate=True):
         """Stop an upgraded vertex, reverse the migrations that the release doesn't have, and start the release."""
         vertex = self.vertex(name)

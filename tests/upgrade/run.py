@@ -103,6 +103,9 @@ def _upgrade(installation, release, program, peers):
         peers.without_c()
     if release.protocol == PROTOCOL:
         program.run("mixed.peers_and_old_vertex")
+        installation.refuse_old_form("b")
+        program.run("mixed.corrected_only")
+        peers.sign_through_each()
     _heading("vertex c is upgraded")
     installation.upgrade("c")
     peers.with_c()

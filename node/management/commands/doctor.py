@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
-from node.doctor import faults
+from node.doctor import ADVICE, faults
 
 
 class Command(BaseCommand):
@@ -16,6 +16,8 @@ class Command(BaseCommand):
         for name, fault in faults():
             if fault is None:
                 self.stdout.write(f"{name}: ok")
+                if name in ADVICE:
+                    self.stdout.write(f"    {ADVICE[name]()}")
                 continue
             wrong += 1
             self.stdout.write(f"{name}: WRONG. {fault.what}\n    To mend it: {fault.mend}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
+from mpc.forms import CORRECTED
 from mpc.hashing import XOF
 from mpc.ot.bits import product, transpose
 from mpc.ot.extension import _check_matrix, _digest, _rows
@@ -19,18 +20,18 @@ def cheating(state: BobState, psid: bytes, group: int, value: int) -> bytes:
 
     It passes Alice's check only if her two bits of Δ in this group are `value`.
     """
-    choices = XOF(68, "test/choices", psid)
+    choices = XOF(73, "test/choices", psid)
     index = np.broadcast_to(np.arange(4, dtype=np.uint8), (64, 4))
-    seeds = _rows(psid, index, state.leaves)
+    seeds = _rows(psid, index, state.leaves, CORRECTED)
     corrections = np.bitwise_xor.reduce(seeds, axis=1) ^ np.frombuffer(choices, np.uint8)
     corrections[group, 0] ^= 1
     columns = np.stack((seeds[:, 2] ^ seeds[:, 3], seeds[:, 1] ^ seeds[:, 3]), axis=1)
     columns[group, 0, 0] ^= value >> 1  # matches the error in Alice's columns if the guess is right
     columns[group, 1, 0] ^= value & 1
-    rows = transpose(columns.reshape(128, 68))
+    rows = transpose(columns.reshape(128, 73))
     sent = corrections.tobytes()
-    matrix = _check_matrix(psid, sent)
+    matrix = _check_matrix(psid, sent, CORRECTED)
     honest = np.unpackbits(np.frombuffer(choices, np.uint8), bitorder="little")
     bits = np.unpackbits(matrix, axis=1, bitorder="little")
-    check = np.packbits((bits @ honest[:416] + honest[416:]) % 2, bitorder="little")
-    return sent + check.tobytes() + _digest(psid, product(matrix, rows[:416]) ^ rows[416:])
+    check = np.packbits((bits @ honest[:456] + honest[456:]) % 2, bitorder="little")
+    return sent + check.tobytes() + _digest(psid, product(matrix, rows[:456]) ^ rows[456:])

@@ -134,9 +134,9 @@ def _of_point(field_type: str, group: Group) -> Changes:
 
 
 def _of_blob(field_type: str, group: Group) -> Changes:
-    sized = re.search(r"max_length=([\d_]+)", field_type)
+    sized = re.search(r"max_length=([\w.]+)", field_type)
     assert sized is not None
-    if int(sized[1]) == 8_448:  # concatenated points
+    if sized[1] == "8448":  # concatenated points
         return {
             "lie": {"first point negated": lambda k: flipped(k.own, 0), **_FROM_ELSEWHERE},
             "invalid": {
@@ -153,13 +153,13 @@ def _of_blob(field_type: str, group: Group) -> Changes:
         "last bit": lambda k: flipped(k.own),
         **_FROM_ELSEWHERE,
     }
-    if int(sized[1]) == 40_000:  # concatenated scalars, followed by a hash
+    if sized[1] == "CORRECTED.product_length":  # concatenated scalars, followed by a hash
         changes["lie"] = {**changes["lie"], "first scalar": lambda k: flipped(k.own, 31)}
         changes["invalid"] = {
             "first scalar q": lambda k: not_reduced(group) + k.own[32:],
-            "η is q": lambda k: k.own[:39_936] + not_reduced(group) + k.own[39_968:],
+            "η is q": lambda k: k.own[:43_776] + not_reduced(group) + k.own[43_808:],
         }
-    elif int(sized[1]) == 6_144:  # 64 parts of 96 bytes; the receiver ignores the first byte of some, so change all 64
+    elif sized[1] == "6144":  # 64 parts of 96 bytes; the receiver ignores the first byte of some, so change all 64
         changes["lie"] = {**changes["lie"], "a correction of each group": _each_96th}
     else:
         changes["lie"] = {**changes["lie"], "first bit": lambda k: flipped(k.own, 0)}

@@ -57,10 +57,10 @@ def test_sequential_checks_reveal_at_most_one_wrong_guess() -> None:
 @pytest.mark.parametrize("bit", range(8))
 def test_extension_with_a_flipped_bit_is_refused(bit: int) -> None:
     psid = TH("test/psid", b"flips")
-    message = bytearray(extend(PAIR.bob, psid, XOF(68, "test", b"flips"))[1])
+    message = bytearray(extend(PAIR.bob, psid, XOF(73, "test", b"flips"))[1])
     for at in range(bit, len(message), 8):
         message[at] ^= 1 << (at // 8 + bit) % 8
         with pytest.raises(CheckFailed):
             verify(PAIR.alice, psid, bytes(message))
         message[at] ^= 1 << (at // 8 + bit) % 8
-    assert verify(PAIR.alice, psid, bytes(message)).shape == (416, 16)
+    assert verify(PAIR.alice, psid, bytes(message)).shape == (456, 16)

@@ -35,6 +35,7 @@ HERE = Path(__file__).resolve().parent
 Parties = dict[bytes, Protocol[Any]]
 NAMES = {one.public: name for name in "ABCD" for one in identities(name)}
 DIGEST = TH("test/message")
+REQUEST = SignRequest(room="room", size=2, digest=DIGEST, path=(0, 44))
 
 
 class Fixed:
@@ -73,8 +74,10 @@ def keys_of(scheme: str) -> dict[bytes, KeygenResult]:
     return made
 
 
-def _sign(scheme: str, request: Any) -> Parties:
-    return signing_parties(keys_of(scheme), identities("AB"), request, rngs=FIXED)
+def _sign(scheme: str, request: Any, old: str = "") -> Parties:
+    return signing_parties(
+        keys_of(scheme), identities("AB"), request, rngs=FIXED, old=[one.public for one in identities(old)]
+    )
 
 
 def _export(scheme: str) -> Parties:
@@ -86,9 +89,9 @@ def _import(scheme: str) -> Parties:
     return import_parties("A", "AB", 2, scalar_of(scheme, DIGEST).reveal(), scheme, rngs=_seeded("import"))
 
 
-def _batch(scheme: str) -> Parties:
+def _batch(scheme: str, old: str = "") -> Parties:
     """Return a batch that signs one message twice: with a derived key, and with the key itself."""
-    return _sign(scheme, batch_of(batch_item(scheme, 0, DIGEST, path=(0, 44)), batch_item(scheme, 1, DIGEST)))
+    return _sign(scheme, batch_of(batch_item(scheme, 0, DIGEST, path=(0, 44)), batch_item(scheme, 1, DIGEST)), old)
 
 
 def _reshare(scheme: str) -> Parties:
@@ -98,8 +101,11 @@ def _reshare(scheme: str) -> Parties:
 
 SCENARIOS: dict[str, Callable[[], Parties]] = {
     "ecdsa-keygen": lambda: _keygen("ecdsa"),
-    "ecdsa-sign": lambda: _sign("ecdsa", SignRequest(room="room", size=2, digest=DIGEST, path=(0, 44))),
-    "ecdsa-batch": lambda: _batch("ecdsa"),
+    "ecdsa-sign": lambda: _sign("ecdsa", REQUEST, old="AB"),
+    "ecdsa-sign-mixed": lambda: _sign("ecdsa", REQUEST, old="A"),
+    "ecdsa-sign-corrected": lambda: _sign("ecdsa", REQUEST),
+    "ecdsa-batch": lambda: _batch("ecdsa", old="AB"),
+    "ecdsa-batch-corrected": lambda: _batch("ecdsa"),
     "ecdsa-reshare": lambda: _reshare("ecdsa"),
     "ecdsa-export": lambda: _export("ecdsa"),
     "ecdsa-import": lambda: _import("ecdsa"),

@@ -7,6 +7,7 @@ from vertex_client import ToSign, Vertex, VertexError
 from tests.upgrade.checks import same
 from tests.upgrade.program import reshares
 from tests.upgrade.program.keys import SCHEMES
+from tests.upgrade.program.world import verify
 
 CAUSE = re.compile("upgrade[ _]all[ _]parties")  # old vertices show only the type of the relay's refusal
 
@@ -25,6 +26,17 @@ def versions(world):
 def same_protocol(world):
     with world.check("a new and an old vertex sign together"):
         _sign_with_all_keys(world, "ab")
+    key = world.kept.keys["ecdsa"]
+    for order, first in (("ab", "new"), ("ba", "old")):
+        with world.check(f"they agree on the old multiplication ({first} one first)"):
+            room = world[order[0]].create_room(2).room_uuid
+            calls = {
+                name: Vertex.sign("ecdsa", ToSign(key.at(name).key_id, b"mixed", room, hash_algo="sha256"))
+                for name in order
+            }
+            same(set(_ends(world, calls).values()), {"no error"})
+    with world.check("they sign a batch together"):
+        _sign_batch(world, 2)
     with world.check("a new and an old vertex generate a key together"):
         world.sign(world.quorum.keygen("ecdsa", 2, ["a", "b"]), "ab")
 
@@ -50,6 +62,14 @@ def new_vertices(world):
         _sign_with_all_keys(world, "ab")
 
 
+def corrected_only(world):
+    with world.check("the two new vertices sign the largest batch, while one refuses the old multiplication"):
+        _sign_batch(world, 200)
+    with world.check("it refuses the old vertex, and both name the cause"):
+        failures = world.refusals(world.kept.keys["ecdsa"], "bc")
+        same([bool(re.search("old[ _]multiplication", str(failures[name]))) for name in "bc"], [True, True])
+
+
 def peers_and_old_vertex(world):
     with world.check("the two peers sign with the old vertex in rooms, also with keys that have `callers`"):
         _sign_with_all_keys(world, "ac")
@@ -73,8 +93,19 @@ def _sign_with_all_keys(world, by):
         world.sign(world.kept.keys[scheme], by)
 
 
+def _sign_batch(world, count):
+    key, messages = world.kept.keys["ecdsa"], [bytes((number,)) for number in range(count)]
+    for message, signature in zip(messages, world.quorum.batch_sign(key, messages, by=["a", "b"]), strict=True):
+        verify("ecdsa", key.public_key, message, signature)
+
+
 def _assert_all_name_the_cause(world, calls):
-    """Start the calls in their order, wait for their ends, and compare each error with `CAUSE`."""
+    ends = _ends(world, calls)
+    assert all(map(CAUSE.search, ends.values())), ends
+
+
+def _ends(world, calls):
+    """Start the calls in their order, wait for their ends, and return each error."""
     begun, ends = {}, dict.fromkeys(calls, "no error")
     for name, call in calls.items():
         try:
@@ -86,4 +117,4 @@ def _assert_all_name_the_cause(world, calls):
             world.dialect.wait_for_operation(world[name], operation.operation_id)
         except VertexError as error:
             ends[name] = str(error)
-    assert all(CAUSE.search(end) for end in ends.values()), ends
+    return ends

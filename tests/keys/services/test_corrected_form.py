@@ -1,0 +1,130 @@
+"""Tests of what a vertex stores, refuses and reports about the forms of the multiplication."""
+
+from contextlib import suppress
+from io import StringIO
+from unittest.mock import patch
+
+import pytest
+from django.core.management import CommandError, call_command
+
+from audit.models import Event
+from keys.models import KeyShare, PairState, PartyName, PartyOffer, ProtocolSession
+from keys.services import sign_handler
+from keys.sessions import driver
+from mpc.forms import CORRECTED, OLD
+from mpc.identity import encode_keygen_id
+from mpc.sign import Offered, sign
+from node import doctor
+from peers.models import Activity, PeerParty
+from tests.mpc import cheats
+from tests.peers.made import new_peer
+from tests.reshare.attempts import public
+
+pytestmark = pytest.mark.check
+
+
+def claiming_to_be_old(party):
+    return patch.object(
+        sign_handler, "sign", lambda me, *more: sign(me, *more, OLD if me.public == party.identity else CORRECTED)
+    )
+
+
+def banned():
+    return {(row.share_id, bytes(row.peer)) for row in PairState.objects.exclude(banned_at=None)}
+
+
+def actions_of(party):
+    return set(
+        Event.objects.filter(subject=str(party.key_id), action__startswith="sign.").values_list("action", flat=True)
+    )
+
+
+def test_setting_refuses_an_old_signer_without_a_ban_until_it_upgrades(vertex, settings):
+    old, new = parties = vertex.keygen("ab", 2)
+    settings.VERTEX_CORRECTED_ONLY = True
+    with claiming_to_be_old(old):
+        at_old, at_new = (each.result["err_msg"] for each in vertex.sign(parties))
+        assert f"VERTEX_CORRECTED_ONLY refuses here: {old.keygen_id}" in at_new
+        assert "old_multiplication_upgrade_all_signers" in at_old
+        assert ProtocolSession.objects.get(share=new.key_id, kind="sign").sid is None
+        assert (banned(), PartyOffer.objects.get(party=old.identity).corrected) == (set(), False)
+        settings.VERTEX_CORRECTED_ONLY = False
+        assert {each.state for each in vertex.sign(parties)} == {"done"}
+    settings.VERTEX_CORRECTED_ONLY = True
+    assert {each.state for each in vertex.sign(parties)} == {"done"}
+    assert PartyOffer.objects.get(party=old.identity).corrected
+
+
+def test_theta_of_another_extension_stores_a_ban_and_no_release(vertex):
+    liar, victim = parties = vertex.keygen("ab", 2)
+    with cheats.theta_of_another_extension(liar.identity):
+        assert f"to blame: {liar.keygen_id}" in vertex.sign(parties)[1].result["err_msg"]
+    assert banned() == {(victim.key_id, liar.identity)}
+    assert "sign.released" not in actions_of(victim)
+
+
+def test_different_nonces_store_neither_a_ban_nor_a_release(vertex):
+    liar, victim, other = parties = vertex.keygen("abc", 2)
+    keep = driver.Driver._keep_unread
+    with (
+        cheats.two_nonces(liar.identity, victim.identity) as deliver,
+        patch.object(driver.Driver, "_keep_unread", lambda self, frame: keep(self, *deliver(frame, self._party))),
+    ):
+        errors = [each.result["err_msg"] for each in vertex.sign(parties)]
+    assert any("nobody is to blame: the parties received different broadcasts" in each for each in errors)
+    assert banned() == set()
+    assert "sign.released" not in actions_of(victim) | actions_of(other)
+
+
+def test_minus_s_is_stored_as_released_because_the_cheater_has_the_signature(vertex):
+    liar, victim = parties = vertex.keygen("ab", 2)
+    with cheats.negated_signature(liar.identity):
+        assert vertex.sign(parties)[1].result["err_type"] == "may_be_signed"
+    assert (banned(), actions_of(victim) & {"sign.released", "sign.done"}) == (set(), {"sign.released"})
+
+
+@pytest.fixture
+def share(share):
+    """Return a share whose other parties, d and e, are at other vertices."""
+    KeyShare.objects.update(parties=[public(name).hex() for name in "ade"])
+    return share
+
+
+GAMMA = encode_keygen_id(public("e"))
+READY = "set VERTEX_CORRECTED_ONLY=1"
+
+
+@pytest.mark.parametrize(
+    ("offers", "letter", "is_on", "printed"),
+    [
+        ({}, None, False, f"whether they have upgraded: beta, {GAMMA} (Gamma)."),
+        ({"d": CORRECTED, "e": OLD}, None, False, f"needed it: {GAMMA} (Gamma).\n"),
+        ({"d": CORRECTED, "e": CORRECTED}, None, False, READY),
+        ({"d": OLD, "e": CORRECTED}, True, False, READY),
+        ({"d": CORRECTED, "e": CORRECTED}, False, False, "needed it: beta.\n"),
+        ({}, False, True, "WRONG. this vertex refuses to sign with parties that need the old form: beta\n"),
+        ({"e": CORRECTED}, True, True, "ok\n    The old form is refused.\n"),
+    ],
+    ids=["unknown", "old party", "all signed", "peer upgraded", "peer went back", "on too early", "on"],
+)
+def test_doctor_names_the_parties_that_need_the_old_form(share, settings, offers, letter, is_on, printed):
+    PeerParty.objects.create(party=public("d"), peer=new_peer("beta"))
+    PartyName.objects.create(party=public("e"), name="Gamma")
+    Activity.objects.update(corrected=letter)
+    sign_handler.check_offers(Offered({public(name): form for name, form in offers.items()}))
+    settings.VERTEX_CORRECTED_ONLY = is_on
+    report = doctors_report(settings)
+    assert (printed in report, READY in report) == (True, printed == READY), report
+
+
+def test_doctor_ignores_keys_without_a_multiplication(share, settings):
+    assert READY not in doctors_report(settings)
+    KeyShare.objects.update(scheme="bip340")
+    assert READY in doctors_report(settings)
+
+
+def doctors_report(settings):
+    out, settings.VERTEX_MASTER_KEY = StringIO(), ""
+    with patch.object(doctor, "CHECKS", {"multiplication": doctor.CHECKS["multiplication"]}), suppress(CommandError):
+        call_command("doctor", stdout=out)
+    return out.getvalue()
