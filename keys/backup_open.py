@@ -14,8 +14,8 @@ from typing import Any
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from keys.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
-from keys.sealing import SealError, seal, unseal
 from mpc.errors import Malformed
+from mpc.sealing import SealError, seal, unseal
 from vertex.standalone import Failed, run
 from vertex_input.errors import InputError
 from vertex_input.inputs import STANDARD_INPUT, name_of, parse_json, read_input

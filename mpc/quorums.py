@@ -50,6 +50,7 @@ class ReshareConfig:
     * ``old_quorum``: the description of the old quorum, needed only by an old party that has lost its share
     * ``expected_pubkey``, ``old_threshold``: the old quorum's public key and threshold, as a joining party expects them
     * ``rules``: the policies that a dealer sends to every joining party, at most 65,536 bytes
+    * ``kits``: the encoded certificates of all recovery kits of the key that this party knows
     """
 
     room: str
@@ -68,6 +69,7 @@ class ReshareConfig:
     old_threshold: int | None = None
     old_quorum: Description | None = field(default=None)
     rules: bytes = b""
+    kits: tuple[bytes, ...] = ()
 
     def __post_init__(self) -> None:
         group_of(self.scheme)

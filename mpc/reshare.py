@@ -4,7 +4,7 @@ See cryptography.md, section 10, and lifecycle.md, step 1. Dealers are the old p
 The set-up prepares oblivious transfers between two parties. Only ECDSA needs it, so other schemes skip rounds 3 and 4.
 
     0   hello       all: parameters and fresh keys
-    1   broadcast   dealers: commitment to a polynomial, PROMISED receipt; the others: an empty message
+    1   broadcast   dealers: commitment to a polynomial, PROMISED receipt; all: the key's recovery kits
     2   broadcast   dealers: opening of the commitment; all: hash of round 1's broadcasts (echo)
         private     dealers to new parties: sub-share and chain code; new parties to each other: key for the set-up
     3   private     new parties to each other: answer in the set-up, echo
@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import hmac
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from mpc.attempt import HelloComplete, check_expectations, complete_hellos, expected_constant_terms, verify_hellos
 from mpc.channel import Session
@@ -45,6 +45,7 @@ from mpc.statements import (
     dealer_openings,
     joint_polynomial,
     make_preimage,
+    named_kits,
     verify_preimage,
 )
 from mpc.wire import Deal, Outcome, Promise, Puncturing, ReshareDeal, ReshareOpening
@@ -67,9 +68,13 @@ class Promises(Checkpoint):
 
     The dealers promise no longer to take part in earlier attempts. The driver verifies and stores the receipts. It can
     stop the reshare by throwing an exception into the generator.
+
+    ``kits``: the verified certificate of each recovery kit that a participant has named, by the kit's id. The driver
+    records them durably. It stops the reshare if its operators have approved it without knowing one of them.
     """
 
     receipts: dict[bytes, bytes]
+    kits: dict[bytes, bytes] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, eq=False)
@@ -114,7 +119,7 @@ def reshare(me: Identity, config: ReshareConfig, old: Share | None, rng: Rng) ->
     # the check fails.
     check_expectations(config, complete, hello_round.hellos)
     party = _Party(hello_round, complete, old if config.deals else None, config.rules, rng)
-    return (yield from party.run(receipt))
+    return (yield from party.run(receipt, config.kits))
 
 
 class _Party(Confidential):
@@ -156,16 +161,17 @@ class _Party(Confidential):
             constant=self.group.mul_add(weight, old.scalar),
         )
 
-    def run(self, receipt: bytes) -> Protocol[ReshareResult]:
+    def run(self, receipt: bytes, kits: tuple[bytes, ...]) -> Protocol[ReshareResult]:
         """Run rounds 1 to 5. ``receipt``: this party's signed promise (PROMISED), or b"" if it does not deal."""
         session, complete = self.session, self.complete
         commitment = self.dealing.commitment if self.dealing else b""
         round_1 = yield from session.exchange(
-            1, broadcast=Promise(commitment=commitment, receipt=receipt), broadcasters=session.others
+            1, broadcast=Promise(commitment=commitment, receipt=receipt, kits=kits), broadcasters=session.others
         )
         promises = round_1.broadcasts(Promise)
         self._check_promises(promises)
-        yield Promises({dealer: promises[dealer].receipt for dealer in complete.dealers})
+        receipts = {dealer: promises[dealer].receipt for dealer in complete.dealers}
+        yield Promises(receipts, named_kits(promises, complete.public_key))
 
         if self.x is not None and self.pairwise:
             self.setups = {peer: self._start_setup(peer, self.x) for peer in self.new_peers}

@@ -21,6 +21,7 @@ from mpc.findings import Findings
 from mpc.group import Group
 from mpc.group import Point as GroupPoint
 from mpc.hashing import TH
+from mpc.kit.header import certificates_by_id
 from mpc.outcome import check_feldman
 from mpc.params import READABLE, VERSION
 from mpc.protocol import BROADCAST, Frame
@@ -85,6 +86,7 @@ class ReshareStatement:
     receipts: dict[bytes, bytes]
     feldman: tuple[GroupPoint, ...]
     public_shares: tuple[GroupPoint, ...]
+    kits: dict[bytes, bytes]  # the certificates of the key's recovery kits, by their ids
 
     @property
     def public_key(self) -> bytes:
@@ -184,6 +186,7 @@ def _verify(record: ReshareRecord, digest: bytes, known_quorum: Description | No
         receipts={dealer: promises[dealer].receipt for dealer in dealers},
         feldman=feldman,
         public_shares=tuple(evaluate(group, feldman, x) for x in ranks(new_identities).values()),
+        kits=named_kits(promises, old.public_key),
     )
 
 
@@ -210,6 +213,16 @@ def _opened(
             raise ValueError(f"a broadcast of round {number} has no valid signature for this attempt")
         messages[sender] = decode(kind, payload)
     return messages
+
+
+def named_kits(promises: Mapping[bytes, Promise], public_key: bytes) -> dict[bytes, bytes]:
+    """Return the certificate of each recovery kit that any participant names, by id. Raises Blame for a wrong one."""
+    findings, kits = Findings(), dict[bytes, bytes]()
+    for party, promise in promises.items():
+        with findings.checking(party):
+            kits |= certificates_by_id(promise.kits, public_key)
+    findings.raise_if_any()
+    return kits
 
 
 def dealer_openings(

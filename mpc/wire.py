@@ -72,6 +72,8 @@ M = TypeVar("M", bound=msgspec.Struct)
 
 def encode(message: msgspec.Struct) -> bytes:
     """Return the only valid encoding of a message."""
+    if isinstance(message, Promise) and not message.kits:
+        return msgspec.msgpack.encode((message.commitment, message.receipt))
     return msgspec.msgpack.encode(message)
 
 
@@ -296,11 +298,15 @@ class Promise(Message):
     """A dealer's commitment to its polynomial, and its signed promise about earlier attempts (R1).
 
     The dealer promises to take no further part in earlier attempts at this reshare. Participants that are not dealers
-    broadcast this message with empty fields.
+    broadcast this message with an empty commitment and receipt.
+
+    ``kits``: the certificates of the key's recovery kits that the sender knows. Without kits the field is not encoded,
+    so that release 0.2.0 can read the message. That release must not join a key with a kit, because it would forget it.
     """
 
     commitment: Annotated[bytes, Meta(max_length=32)]
     receipt: Receipt
+    kits: Annotated[tuple[Receipt, ...], Meta(max_length=MAX_RECEIPTS)] = ()
 
 
 class ReshareOpening(Message):

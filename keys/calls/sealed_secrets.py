@@ -13,9 +13,9 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from keys.models import BoxKey, Operation, ProtocolSession
-from keys.sealing import KEY_BYTES, SealError, seal, unseal
 from keystore import KeyGone, Tampered, keystore
 from mpc.hashing import TH
+from mpc.sealing import KEY_BYTES, SealError, seal, unseal
 from mpc.secret import Confidential
 from vertex.celery import app
 from vertex.errors import ApiError

@@ -20,7 +20,6 @@ from keys.caller import check_caller
 from keys.calls import answers, operations, worker_calls
 from keys.models import ApiUser, KeyShare, Operation, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
-from keys.sealing import SealError, seal
 from keys.selectors import key_of
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares import bans
@@ -30,6 +29,7 @@ from keys.shares.permissions import require
 from keys.shares.storage import share_open
 from keys.stopping import check_running
 from mpc.errors import Malformed
+from mpc.sealing import SealError, seal
 from mpc.shares import Share, UncheckedShare
 from mpc.wire import Count, Hash, Identities, SecretMessage, decode, encode
 from vertex.errors import ApiError

@@ -15,8 +15,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PublicKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_public_key
 
-from keys.sealing import SealError, seal, unseal
 from mpc.hashing import TH
+from mpc.sealing import SealError, seal, unseal
 from peers.letters.fields import Time
 from peers.letters.kinds import Content
 from peers.own_keys import OwnKeys

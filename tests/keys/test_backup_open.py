@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from django.core.management import CommandError, call_command
 
 from keys.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
-from keys.sealing import seal, unseal
+from mpc.sealing import seal, unseal
 from tests.saved import pipe_in, saved_forms
 
 CHECKOUT = Path(__file__).resolve().parents[2]

@@ -13,8 +13,8 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from keys.sealing import seal
 from keys.services import party_lists
+from mpc.sealing import seal
 from peers.letters.envelope import MAX_LETTER, TYPE, BadLetter
 from peers.letters.kinds import MAX_LISTED, Answer, Asked, Content, Decided, Invitation, Reply, Settled
 from peers.own_keys import OwnKeys

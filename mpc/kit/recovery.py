@@ -1,0 +1,105 @@
+"""The custodians' use of a kit: opening their pieces, proving that they can, and combining the pieces.
+
+Each kit must come from `mpc.kit.parts.verified`.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+
+from mpc import proofs
+from mpc.errors import Malformed
+from mpc.hashing import TH
+from mpc.kit.encryption import decrypt
+from mpc.kit.header import Header
+from mpc.kit.parts import Kit, encryptions
+from mpc.protocol import SystemRng
+from mpc.secret import Secret
+from mpc.sharing import evaluate, lagrange
+from mpc.wire import Count, Hash, Message, Points, Proof, Scalar, SecretMessage
+
+
+class Piece(SecretMessage):
+    """One custodian's share of the private key. `kit`: the kit's id. `number`: the custodian's, from 1."""
+
+    kit: Hash
+    number: Count
+    value: Scalar
+
+
+class Drill(Message):
+    """A custodian's proof that it has opened its piece. It reveals nothing. `points`: those of the whole kit."""
+
+    kit: Hash
+    number: Count
+    points: Points
+    proof: Proof
+
+
+def open_piece(kit: Kit, key: X25519PrivateKey) -> Piece:
+    """Return the piece of the custodian with this key. Raises Malformed if the kit has no such custodian."""
+    header, public = kit.header, key.public_key().public_bytes_raw()
+    keys = [each.key for each in header.custodians]
+    if public not in keys:
+        raise Malformed("this key belongs to no custodian of the kit")
+    index, values = keys.index(public), []
+    for party, part in zip(header.parties, kit.parts, strict=True):
+        point, label, proof = list(encryptions(header, party, part))[index]
+        values.append(decrypt(header.group, point, key, label, proof))
+    return Piece(header.id, index + 1, header.group.encode_scalar(header.group.sum_scalars(values)))
+
+
+def recover(kit: Kit, pieces: Iterable[Piece]) -> Secret:
+    """Return the private key, encoded as by an export. Raises Malformed for a wrong piece, and for too few."""
+    header, group, values = kit.header, kit.header.group, {}
+    for piece in pieces:
+        _check_place(header, piece)
+        values[piece.number] = group.decode_scalar(piece.value)
+        if group.base_mul(values[piece.number]) != evaluate(group, kit.points, piece.number):
+            raise Malformed(f"the piece of custodian {piece.number} does not fit the kit")
+    if len(values) < header.threshold:
+        raise Malformed(f"the kit needs the pieces of {header.threshold} different custodians, and got {len(values)}")
+    terms = (group.mul_add(lagrange(group, number, values), value) for number, value in values.items())
+    return Secret(group.encode_scalar(group.sum_scalars(terms)))
+
+
+def prove_drill(kit: Kit, piece: Piece) -> Drill:
+    """Return the proof that a custodian has this piece."""
+    header, points, rng = kit.header, tuple(point.to_bytes() for point in kit.points), SystemRng()
+    rng.absorb(piece.value, header.id, *points)
+    value, key = header.group.decode_scalar(piece.value), header.custodians[piece.number - 1].key
+    proof = proofs.prove_share(header.group, value, key, TH("kit/drill", header.id, *points), rng.draw)
+    return Drill(header.id, piece.number, points, proof)
+
+
+def check_drill(header: Header, drill: Drill) -> None:
+    """Raise Malformed unless the drill proves a piece of the header's key. This needs no copy of the kit."""
+    _check_place(header, drill)
+    if len(drill.points) != header.threshold or drill.points[0] != header.public_key:
+        raise Malformed("the drill is for another key or threshold")
+    group, key = header.group, header.custodians[drill.number - 1].key
+    point = evaluate(group, list(map(group.decode, drill.points)), drill.number)
+    subject = TH("kit/drill", header.id, *drill.points)
+    if point.is_identity or not proofs.verify_share(group, point, key, subject, drill.proof):
+        raise Malformed(f"the proof in the drill of custodian {drill.number} is wrong")
+
+
+def drilled(drills: Iterable[Drill]) -> set[int]:
+    """Return the numbers of the most custodians whose checked drills of one kit have the same points.
+
+    Invented points allow false drills for up to m − 1 custodians. But m drills with equal points need the private key.
+    """
+    numbers = defaultdict(set)
+    for drill in drills:
+        numbers[drill.points].add(drill.number)
+    return max(numbers.values(), key=len, default=set())
+
+
+def _check_place(header: Header, given: Piece | Drill) -> None:
+    if given.kit != header.id:
+        raise Malformed(f"custodian {given.number} has opened another kit")
+    if not 1 <= given.number <= len(header.custodians):
+        raise Malformed(f"the kit has no custodian {given.number}")
