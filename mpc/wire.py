@@ -40,6 +40,7 @@ Points = Annotated[tuple[Point, ...], Meta(max_length=MAX_PARTIES)]
 Proofs = Annotated[tuple[Proof, ...], Meta(max_length=MAX_PARTIES)]
 Identities = Annotated[tuple[IdentityKey, ...], Meta(max_length=MAX_PARTIES)]
 Receipt = Annotated[bytes, Meta(max_length=MAX_RECEIPT_BYTES)]
+Certificates = Annotated[tuple[Receipt, ...], Meta(max_length=MAX_RECEIPTS)]  # of recovery kits, encoded
 Rules = Annotated[bytes, Meta(max_length=MAX_RULES_BYTES)]
 Tweak = Annotated[bytes, Meta(max_length=32)]
 # The hash of one request of a batch, empty if the sender does not have the request or refuses it.
@@ -306,7 +307,7 @@ class Promise(Message):
 
     commitment: Annotated[bytes, Meta(max_length=32)]
     receipt: Receipt
-    kits: Annotated[tuple[Receipt, ...], Meta(max_length=MAX_RECEIPTS)] = ()
+    kits: Certificates = ()
 
 
 class ReshareOpening(Message):

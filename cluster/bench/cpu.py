@@ -15,6 +15,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+
 from cluster.bench import bare, floor
 from cluster.bench.figures import Figure, of_times, say
 from cluster.in_memory import Run, run
@@ -22,6 +24,8 @@ from mpc.forms import CORRECTED, OLD, Form
 from mpc.hashing import TH
 from mpc.identity import Identity
 from mpc.keygen import KeygenConfig, KeygenResult, keygen
+from mpc.kit.header import Custodian
+from mpc.kit.making import KitRequest, make_kit
 from mpc.protocol import SystemRng
 from mpc.reshare import ReshareConfig, reshare
 from mpc.sign import SignRequest, sign
@@ -31,6 +35,7 @@ MANY, FEWER = 5, 25  # quorums of more than MANY parties are slow, so divide the
 SIGN_BAR, SETUP_BAR = 6.0, 45.0  # upper limits of a party's CPU time for each counterparty, in ms
 SIGN_RATIO_BAR, SETUP_RATIO_BAR = 2.0, 1.4
 CORRECTION_BAR = 1.1  # upper limit of a signature's CPU time, divided by that with the old multiplication
+KIT_BAR = 6.0  # upper limit of a recovery kit's CPU time, in ECDSA key generations
 PAYLOAD_BARS = {"sign": 49_000, "setup": 15_500}  # upper limits of the bytes from one party to another
 Results = dict[bytes, KeygenResult]
 
@@ -59,14 +64,15 @@ def measure(*, runs: int) -> Iterator[Figure]:
         signatures, set_ups = max(1, runs // share), max(1, runs // 10 // share)
         signed = _measured(signatures, floor.sign(t), partial(run_sign, parties[:t], keys))
         yield from _figures("sign", quorum, signed, t - 1, SIGN_BAR, SIGN_RATIO_BAR)
-        yield _correction(quorum, signatures, partial(run_sign, parties[:t], keys))
         made = _measured(set_ups, floor.keygen(t, n), partial(run_keygen, parties, t))
         yield from _figures("keygen", quorum, made, n - 1, SETUP_BAR, SETUP_RATIO_BAR)
         reshared = _measured(set_ups, floor.reshare(t, n), partial(run_refresh, parties, keys, t))
         yield from _figures("reshare", quorum, reshared, n - 1, SETUP_BAR, SETUP_RATIO_BAR)
+        yield _correction(quorum, signatures, partial(run_sign, parties[:t], keys))
         if (t, n) == (2, 3):
             yield _payload("sign", signed)
             yield _payload("setup", [*made, *reshared])
+            yield from (_kit(scheme, parties, t, set_ups) for scheme in ("ecdsa", "ed25519"))
     yield yardstick()
 
 
@@ -81,9 +87,9 @@ def yardstick() -> Figure:
     return of_times("cpu yardstick", times)
 
 
-def run_keygen(parties: list[Identity], t: int) -> Run:
+def run_keygen(parties: list[Identity], t: int, scheme: str = "ecdsa") -> Run:
     """Run a key generation with all parties."""
-    config = KeygenConfig(room="bench", scheme="ecdsa", t=t, identities=tuple(one.public for one in parties))
+    config = KeygenConfig(room="bench", scheme=scheme, t=t, identities=tuple(one.public for one in parties))
     return run({one.public: keygen(one, config, SystemRng()) for one in parties})
 
 
@@ -150,6 +156,16 @@ def _correction(quorum: str, count: int, signed: Callable[[Form], Run]) -> Figur
         a, b, c, d = (sum(signed(form).cpu.values()) for form in (OLD, CORRECTED, CORRECTED, OLD))
         ratios.append((b + c) / (a + d))
     return _of_numbers(f"sign corrected to old {quorum}", ratios, "", CORRECTION_BAR)
+
+
+def _kit(scheme: str, parties: list[Identity], t: int, count: int) -> Figure:
+    """Return the CPU time of making and verifying a kit for t of n custodians, in ECDSA key generations."""
+    custodians = (Custodian(X25519PrivateKey.generate().public_key().public_bytes_raw(), one.public) for one in parties)
+    request, keys, ratios = KitRequest("bench", t, tuple(custodians)), run_keygen(parties, t, scheme).results, []
+    for _ in range(count):
+        made = run({one.public: make_kit(one, keys[one.public].share, request, SystemRng()) for one in parties})
+        ratios.append(sum(made.cpu.values()) / sum(run_keygen(parties, t).cpu.values()))
+    return _of_numbers(f"kit to keygen {scheme}", ratios, "", KIT_BAR)
 
 
 def _payload(what: str, measured: list[Measured]) -> Figure:

@@ -102,8 +102,8 @@ def test_session_in_memory_runs_the_real_protocol(parties: list[Identity]) -> No
     assert len(set(signed.results.values())) == 1
     assert set(signed.cpu) == set(signed.posted) == names
     assert all(seconds > 0 for seconds in signed.cpu.values())
-    # A signer sends 44,692 bytes of protocol data. Everything else adds about 2 kB at most.
-    assert all(44_800 < size < 46_800 for size in signed.posted.values())
+    # A signer sends 48,852 bytes of protocol data. Everything else adds about 2 kB at most.
+    assert all(49_000 < size < 51_000 for size in signed.posted.values())
     refreshed = cpu.run_refresh(parties, made.results, 2)
     assert len({result.gid_new for result in refreshed.results.values()}) == 1
     assert all(result.share is not None for result in refreshed.results.values())
@@ -134,13 +134,16 @@ def test_all_figures_of_a_quorum_are_measured() -> None:
     assert names_of(figures) == [
         "cpu yardstick",
         *(f"{what} {kind} 2-of-3" for what in ("sign", "keygen", "reshare") for kind in kinds),
+        "sign corrected to old 2-of-3",
         "sign payload per pair",
         "setup payload per pair",
+        "kit to keygen ecdsa",
+        "kit to keygen ed25519",
         "cpu yardstick",
     ]
     by_name = {figure.name.removesuffix(" 2-of-3"): figure for figure in figures}
     bars = {name: figure.bar for name, figure in by_name.items() if figure.bar and "payload" not in name}
-    assert bars == BARS
+    assert bars == BARS | {"sign corrected to old": 1.1, "kit to keygen ecdsa": 6, "kit to keygen ed25519": 6}
     for what in ("sign", "keygen", "reshare"):
         assert by_name[f"{what} channel"].value < by_name[f"{what} cpu"].value
     assert (by_name["sign payload per pair"].bar, by_name["setup payload per pair"].bar) == (49_000, 15_500)

@@ -48,3 +48,8 @@ def kit(scheme="ecdsa", names="ABC", threshold=2, owners=None, copy=0):
     made = Network().run(kit_parties(results, names, request_for(threshold, owners or names)))
     assert all(isinstance(each, Kit) for each in made.values()), made
     return next(iter(made.values()))
+
+
+def small_kit(copy=0):
+    """Return a kit of two parties for two custodians, which is fast to make."""
+    return kit("bip340", "AB", copy=copy)

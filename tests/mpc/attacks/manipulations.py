@@ -302,6 +302,11 @@ def _of_setup_key(field_type: str, group: Group) -> Changes:
     return {"lie": {"surplus": lambda k: k.own or SETUP_KEY}}
 
 
+def _of_certificates(field_type: str, group: Group) -> Changes:
+    """Return the changes for a key without recovery kits. tests/mpc/test_kit_reshare.py has keys with kits."""
+    return {"lie": {"invented": lambda k: (b"kit",)}, "shape": {"too many": lambda k: (b"",) * 257}}
+
+
 _BY_FIELD_TYPE: Mapping[str, Callable[[str, Group], Changes]] = {
     "Hash": _of_bytes,
     "IdentityKey": _of_bytes,
@@ -320,6 +325,7 @@ _BY_FIELD_TYPE: Mapping[str, Callable[[str, Group], Changes]] = {
     "Count": _of_count,
     "int": _of_count,
     "Text": _of_text,
+    "Certificates": _of_certificates,
     "Items": _of_items,
     "Offers": _of_offers,
     "tuple[Count, ...]": _of_path,

@@ -54,6 +54,7 @@ RESHARE = {
             "0 broadcast fields.public_key",
             "0 broadcast fields.public_shares",
             *_DEALT,
+            "1 broadcast kits",
             "1 broadcast receipt",
             "2 broadcast opening",
             "2 private deal",

@@ -49,6 +49,7 @@ ROWS = {
     "0 broadcast extra.receipts": Row(DONE, OPAQUE),
     "0 broadcast extra.description": Row(STALLED, NOT_SIGNED, same={"an earlier one"}),
     "1 broadcast commitment": Row(BLAMED, found_after={"lie": 1}),
+    "1 broadcast kits": Row(BLAMED),
     "1 broadcast receipt": Row(DONE, OPAQUE, same=AGREED | {"cut", "empty"}),
     "2 broadcast echo": Row(ABORTED, same={"another's"}),
     "2 broadcast opening": Row(BLAMED),

@@ -19,6 +19,8 @@ from mpc.protocol import Protocol, Rng, SeededRng
 from mpc.secret import Secret
 from mpc.shares import PairState, Share
 from mpc.sign import SignRequest
+from mpc.wire import Message, encode
+from tests.mpc.kits import kit_parties, request_for
 from tests.mpc.simulator import (
     Network,
     batch_item,
@@ -85,6 +87,10 @@ def _export(scheme: str) -> Parties:
     return export_parties(made, "AB", max(made), FIXED, room="room")
 
 
+def _kit(scheme: str) -> Parties:
+    return kit_parties(keys_of(scheme), "AB", request_for(1, "A"), rngs=FIXED)
+
+
 def _import(scheme: str) -> Parties:
     return import_parties("A", "AB", 2, scalar_of(scheme, DIGEST).reveal(), scheme, rngs=_seeded("import"))
 
@@ -107,17 +113,20 @@ SCENARIOS: dict[str, Callable[[], Parties]] = {
     "ecdsa-batch": lambda: _batch("ecdsa", old="AB"),
     "ecdsa-batch-corrected": lambda: _batch("ecdsa"),
     "ecdsa-reshare": lambda: _reshare("ecdsa"),
+    "ecdsa-kit": lambda: _kit("ecdsa"),
     "ecdsa-export": lambda: _export("ecdsa"),
     "ecdsa-import": lambda: _import("ecdsa"),
     "ed25519-keygen": lambda: _keygen("ed25519"),
     "ed25519-sign": lambda: _sign("ed25519", FrostRequest("room", 2, b"of any length", (0, 44))),
     "ed25519-reshare": lambda: _reshare("ed25519"),
+    "ed25519-kit": lambda: _kit("ed25519"),
     "ed25519-export": lambda: _export("ed25519"),
     "ed25519-import": lambda: _import("ed25519"),
     "bip340-keygen": lambda: _keygen("bip340"),
     "bip340-sign": lambda: _sign("bip340", FrostRequest("room", 2, b"of any length", (0, 44), bytes(range(32)))),
     "bip340-batch": lambda: _batch("bip340"),
     "bip340-reshare": lambda: _reshare("bip340"),
+    "bip340-kit": lambda: _kit("bip340"),
     "bip340-export": lambda: _export("bip340"),
     "bip340-import": lambda: _import("bip340"),
 }
@@ -140,6 +149,8 @@ def _as_json(value: Any) -> Any:
     """Convert a result to JSON. Long byte strings are replaced by their hash."""
     if isinstance(value, Share | PairState):
         return hashlib.sha256(value.encode()).hexdigest() if isinstance(value, PairState) else value.encode().hex()
+    if isinstance(value, Message):
+        return _as_json(encode(value))
     if isinstance(value, Secret):
         return value.reveal().hex()
     if isinstance(value, bytes):
