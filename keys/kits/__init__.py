@@ -1,0 +1,1 @@
+"""The files of recovery kits, and the offline command `vertex kit`. This package needs no Django."""
