@@ -24,15 +24,14 @@ def refused_signers() -> Iterator[tuple[str, str]]:
 
 def advice() -> str:
     """Return whether the old form can be refused now, or which parties prevent that."""
-    if settings.VERTEX_CORRECTED_ONLY:
-        return "The old form is refused."
+    is_on = settings.VERTEX_CORRECTED_ONLY
     old, unknown = _lagging()
-    sentences = ["Any signer can still choose the old form."]
+    sentences = ["The old form is refused." if is_on else "Any signer can still choose the old form."]
     if old:
         sentences.append(f"At their last contact, these parties needed it: {old}.")
     if unknown:
         sentences.append(f"Sign once with these parties, or ask whether they have upgraded: {unknown}.")
-    if not (old or unknown):
+    if not (is_on or old or unknown):
         sentences.append("No party of this vertex's keys needs it, so set VERTEX_CORRECTED_ONLY=1.")
     return " ".join(sentences)
 

@@ -78,15 +78,15 @@ def report_of_copies() -> str | None:
 def parties_without_correction() -> list[tuple[bytes, bool]]:
     """Return the other parties of ECDSA keys that are not known to offer the corrected multiplication.
 
-    Each comes with whether it is known as old: by its peer's last letter, or by its own last signature.
+    Each comes with whether it is known as old: by its own last signature, or else by its peer's last letter.
     """
     query = """
-        SELECT party, coalesce(activity.corrected, offer.corrected) IS NOT NULL
+        SELECT party, coalesce(offer.corrected, activity.corrected) IS NOT NULL
           FROM (SELECT DISTINCT decode(jsonb_array_elements_text(parties), 'hex') AS party FROM keys_keyshare
                  WHERE scheme = 'ecdsa' AND state = ANY(%s)) AS signer
           LEFT JOIN keys_partyoffer AS offer USING (party)
           LEFT JOIN peers_peerparty USING (party) LEFT JOIN peers_activity AS activity USING (peer_id)
-         WHERE NOT coalesce(activity.corrected, offer.corrected, false)
+         WHERE NOT coalesce(offer.corrected, activity.corrected, false)
            AND NOT EXISTS (SELECT FROM keys_partyidentity WHERE public = party) ORDER BY party
     """
     return fetch(query, [[*KeyShare.SIGNING, KeyShare.State.QUARANTINED]])

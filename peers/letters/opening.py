@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 
 from django.conf import settings
 
+from keys.models import PartyOffer
 from peers.letters import queries
 from peers.letters.envelope import BadLetter
 from peers.letters.kinds import Content
@@ -59,4 +60,6 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> Received | None:
         count_refusal(letterbox, "clock")
     elif last_contact is None or last_contact < now - _CONTACT_EVERY or corrected != claims.corrected:
         queries.record_contact(peer.id, corrected=claims.corrected)
+        if corrected != claims.corrected:  # its parties' offers are those of another release
+            PartyOffer.objects.filter(party__in=peer.parties.values("party")).delete()
     return received

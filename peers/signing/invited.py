@@ -8,7 +8,7 @@ from keys.calls import operations
 from keys.models import ProtocolSession
 from keys.services.sign_handler import RELEASED, SignHandler, end_of
 from keys.services.signature_counts import Ending
-from keys.sessions.faults import OldFormRefused, PartyFault
+from keys.sessions.faults import OLD_FORM, OldFormRefused, PartyFault
 from keys.sessions.rooms import PartyRefused
 from keys.sessions.signing_requests import batch_answer, items_of, may_be_signed
 from keys.shares.generations import BEHIND
@@ -118,6 +118,8 @@ def _is_abandoned(session: ProtocolSession, error: ApiError) -> bool:
 
     An initiator may end a room before it is full, if this vertex is late or a third signer has refused.
     """
+    if isinstance(error, PartyFault) and error.cause == OLD_FORM and len(session.params["signers"]) > 2:
+        return False  # a third signer can be the old one
     has_waited = session.state == ProtocolSession.State.WAITING
     if isinstance(error, PartyRefused):
         return has_waited and len(session.params["signers"]) == 2

@@ -2,6 +2,8 @@
 reads.
 """
 
+import subprocess
+import sys
 from pathlib import Path
 from textwrap import dedent
 
@@ -106,3 +108,10 @@ def test_every_survivor_has_a_reason_and_belongs_to_a_listed_module() -> None:
     names = explained_survivors()
     assert all(why.strip() for why in names.values())
     assert {name.partition(":")[0] for name in names} <= MODULES.keys()
+
+
+@pytest.mark.check
+def test_command_runs_the_mutants_of_a_module():
+    command = [sys.executable, "-m", "tests.mutants", "mpc.sharing"]
+    ended = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (ended.returncode, " noticed, " in ended.stdout) == (0, True), ended.stdout + ended.stderr

@@ -39,7 +39,7 @@ def run(modules: dict[str, tuple[str, ...]], workers: int) -> Runner:
     runner = Runner(modules, workers, report)
     files = sorted({f"tests/mpc/{name}" for names in modules.values() for name in names})
     quiet = ["-q", "-s", "-pno:django", "-pno:cacheprovider", "-pno:timeout", "-oaddopts=", "-Wignore"]
-    code = pytest.main([*quiet, *files], plugins=[runner])
+    code = pytest.main([*quiet, "--noconftest", *files], plugins=[runner])  # the common fixtures need Django
     if code not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
         sys.exit(int(code))
     return runner

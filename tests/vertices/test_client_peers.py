@@ -139,7 +139,7 @@ def test_operation_and_batch_name_a_peer_that_refuses(keys: Keys, a: Vertex) -> 
 
 def test_examples_of_the_readme_work(keys: Keys, a: Vertex, capsys: pytest.CaptureFixture[str]) -> None:
     public_key = keys["ed25519"][0].public_key
-    [program, _], [line, _] = (re.findall(rf"^```{kind}\n(.*?)^```$", README, re.S | re.M) for kind in ("py", "shell"))
+    program, line = (re.findall(rf"^```{kind}\n(.*?)^```$", README, re.S | re.M)[0] for kind in ("py", "shell"))
     exec(program, {"url": a.url, "api_key": a.access.api_key, "public_key": public_key})
     printed = capsys.readouterr().out
     printed += command(a, *line.partition("#")[0].replace("$PUBLIC_KEY", public_key).split()[1:]).stdout

@@ -10,12 +10,15 @@ from django.core.management import CommandError, call_command
 from audit.models import Event
 from keys.models import KeyShare, PairState, PartyName, PartyOffer, ProtocolSession
 from keys.services import sign_handler
+from keys.services.signature_counts import outcome_of
 from keys.sessions import driver
+from keys.sessions.faults import OLD_FORM, OldFormRefused, PartyFault
 from mpc.forms import CORRECTED, OLD
 from mpc.identity import encode_keygen_id
 from mpc.sign import Offered, sign
 from node import doctor
 from peers.models import Activity, PeerParty
+from peers.signing.invited import _is_abandoned
 from tests.mpc import cheats
 from tests.peers.made import new_peer
 from tests.reshare.attempts import public
@@ -100,12 +103,22 @@ READY = "set VERTEX_CORRECTED_ONLY=1"
         ({}, None, False, f"whether they have upgraded: beta, {GAMMA} (Gamma)."),
         ({"d": CORRECTED, "e": OLD}, None, False, f"needed it: {GAMMA} (Gamma).\n"),
         ({"d": CORRECTED, "e": CORRECTED}, None, False, READY),
-        ({"d": OLD, "e": CORRECTED}, True, False, READY),
-        ({"d": CORRECTED, "e": CORRECTED}, False, False, "needed it: beta.\n"),
+        ({"e": CORRECTED}, True, False, READY),
+        ({"d": OLD, "e": CORRECTED}, True, False, "needed it: beta.\n"),
         ({}, False, True, "WRONG. this vertex refuses to sign with parties that need the old form: beta\n"),
         ({"e": CORRECTED}, True, True, "ok\n    The old form is refused.\n"),
+        ({"e": CORRECTED}, None, True, "whether they have upgraded: beta."),
     ],
-    ids=["unknown", "old party", "all signed", "peer upgraded", "peer went back", "on too early", "on"],
+    ids=[
+        "unknown",
+        "old party",
+        "all signed",
+        "peer upgraded",
+        "peer claims to be old",
+        "on too early",
+        "on",
+        "on unchecked",
+    ],
 )
 def test_doctor_names_the_parties_that_need_the_old_form(share, settings, offers, letter, is_on, printed):
     PeerParty.objects.create(party=public("d"), peer=new_peer("beta"))
@@ -128,3 +141,13 @@ def doctors_report(settings):
     with patch.object(doctor, "CHECKS", {"multiplication": doctor.CHECKS["multiplication"]}), suppress(CommandError):
         call_command("doctor", stdout=out)
     return out.getvalue()
+
+
+@pytest.mark.parametrize(("signers", "is_abandoned"), [("ab", True), ("abc", False)])
+def test_third_signers_refusal_of_the_old_form_raises_no_alarm_about_the_initiator(signers, is_abandoned):
+    session = ProtocolSession(state="running", params={"signers": signers})
+    assert _is_abandoned(session, PartyFault("", OLD_FORM)) == is_abandoned
+
+
+def test_refusal_of_the_old_form_does_not_count_as_a_failure():
+    assert outcome_of(OldFormRefused([bytes(32)])) == "refused"

@@ -69,7 +69,8 @@ def holders(vertex: Vertex, public_key: str) -> list[str]:
 
 
 def test_examples_of_the_readme_work(cluster: Companies, a: Vertex, capsys: pytest.CaptureFixture[str]) -> None:
-    [_, program], [_, lines] = (re.findall(rf"^```{kind}\n(.*?)^```$", README, re.S | re.M) for kind in ("py", "shell"))
+    section = README.partition("### New keys and quorums")[2]
+    program, lines = (re.findall(rf"^```{kind}\n(.*?)^```$", section, re.S | re.M)[0] for kind in ("py", "shell"))
     public_key, quorums = "", []
     with approving(cluster):
         for line in lines.splitlines():
