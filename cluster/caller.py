@@ -39,9 +39,9 @@ class Caller:
         """Close the connection. The next call opens a new one. A vertex closes connections that are long unused."""
         self._connection.close()
 
-    def call(self, method: str, path: str, body: Any = None) -> Any:
-        """Make a call and return the JSON of the answer. Raise Refused if the status is not 200."""
-        return self._send(method, path, body, self._headers, http.client.OK)
+    def call(self, method: str, path: str, body: Any = None, *, expected: int = http.client.OK) -> Any:
+        """Make a call and return the JSON or text of the answer. Raise Refused for another status than `expected`."""
+        return self._send(method, path, body, self._headers, expected)
 
     def start(self, path: str, body: Any) -> str:
         """Post a call without waiting, and return the path of its operation. Raise Refused if it has ended at once."""
@@ -52,7 +52,8 @@ class Caller:
         content = None if body is None else json.dumps(body).encode()
         self._connection.request(method, path, content, headers)
         response = self._connection.getresponse()
-        answer = json.loads(response.read())
+        is_text = response.status == expected and response.getheader("Content-Type") == "text/plain"
+        answer = response.read().decode() if is_text else json.loads(response.read())
         if response.status != expected:
             raise Refused(f"{method} {path}", response.status, answer)
         return answer

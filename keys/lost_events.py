@@ -21,6 +21,7 @@ STOPPING = _by_kind(
             rule.deleted""",
         "A peer has its earlier card, standing or approval again.": """
             peer.accepted peer.removed peer.resumed peer.suspended standing_approval.ended""",
+        "A removed custodian can get a kit again.": "custodian.removed",
         "A decision is open again, and its effect is undone.": """
             decision.taken decision.rejected approval.approved approval.denied deletion.rejected""",
         "An approval can be used a second time.": "decision.used approval.used standing_approval.used",
@@ -28,7 +29,7 @@ STOPPING = _by_kind(
             move.continued move.paused operation.cancelled plan.cancelled plan.ended""",
         "A stop is forgotten, or the checks that operators made before the start.": "vertex.started vertex.stopped",
         "A share or a whole key has a copy outside, and the log doesn't show who has it.": """
-            share.exported share.restored key.exported export.done import.requested""",
+            share.exported share.restored key.exported export.done import.requested kit.released kit.downloaded""",
         "A share signs again if no worker had erased it yet.": "share.deletion_asked",
         "A party that cheated may be trusted again.": "pair.banned receipts.conflict",
         "A name on which approvers or programs rely means something else again.": """
@@ -42,15 +43,15 @@ HARMLESS = _by_kind(
     {
         "The new thing is gone, with all that it allowed. Attaching a rule or a policy is another event.": """
             api_key.created operator_token.created operator.logged_in operator.emergency_login user.created
-            key.created policy.created rule.added standing_approval.created""",
+            key.created policy.created rule.added standing_approval.created custodian.enrolled kit.stored""",
         "The request is gone. If it is repeated, it is checked again.": """
             approval.asked decision.asked decision.proposed deletion.proposed plan.asked
-            keygen.requested sign.requested export.requested reshare.requested""",
+            keygen.requested sign.requested export.requested reshare.requested kit.requested""",
         "The refusal has changed no rule, so the same request is refused again.": """
             authority.refused decision.passkey_refused decision.password_refused deletion.password_refused
             letter.refused operator.login_failed plan.refused policy.denied receipts.refused refresh.skipped""",
         "The session was allowed, and ends again by its deadline. A ban is another event.": """
-            keygen.failed import.failed sign.failed export.failed""",
+            keygen.failed import.failed sign.failed export.failed kit.failed""",
         "The loss is bounded: a limit allows the lost amounts once more, while the other signers keep their counts. "
         "A used approval is another event. See docs/decisions.md.": "sign.released sign.done",
         "The keystore holds this change, and a restored database doesn't undo it.": """

@@ -15,6 +15,9 @@ class PeersConfig(AppConfig):
         from keys.signals import callers_changed, generation_changed
         from peers import as_callers, generations, signals, sweep
         from peers.alarms import PeerAlarmCollector
+        from peers.kits import custodians
+        from peers.kits.decision import MakeKit
+        from peers.kits.session import KitHandler
         from peers.names import PeerDirectory
         from peers.parties import statements
         from peers.plans import progress, standing
@@ -28,6 +31,7 @@ class PeersConfig(AppConfig):
 
         handler.register(InitiatorHandler())
         handler.register(InvitedHandler())
+        handler.register(KitHandler())
         signals.peer_admitted.connect(sweep.peer_admitted)
         signals.peer_barred.connect(sweep.peer_barred)
         generation_changed.connect(generations.on_generation_changed)
@@ -40,6 +44,9 @@ class PeersConfig(AppConfig):
         services.register(ResumePeer())
         services.register(NewKey())
         services.register(PlannedMove())
+        services.register(MakeKit())
+        services.register(custodians.EnrolCustodian())
+        names.register(custodians.subject_names)
         move_keys.register(progress.plan_of_move)
         names.register(progress.plan_names)
         REGISTRY.register(PeerAlarmCollector())

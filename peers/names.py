@@ -15,7 +15,7 @@ from peers.models import Peer
 _PREFIX = "peer:"
 # The events that can mention another vertex's party.
 _WITH_PARTIES = (
-    *(f"{kind}.failed" for kind in ("export", "import", "keygen", "reshare", "sign")),
+    *(f"{kind}.failed" for kind in ("export", "import", "keygen", "kit", "reshare", "sign")),
     *("audit.head_conflict", "pair.banned", "party.named", "receipts.conflict", "receipts.refused", "share.restored"),
 )
 _FOUND = 10_000  # maximum number of such events that a search finds

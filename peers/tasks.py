@@ -2,6 +2,7 @@
 
 from peers.delivery import deliver
 from peers.generations import generation_changed_task
+from peers.kits.session import kit_task
 from peers.ledger import ledger_task
 from peers.letters.letterboxes import letterboxes_task
 from peers.parties.exchange import which_parties_task
@@ -15,6 +16,7 @@ __all__ = [
     "decided_task",
     "deliver",
     "generation_changed_task",
+    "kit_task",
     "ledger_task",
     "letterboxes_task",
     "scheduled_refreshes_task",

@@ -3,7 +3,7 @@
 from django.urls import URLPattern, path
 
 from keys.urls import SCHEMES
-from peers.views import approvals, operations, peers, plans, signing
+from peers.views import approvals, kits, operations, peers, plans, signing
 
 urlpatterns: list[URLPattern] = [
     # Django tries the routes in order, so the most frequent calls come first.
@@ -26,6 +26,12 @@ urlpatterns: list[URLPattern] = [
     *(path(f"{scheme.value}/reshare", plans.NewQuorum.as_view(scheme=scheme.value)) for scheme in SCHEMES),
     path("moves", plans.Moves.as_view()),
     path("moves/<str:move_id>/continue", plans.ContinueMove.as_view()),
+    path("custodian-challenges", kits.Challenges.as_view()),
+    path("custodians", kits.Custodians.as_view()),
+    path("custodians/<str:name>", kits.CustodianView.as_view()),
+    path("kits", kits.Kits.as_view()),
+    path("kit-files", kits.KitFiles.as_view()),
+    path("kit-files/download", kits.KitDownload.as_view()),
     path("decisions/<str:decision_id>/approve", approvals.Approve.as_view()),
     path("standing-approvals", approvals.StandingApprovals.as_view()),
     path("standing-approvals/<str:standing_approval_id>", approvals.StandingApprovalView.as_view()),

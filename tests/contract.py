@@ -82,7 +82,10 @@ def check(method: str, path: str, response: Any) -> None:
     if found is None:
         return
     template, operation = found
-    where = f"{method} {template}: {response.status_code} {response.content[:300]!r}"
+    content = response.getvalue()
+    if response.streaming:
+        response.streaming_content = [content]
+    where = f"{method} {template}: {response.status_code} {content[:300]!r}"
     assert str(response.status_code) in operation["responses"], f"undocumented status: {where}"
     answer = dereferenced(operation["responses"][str(response.status_code)])
     for name, header in answer["headers"].items():
@@ -90,7 +93,7 @@ def check(method: str, path: str, response: Any) -> None:
         assert validator.is_valid(response.headers.get(name)), f"{name}: {response.headers.get(name)!r}: {where}"
     media_type = response.headers["Content-Type"].partition(";")[0]
     assert media_type in answer["content"], f"undocumented type {media_type}: {where}"
-    body = json.loads(response.content) if media_type.endswith("json") else response.content.decode()
+    body = json.loads(content) if media_type.endswith("json") else content.decode()
     validator = _validator(template, method.lower(), str(response.status_code), media_type)
     errors = [f"{'/'.join(map(str, error.instance_path))}: {error.message}" for error in validator.iter_errors(body)]
     assert not errors, f"{where}: {errors[:3]}"

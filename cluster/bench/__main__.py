@@ -14,6 +14,7 @@ from cluster.bench import (
     delay,
     generations,
     growth,
+    kit_plans,
     metrics,
     move,
     pause,
@@ -38,6 +39,7 @@ IN_ORDER: dict[str, Any] = {
     "pause": pause,
     "refresh": refresh,
     "generations": generations,
+    "kit-plans": kit_plans,
 }
 ALONE: dict[str, Any] = {"delay": delay, "growth": growth, "company": company, "vault": vault_start}
 
@@ -70,6 +72,7 @@ def main() -> int:
             "pause": pause,
             "refresh": refresh,
             "generations": generations,
+            "kit-plans": kit_plans,
         }
         parties = modules.get(arguments.only, rest).PARTIES
         with (

@@ -35,7 +35,7 @@ class ProtocolSessionAdmin(GrowingAdmin):
     empty_text = "Each signature, key generation and reshare in which this vertex takes part appears here."
     list_display = ["kind", "key", "state_badge", "asking_peer", "room_short", "created_at", "finished_at"]
     list_filter = [("kind", KnownValuesFilter), OutcomeFilter]
-    known_values = {"kind": ["export", "import", "keygen", "reshare", "sign"]}
+    known_values = {"kind": ["export", "import", "keygen", "kit", "reshare", "sign"]}
     search_fields = ["id", "room", "share"]
     search_help_text = "Id, room or id of a key"
     list_select_related = ["share"]

@@ -84,6 +84,7 @@ _REQUESTED = {
     "import": "{actor} asked to import {subject}",
     "sign": "{actor} asked for a signature with {subject}",
     "export": "{actor} asked to export the whole key {subject}",
+    "kit": "This vertex began to make a recovery kit of {subject}, for {actor}",
     "reshare": "{actor} asked to give {subject} a new quorum",
 }
 _FAILED = {
@@ -91,6 +92,7 @@ _FAILED = {
     "import": "{subject} was not imported: {message}",
     "sign": "A signature with {subject} failed",
     "export": "{subject} was not exported: {message}",
+    "kit": "An attempt at a recovery kit of {subject} failed: {message}",
     "reshare": "A reshare of {subject} failed: {message}",
 }
 SENTENCES: dict[str, str] = {
@@ -110,6 +112,8 @@ SENTENCES: dict[str, str] = {
     "audit.head_conflict": "The event log of {subject} contradicts what that party signed before",
     "audit.sealed": "{actor} moved the events {first} to {last} of this log to a file",
     "authority.refused": "{actor} may not make the call {call}: {reason}",
+    "custodian.enrolled": "{actor} enrolled the custodian {subject}, with the fingerprint {fingerprint}",
+    "custodian.removed": "{actor} removed the custodian {subject}",
     "decision.asked": "{actor} asked the operators to decide: “{kind}”, {subject}",
     "decision.passkey_refused": "The passkey of {actor} did not confirm a decision about {subject}",
     "decision.password_refused": "{actor} gave a wrong password for a decision about {subject}",
@@ -128,6 +132,9 @@ SENTENCES: dict[str, str] = {
     "key.exported": "This vertex sent its share of {subject} for an export of the whole key",
     "key.renamed": "{actor} renamed the key “{before}” to “{name}”",
     "keystore.rotated": "The keystore has a new master key",
+    "kit.downloaded": "{actor} downloaded the recovery kit {kit} of {subject}",
+    "kit.released": "This vertex sent its part of the recovery kit {kit} of {subject}",
+    "kit.stored": "This vertex verified and stored the recovery kit {kit} of {subject}",
     "move.continued": "{actor} continued {subject} from this vertex",
     "move.paused": "{actor} paused {subject}",
     "node.created": "This vertex got its identity",
@@ -202,6 +209,7 @@ SENTENCES: dict[str, str] = {
     "webhook.retried": "{actor} sent a webhook's message again",
 }
 _DENIED_BY_NO_RULE = "This vertex refused {actor} a call ({action}) with {subject}: {reason}"
+_KITS_ENDED = "This vertex ended {subject}: {done} with a kit, {left_out} left out"
 _TAG = re.compile("<[^>]*>")
 _WAITS = "The rule “{rule}” asked for an approval of a call ({action}) of {actor} with {subject}"
 _WAITS_BY_NO_RULE = "This vertex asked for an approval of a call ({action}) of {actor} with {subject}"
@@ -232,6 +240,8 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
         text = _DENIED_BY_NO_RULE
     if event.action == "policy.denied" and event.data.get("waits"):
         text = _WAITS if event.data.get("rule") is not None else _WAITS_BY_NO_RULE
+    if event.action == "plan.ended" and event.data.get("kits"):
+        text = _KITS_ENDED
     values: dict[str, Any] = {**event.data, "subject": event.subject}
     fields = {field for _, field, _, _ in Formatter().parse(text) if field}
     peers = _peers_in(event, names)

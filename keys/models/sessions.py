@@ -85,7 +85,7 @@ class ProtocolSession(models.Model):
         FAILED = "failed"
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
-    kind = models.CharField(max_length=12)  # the protocol: keygen, import, sign, export or reshare
+    kind = models.CharField(max_length=12)  # the protocol: keygen, import, sign, export, reshare or kit
     state = models.CharField(max_length=8, choices=State.choices, default=State.JOINING)
     operation = models.OneToOneField(Operation, null=True, on_delete=models.SET_NULL, related_name="session")
     share = models.ForeignKey(KeyShare, on_delete=models.PROTECT, related_name="sessions")

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any
 
+from django.conf import settings
 from django.db import connection
 
 from keys import clock
@@ -152,6 +153,8 @@ class Driver:
                     self._park_or_time_out(step, inbound, waited=now - begun)
                     break
                 until = min(quiet_until, begun + SLOW) if punctual is None else quiet_until
+                if quiet_until - begun > ROUND_WAIT + SLOW:  # the lease must be renewed during so long a wait
+                    until = min(until, now + settings.VERTEX_LEASE / 3)
                 is_joining = self._session.state == ProtocolSession.State.JOINING
                 self._exchange(outgoing, wait=max(0.0, until - now), want=missing)
                 if is_joining:  # the wait for the room is not the fault of those who answer last

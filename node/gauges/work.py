@@ -17,7 +17,7 @@ from peers.schedule.status import GRACE, Cause
 from reshare.models import Reshare
 from vertex import redis_commands
 
-KINDS = ("keygen", "import", "sign", "export", "reshare")
+KINDS = ("keygen", "import", "sign", "export", "reshare", "kit")
 CELERY_QUEUES = ("life", "protocol", "sign", "webhooks")
 _UNENDED = (Reshare.State.WAITING, *Reshare.OPEN, Reshare.State.COMPLETE)
 

@@ -53,7 +53,10 @@ class Callers(Struct, frozen=True):
 
 
 class Cause(Struct, frozen=True, omit_defaults=True):
-    """The reason why `vertex` doesn't go on. It never contains rules or amounts. `about` is a further vertex."""
+    """The reason why `vertex` doesn't go on. It never contains rules or amounts.
+
+    `about` is a further vertex, or a custodian's key.
+    """
 
     vertex: Hex32
     code: Annotated[str, Meta(pattern=r"\A[a-z_]{1,32}\Z")]
@@ -86,7 +89,7 @@ class Ask(Letter, frozen=True, tag="plan"):
 class Position(Letter, frozen=True, tag="position"):
     """The answer to `Ask`, which a vertex also sends when it changes. `decision` waits for its operators.
 
-    `busy` are the keys with an open attempt, and `done` those whose new quorum can sign. `driver` has this `turn`.
+    `busy` are the keys that can't begin an attempt now, and `done` the finished ones. `driver` has this `turn`.
     With `no_grant`, the sender joins on terms under which the initiator can't ask it to sign with some key.
     """
 

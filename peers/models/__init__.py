@@ -1,5 +1,6 @@
 """The models of the app `peers`."""
 
+from peers.models.kits import Custodian, CustodianChallenge, KitFile
 from peers.models.peers import Activity, CallersChange, OwnCard, Peer, PeerParty
 from peers.models.plans import Plan, PlannedKey, StandingApproval
 from peers.models.requests import AwaitedDecision, SigningRequest
@@ -9,6 +10,9 @@ __all__ = [
     "Activity",
     "AwaitedDecision",
     "CallersChange",
+    "Custodian",
+    "CustodianChallenge",
+    "KitFile",
     "OwnCard",
     "Peer",
     "PeerParty",

@@ -14,9 +14,9 @@ from reshare.models import Move, MovedKey
 
 
 class Plan(models.Model):
-    """A signed request for a new key, a move or a refresh, and this vertex's part in it. All vertices use the same id.
+    """A signed request for a new key, a move, a refresh or recovery kits, and this vertex's part in it.
 
-    Other vertices are named by the fingerprints of their identity keys.
+    All vertices use the same id. Other vertices are named by the fingerprints of their identity keys.
     """
 
     id = models.UUIDField(primary_key=True, editable=False)
@@ -49,7 +49,7 @@ class Plan(models.Model):
     )
     decision = models.UUIDField(null=True)  # the decision for which this vertex waits
     opened_at = models.DateTimeField(null=True)  # when all vertices had checked the plan
-    approved_at = models.DateTimeField(null=True)  # when this vertex agreed to a new key or a refresh
+    approved_at = models.DateTimeField(null=True)  # when this vertex agreed to a new key, a refresh or kits
     stop = models.JSONField(null=True)  # why no further attempt may begin: a `peers.plans.causes.Refusal`
     reported = models.CharField(max_length=64, default="", blank=True)  # the hash of the last position sent
     steps = models.PositiveIntegerField(default=0)

@@ -1,4 +1,4 @@
-"""New keys, moves and refreshes through one vertex.
+"""New keys, moves, refreshes and recovery kits through one vertex.
 
 The initiator signs a plan. One vertex, the driver, asks all others until their operators have decided, and then starts
 an attempt for each key. Each vertex checks everything itself, because the driver may lie.

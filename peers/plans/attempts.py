@@ -11,6 +11,7 @@ from keys.services.keygen import keygen_request
 from keys.sessions.refusals import send_refusal
 from keys.sessions.rooms import Room
 from keys.sessions.services import report_refusal, session_fail
+from peers.kits.session import kit_session_open
 from peers.letters.plan_kinds import Attempt
 from peers.models import PlannedKey
 from peers.plans import seating
@@ -96,6 +97,8 @@ def _open_session(state: PlanState, key: KeyState, share: KeyShare, room: Room, 
     call |= {"operation": None, "actor": state.plan.asked_by}
     if plan.kind == "key":
         keygen_request(**call, num_parties=len(parties), threshold=plan.new_threshold, keygen_ids=parties)
+    elif plan.kind == "kit":
+        kit_session_open(state, key, share, room)
     elif plan.kind == "refresh":
         if open_moves_of([share]):
             raise ApiError("reshare_conflict", "a move of this key is open")

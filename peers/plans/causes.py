@@ -2,6 +2,7 @@
 
 from msgspec import Struct
 
+from keys.kits.custodians import fingerprint
 from peers.letters.opening import MAX_SKEW
 from peers.letters.plan_kinds import Cause
 from peers.plans.members import Members
@@ -25,6 +26,12 @@ _CODES = {
     "moving": (_CONFLICT, "a move of this key is open at {vertex}"),
     "backup": (_CONFLICT, "{vertex} knows a backup of a share, which a scheduled refresh would outdate"),
     "changed": (_CONFLICT, "{vertex} has left the key out, because it has changed there: ask again"),
+    "custodian": (_BAD, "{vertex} has not enrolled the custodian {custodian}, or has removed it: enrol it there"),
+    "custodian_owner": (_BAD, "{vertex} has enrolled the custodian {custodian} with another owner: agree on one"),
+    "old_release": (_BAD, "{vertex} runs release 0.2.0, which can't make recovery kits: upgrade it, and ask again"),
+    "many_kits": (_BAD, "this key has as many kits as a reshare can carry: use one, or move the funds to a new key"),
+    "released": (_FAILED, "{vertex} has sent its part as often as one approval allows: find the fault, and ask again"),
+    "stored_there": (_FAILED, "the session has failed at {vertex}, but {about} reports a kit: download it there"),
     "busy": ("too_many_requests", "{vertex} has too many requests: try again later"),
     "clock": (_FAILED, f"the clock of {{vertex}} differs by more than {MAX_SKEW // 60} minutes"),
     "failed": (_FAILED, "the protocol has failed at {vertex}"),
@@ -59,4 +66,5 @@ class Refused(Exception):
 def worded(cause: Cause, members: Members) -> Refusal:
     """Return a cause with this vertex's sentence for it. An unknown code comes from a later release."""
     sentence = _CODES.get(cause.code, _CODES["ended"])[1]
-    return Refusal(cause, sentence.format(vertex=members.name(cause.vertex), about=members.name(cause.about or "")))
+    names = {"vertex": members.name(cause.vertex), "about": members.name(cause.about or "")}
+    return Refusal(cause, sentence.format(**names, custodian=fingerprint(bytes.fromhex(cause.about or ""))))

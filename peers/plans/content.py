@@ -12,6 +12,7 @@ from msgspec import Meta, Struct
 
 from keys.request_fields import MAX_NAME
 from mpc.hashing import TH
+from mpc.kit.header import MAX_CUSTODIANS, fewest_owners
 from mpc.quorums import deletions_range
 from mpc.schemes import scheme_of
 from peers.letters.fields import Hex32, Time
@@ -20,7 +21,7 @@ from vertex_input.characters import is_printable
 
 LIFE = timedelta(days=7)  # the longest time in which operators can decide and attempts can begin
 MAX_SEATS = 1_000  # keys times vertices of one plan, so that all seats fit into a letter
-Kind = Literal["key", "move", "refresh"]
+Kind = Literal["key", "move", "refresh", "kit"]
 
 
 class Key(Struct, frozen=True, omit_defaults=True):
@@ -33,12 +34,22 @@ class Key(Struct, frozen=True, omit_defaults=True):
     parties: Vertices = []  # the identities of the old quorum, sorted
 
 
+class KitCustodian(Struct, frozen=True):
+    """A custodian's public key, and the vertex whose company has the private one. None stands for outside."""
+
+    key: Hex32
+    owner: Hex32 | None
+
+
 class Content(Struct, frozen=True, omit_defaults=True):
     """The initiator's request. All keys go from the vertices `old` to the vertices `new`.
 
     `old` lacks the vertices that the initiator doesn't know. These take no part. `callers` are the vertices of the new
     quorum that the initiator proposes as callers. A vertex of 0.2.0 ignores them, and `scheduled`, which is true if
     the initiator's schedule asks for a refresh.
+
+    Any `kit_threshold` of the `custodians` can open a plan's kits. `few_owners` states that these can belong to fewer
+    companies than must sign.
     """
 
     id: UUID
@@ -52,6 +63,14 @@ class Content(Struct, frozen=True, omit_defaults=True):
     not_after: Time
     callers: Vertices | None = None
     scheduled: bool = False
+    custodians: Annotated[list[KitCustodian], Meta(max_length=MAX_CUSTODIANS)] = []
+    kit_threshold: int = 0
+    few_owners: bool = False
+
+    @property
+    def fewest_owners(self) -> int:
+        """The least number of companies whose custodians can open the plan's kits."""
+        return fewest_owners(self.kit_threshold, [each.owner or "" for each in self.custodians])
 
     @property
     def members(self) -> list[str]:
@@ -125,8 +144,16 @@ def is_sound(plan: Content) -> bool:
         return False
     if len(keys) > most_keys(len(plan.members)) or not all(_is_old_key(key, plan) for key in keys):
         return False
-    same = (set(old), plan.old_threshold, plan.unnamed, len(keys)) == (set(new), plan.new_threshold, 0, 1)
-    return plan.kind == "move" or same
+    same = (set(old), plan.old_threshold, plan.unnamed) == (set(new), plan.new_threshold, 0)
+    return plan.kind == "move" or (same and (_is_sound_kit(plan) if plan.kind == "kit" else len(keys) == 1))
+
+
+def _is_sound_kit(plan: Content) -> bool:
+    return (
+        1 <= plan.kit_threshold <= len({each.key for each in plan.custodians}) == len(plan.custodians)
+        and all(each.owner in (None, *plan.old) for each in plan.custodians)
+        and plan.few_owners == (plan.fewest_owners < plan.old_threshold)
+    )
 
 
 def _is_old_key(key: Key, plan: Content) -> bool:

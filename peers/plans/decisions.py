@@ -27,12 +27,13 @@ from reshare.orders.move_decision import MoveKeys
 from vertex.errors import ApiError
 
 
-def _locked(subject: str) -> PlanState | None:
+def locked(subject: str) -> PlanState | None:
+    """Lock the plan with this id, and return it for reading."""
     plan = Plan.objects.select_for_update(no_key=True).filter(id=UUID(subject)).first()
     return read(plan) if plan is not None else None
 
 
-def _check_open(state: PlanState, *, begun: bool = False) -> None:
+def check_open(state: PlanState, *, begun: bool = False) -> None:
     """Raise ApiError unless operators can decide now. A paused move has `begun`, so its reshares may need them."""
     plan = state.plan
     if not begun and (plan.stop is not None or plan.ended_at is not None or plan.deadline < state.now):
@@ -64,8 +65,18 @@ def _accept(state: PlanState, decision: Decision) -> Offer:
     return offer
 
 
-class NewKey(DecisionKind):
-    """The decision to take a share of a new key. `Decision.subject` is the plan's id."""
+class PlanDecision(DecisionKind):
+    """A decision whose subject is the id of a plan without a move."""
+
+    def lock(self, subject: str) -> None:
+        locked(subject)
+
+    def reject(self, subject: str, answer: OperatorAnswer) -> None:
+        wake(UUID(subject))  # the step finds the rejected decision
+
+
+class NewKey(PlanDecision):
+    """The decision to take a share of a new key."""
 
     name = "new_key"
     title = "Make this key"
@@ -73,12 +84,12 @@ class NewKey(DecisionKind):
     done = "The key is made as soon as all vertices have approved."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        state = _locked(subject)
+        state = locked(subject)
         if state is None or state.plan.kind != "key":
             raise ApiError("not_found", "nobody has asked for this key")
         if state.plan.approved_at is not None:
             raise ApiError("already_voted", "this key is approved already")
-        _check_open(state)
+        check_open(state)
         key = state.content.keys[0]
         statement: dict[str, Any] = {
             "plan": _about(state) | {"keys": [{"name": facts.title_of(key), "scheme": key.scheme}]},
@@ -97,22 +108,16 @@ class NewKey(DecisionKind):
             state.plan.approved_at = state.plan.due_at = state.now
             wake(state.plan.id)
 
-    def lock(self, subject: str) -> None:
-        _locked(subject)
-
-    def reject(self, subject: str, answer: OperatorAnswer) -> None:
-        wake(UUID(subject))  # the step finds the rejected decision
-
 
 class PlannedMove(MoveKeys):
     """The decision about a move, widened to moves that have a plan."""
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        state = _locked(subject)
+        state = locked(subject)
         question = super().question(subject, arguments)
         if state is None or (move := state.plan.move) is None:
             return question
-        _check_open(state, begun=move.state == Move.State.PAUSED)
+        check_open(state, begun=move.state == Move.State.PAUSED)
         shown = list(move.keys.filter(refused="").order_by("id").values_list("facts", flat=True))
         callers: dict[str, Any] = {
             change: sorted({name for key in shown for name in key.get("callers", {}).get(change, ())})
@@ -146,7 +151,7 @@ class PlannedMove(MoveKeys):
         super().prepare(move, decision)
 
     def lock(self, subject: str) -> None:
-        _locked(subject)
+        locked(subject)
         super().lock(subject)
 
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
@@ -156,7 +161,7 @@ class PlannedMove(MoveKeys):
 
 def kind_of(plan: Plan) -> str:
     """Return the kind of the decision about a plan."""
-    return NewKey.name if plan.kind == "key" else PlannedMove.name
+    return {"key": NewKey.name, "kit": "kit"}.get(plan.kind, PlannedMove.name)
 
 
 def terms_of(subject: str) -> Terms | None:

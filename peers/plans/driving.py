@@ -8,11 +8,13 @@ from django.conf import settings
 
 from mpc.hashing import TH
 from peers.letters.plan_kinds import Ask, Attempt, Cause, Position, Seat, Stage, Start
+from peers.models import Activity
 from peers.plans import attempts, grants, own_part, seating
 from peers.plans.causes import Refused, worded
 from peers.plans.state import IN_FLIGHT, Heard, KeyState, PlanState
 
 AT_ONCE = 10  # keys whose shares are made at the same time
+KITS_AT_ONCE = 2  # fewer, because such a session keeps its thread while it waits
 MAX_ATTEMPTS = 5  # at one key
 QUICK = 0.25  # the fewest seconds between two steps or two questions
 
@@ -41,6 +43,9 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
             state.leave_out(state.keys[index], worded(msgspec.structs.replace(cause, vertex=vertex), state.members))
     if position.stage in ("refused", "rejected"):
         cause = msgspec.structs.replace(position.cause or Cause(vertex, "ended"), vertex=vertex)
+        of_old_release = Activity.objects.filter(peer=state.members.peers.get(vertex), corrected=False)
+        if (state.plan.kind, cause.code) == ("kit", "invalid") and of_old_release.exists():
+            cause = Cause(vertex, "old_release")
         if state.in_stage("idle", "starting", "joining"):
             state.halt(worded(cause, state.members))
         return
@@ -87,9 +92,10 @@ def start_attempts(state: PlanState) -> None:
     announced = [_attempt(state, key, key.row.room) for key in unfilled]
     for key in unfilled:
         state.update(key, tried_at=state.now)
-    if (running := len(state.in_stage("starting", "joining", "running"))) <= AT_ONCE // 2:  # several share a letter
+    at_once = KITS_AT_ONCE if state.plan.kind == "kit" else AT_ONCE
+    if (running := len(state.in_stage("starting", "joining", "running"))) <= at_once // 2:  # several share a letter
         due = [key for key in state.in_stage("idle") if _may_start(state, key)]
-        announced += [_attempt(state, key, str(uuid4())) for key in due[: AT_ONCE - running]]
+        announced += [_attempt(state, key, str(uuid4())) for key in due[: at_once - running]]
     for attempt in announced:
         attempts.accept(state, attempt)
     if announced:
@@ -100,6 +106,8 @@ def start_attempts(state: PlanState) -> None:
 def _may_start(state: PlanState, key: KeyState) -> bool:
     """Return whether all parties are known. After a failure, wait a while, and until all have ended that attempt."""
     heard = [state.heard[vertex] for vertex in state.others]
+    if state.plan.kind == "kit" and (key.index in state.waiting or any(key.index in each.busy for each in heard)):
+        return False
     if key.row.tried_at is not None:
         failed = key.row.tried_at.timestamp()
         if state.now.timestamp() < failed + settings.VERTEX_SWEEP * 2 ** (key.row.attempts - 2):

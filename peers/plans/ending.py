@@ -12,6 +12,7 @@ from audit import services as audit
 from keys.calls import operations
 from keys.models import KeyShare, Operation, ProtocolSession
 from keys.selectors import public_key_hex
+from peers.kits.files import stored_kits, unfinished_kits
 from peers.letters.plan_kinds import Cause, End
 from peers.models import Plan
 from peers.plans import own_part, progress
@@ -21,7 +22,12 @@ from reshare.models import Move
 from vertex.errors import ApiError
 
 log = structlog.get_logger()
-_WHAT = {"key": "the key was not made", "move": "no key has moved", "refresh": "the shares were not refreshed"}
+_WHAT = {
+    "key": "the key was not made",
+    "move": "no key has moved",
+    "refresh": "the shares were not refreshed",
+    "kit": "no kit was stored",
+}
 
 
 def end_letter(state: PlanState, recipient: str) -> End:
@@ -44,6 +50,7 @@ def end(state: PlanState) -> None:
         _discard_unused(state)
     refusal, done = progress.refusal_of(state), len(state.in_stage("done"))
     data = {"done": done, "left_out": len(state.keys) - done, "reason": refusal.text if refusal else ""}
+    data |= {"kits": True} if plan.kind == "kit" else {}
     audit.record(action="plan.ended", actor="system", subject=str(plan.id), data=data)
     cause = refusal.cause.code if refusal else None
     log.info("plan_ended", plan=str(plan.id), kind=plan.kind, done=done, left_out=data["left_out"], cause=cause)
@@ -71,15 +78,21 @@ def _answer(operation_id: UUID, state: PlanState) -> None:
         return
     states = sorted([state, *map(read, others)], key=lambda each: each.plan.created_at)
     if not any(each.in_stage("done") for each in states):
-        operations.finish(operation_id=call.id, error=_error(states[0]))
+        operations.finish(operation_id=call.id, error=_error(states[0], _about_unfinished(states)))
         return
-    result = _moved(states, call.arguments.get("left_out", {})) if call.action == "move" else _made(state)
+    of_many = {"move": _moved, "kit": _kits}.get(call.action)
+    result = of_many(states, call.arguments.get("left_out", {})) if of_many else _made(state)
     if refusing := sorted({name for each in states for name in progress.without_grant(each)}):
         result["without_grant"] = refusing
     operations.finish(operation_id=call.id, result=result)
 
 
-def _error(state: PlanState) -> ApiError:
+def _about_unfinished(states: Sequence[PlanState]) -> str:
+    number = unfinished_kits([each.plan.id for each in states if each.plan.kind == "kit"]).count()
+    return f". Kits of failed attempts may exist, and stay in the ledger: {number}" if number else ""
+
+
+def _error(state: PlanState, note: str) -> ApiError:
     refusal = progress.refusal_of(state) or state.own_refusal("ended")
     text, cause = f"{_WHAT[state.plan.kind]}: {refusal.text}", refusal.cause
     if cause.code == "went_on":
@@ -90,7 +103,7 @@ def _error(state: PlanState) -> ApiError:
         text += f". To go on without {state.members.name(cause.vertex)}, repeat the call and name it in `absent`"
     peers = [each for each in progress.outcomes_of(state) if each["name"] != settings.VERTEX_NAME]
     waited = cause.code == "late" and any(each["outcome"] == "approval" for each in progress.outcomes_of(state))
-    return ApiError("policy_validation_failed" if waited else refusal.err_type, text, peers=peers)
+    return ApiError("policy_validation_failed" if waited else refusal.err_type, text + note, peers=peers)
 
 
 def _made(state: PlanState) -> dict[str, Any]:
@@ -108,3 +121,13 @@ def _moved(states: Sequence[PlanState], left_out: dict[str, str]) -> dict[str, A
     failed = {public_key: key.refusal.text for public_key, key in keys if key.refusal and not key.row.done}
     moved = [public_key for public_key, key in keys if key.row.done]
     return {"move_ids": [str(each.plan.id) for each in states], "moved": moved, "failed": left_out | failed}
+
+
+def _kits(states: Sequence[PlanState], left_out: dict[str, str]) -> dict[str, Any]:
+    ids = [each.plan.id for each in states]
+    return {
+        "plan_ids": list(map(str, ids)),
+        "kits": dict(stored_kits().filter(plan_id__in=ids).values_list("public_key", "id")),
+        "failed": _moved(states, left_out)["failed"],
+        "unfinished": list(unfinished_kits(ids).values_list("id", flat=True)),
+    }

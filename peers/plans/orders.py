@@ -78,7 +78,7 @@ def delete_old_plans() -> int:
     unanswered = old.filter(kind="move", move__approved_at=None).exclude(Exists(decisions.exclude(decided_by=None)))
     outdated = PlannedKey.objects.filter(plan=OuterRef("id"), share__state=KeyShare.State.ACTIVE)
     unanswered = unanswered.exclude(Exists(outdated.filter(plan__stop__cause__code="went_on")))
-    ids = list(old.filter(kind__in=("key", "refresh")).values_list("id", flat=True)[:_BATCH])
+    ids = list(old.filter(kind__in=("key", "refresh", "kit")).values_list("id", flat=True)[:_BATCH])
     if moves := list(unanswered.values_list("id", flat=True)[:_MOVES]):
         Decision.objects.filter(kind="move", subject__in=list(map(str, moves))).delete()
         Move.objects.filter(id__in=moves).delete()

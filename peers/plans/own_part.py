@@ -11,6 +11,8 @@ from keys.accounts.queries import find_valid_token
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.callers import effective_callers
 from keys.policies.check import Denied, policy_check
+from peers.kits.checks import check_keys, custodian_refusal
+from peers.kits.session import MAX_RELEASES, releases_of
 from peers.letters.plan_kinds import Position, Stage
 from peers.models import Plan
 from peers.plans import attempts, facts, seating, signatures
@@ -38,6 +40,8 @@ def advance(state: PlanState) -> None:
     for key in state.in_stage("idle"):
         if key.seen.left_out:
             state.leave_out(key, state.own_refusal("changed", key.seen.left_out))
+    if plan.kind == "kit":
+        check_keys(state)
     _check_may_go_on(state)
     if plan.stop is None and state.in_stage("idle"):
         _ask_operators(state)
@@ -83,7 +87,7 @@ def position(state: PlanState, *, with_seats: bool) -> Position:
         seats={index: seat for index, seat in seats.items() if seat is not None},
         rules=state.rules.get(state.own) if with_seats else None,
         left_out={index: each.cause for index, each in refusals.items() if each and each.cause.vertex == state.own},
-        busy=[key.index for key in state.in_stage(*IN_FLIGHT)],
+        busy=sorted(state.waiting.union(key.index for key in state.in_stage(*IN_FLIGHT))),
         done=[key.index for key in state.in_stage("done")],
         no_grant=state.joins and stage == "ready" and not _grants_initiator(state),
         callers=state.callers.get(state.own) if with_seats else None,
@@ -145,6 +149,8 @@ def _check_may_go_on(state: PlanState) -> None:
         state.halt(state.own_refusal("stranger", about=barred[0]))
     elif plan.token and find_valid_token(plan.token) is None:
         state.halt(state.own_refusal("revoked"))
+    elif plan.kind == "kit" and (refusal := custodian_refusal(state)):
+        state.halt(refusal)
     elif content.scheduled and plan.kind == "refresh":
         _check_scheduled(state)
 
@@ -174,7 +180,8 @@ def _ask_operators(state: PlanState) -> None:
     elif plan.opened_at is not None:
         plan.save(update_fields=["absent"])  # the question reads it
         with suppress(ApiError):  # the chosen owner or policy was deleted, so operators must choose again
-            if last is None or plan.changed_at == state.now or state.joins:  # its owner and policies can change
+            can_change = state.joins or plan.kind == "kit"  # its owner and policies, or its keys' kits
+            if last is None or plan.changed_at == state.now or can_change:
                 last = audit.request_decision(kind=kind, subject=str(plan.id), arguments={}, asked_by=plan.asked_by)
         if last is not None and plan.decision != last.id:
             plan.decision = last.id
@@ -216,7 +223,11 @@ def ask_policies(plan_id: UUID, asked_by: str) -> bool:
 
 
 def _fail(state: PlanState, key: KeyState) -> None:
-    """Record a failed attempt. Only a move tries again after the protocol has begun, because only it can abort."""
+    """Record a failed attempt. A new key or a refresh can't abort, so it ends if its protocol has begun."""
     state.update(key, error=key.seen.error or f"the reshare was {key.seen.reshare}", tried_at=state.now)
-    if state.plan.kind != "move" and key.seen.filled:
+    if state.plan.kind == "kit":
+        if len(releases_of(state.plan.id, key.index)) >= MAX_RELEASES:
+            text = f"{MAX_RELEASES} attempts have failed after this vertex sent its part, the last because"
+            state.leave_out(key, state.own_refusal("released", f"{text} {key.row.error}"))
+    elif state.plan.kind != "move" and key.seen.filled:
         state.leave_out(key, state.own_refusal("failed", key.row.error))

@@ -101,13 +101,15 @@ def plan_of_move(move: Move) -> dict[str, Any] | None:
 
 
 def plan_names(ids: Collection[str]) -> dict[str, str]:
-    """Return names for those ids that belong to plans of a new key or a refresh. Moves have their own."""
+    """Return names for those ids that belong to plans. Moves have their own."""
     uuids = uuids_in(ids)
     rows = Plan.objects.filter(id__in=uuids, move=None).values_list("id", "kind", "text") if uuids else ()
-    titles = {str(plan_id): (kind, facts.title_of(parse(text).keys[0])) for plan_id, kind, text in rows}
+    starts = {"refresh": "the refresh of", "kit": "the request for a recovery kit of"}
     return {
-        plan_id: f"the refresh of {title}" if kind == "refresh" else f"the request for {title}"
-        for plan_id, (kind, title) in titles.items()
+        str(plan_id): f"{starts.get(kind, 'the request for')} {facts.title_of(first)}"
+        + (f" and {len(more)} more" if more else "")
+        for plan_id, kind, text in rows
+        for first, *more in [parse(text).keys]
     }
 
 

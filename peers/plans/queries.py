@@ -31,7 +31,8 @@ def keys_with_attempts(plan_id: UUID) -> list[tuple[PlannedKey, Seen]]:
           LEFT JOIN reshare_movedkey AS moved ON moved.id = key.moved_id
           LEFT JOIN keys_keyshare AS share ON share.id = key.share_id
           LEFT JOIN LATERAL (SELECT id, state, filled, error FROM keys_protocolsession
-                              WHERE room = key.room AND share_id = key.share_id AND kind IN ('keygen', 'reshare')
+                              WHERE room = key.room AND share_id = key.share_id
+                                AND kind IN ('keygen', 'reshare', 'kit')
                               ORDER BY created_at DESC LIMIT 1) AS session ON key.room <> ''
           LEFT JOIN reshare_reshare AS attempt ON attempt.session_id = session.id
          WHERE plan_id = %s ORDER BY index

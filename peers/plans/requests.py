@@ -3,7 +3,7 @@
 A request that can't work is refused here, before any operator is asked.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
@@ -66,7 +66,7 @@ def key_request(
         raise ApiError("bad_request_params", f"parties: add this vertex, {settings.VERTEX_NAME}, or ask one of these")
     with transaction.atomic(), audit.recorded_last():
         key = Key(scheme, name)  # type: ignore[arg-type]
-        [state] = _store(caller, "key", members, [(Quorums((), 0, new, threshold, ()), [key])], callers=callers)
+        [state] = store_plans(caller, "key", members, [(Quorums((), 0, new, threshold, ()), [key])], callers=callers)
         if caller.operation is not None and (user := caller.operation.user) is not None:
             check_new_key(user, scheme)
             state.update(state.keys[0], policy=user.default_policy, policy_hash=policy_hash(user.default_policy))
@@ -90,19 +90,19 @@ def reshare_request(
     members = Members.read()
     new = quorums.new_quorum(members, parties, new_threshold, "new_threshold")
     with transaction.atomic(), audit.recorded_last():
-        _raise_first(_obstacles([share]))
+        raise_first(obstacles([share]))
         change = quorums.Holders(members, [share]).change(share, new, new_threshold, absent)
-        return _store(caller, "move", members, [(change, [key_in_plan(share)])], callers=callers)[0].plan
+        return store_plans(caller, "move", members, [(change, [key_in_plan(share)])], callers=callers)[0].plan
 
 
 def refresh_request(caller: Caller, *, share: KeyShare) -> Plan:
     """Ask all vertices of a key for new shares."""
     members = Members.read()
     with transaction.atomic(), audit.recorded_last():
-        _raise_first(_obstacles([share], every_move=True))
+        raise_first(obstacles([share], every_move=True))
         holders = quorums.Holders(members, [share])
         change = holders.change(share, holders.of(share)[0], share.threshold or 0, (), keeps_all=True)
-        return _store(caller, "refresh", members, [(change, [key_in_plan(share)])])[0].plan
+        return store_plans(caller, "refresh", members, [(change, [key_in_plan(share)])])[0].plan
 
 
 def replacement_request(
@@ -126,26 +126,30 @@ def replacement_request(
     if not chosen:
         raise ApiError("bad_request_params", f"from: {members.name(old)} holds no share of any of these keys")
     with transaction.atomic(), audit.recorded_last():
-        errors, groups = _obstacles(chosen), dict[Quorums, list[Key]]()
+        errors, groups = obstacles(chosen), dict[Quorums, list[Key]]()
         for share in (each for each in chosen if each.id not in errors):
             try:
                 groups.setdefault(holders.replacement(share, old, new, absent), []).append(key_in_plan(share))
             except ApiError as error:
                 errors[share.id] = error
         if not every or not groups:
-            _raise_first(errors, chosen)
+            raise_first(errors, chosen)
         left_out = {key_in_plan(share).public_key: errors[share.id].message for share in chosen if share.id in errors}
-        parts = [
-            (change, keys[start : start + size])
-            for change, keys in groups.items()
-            for size in [most_keys(len({*change.old, *change.new}))]
-            for start in range(0, len(keys), size)
-        ]
-        states = _store(caller, "move", members, parts, left_out=left_out, callers=callers)
+        states = store_plans(caller, "move", members, in_parts(groups), left_out=left_out, callers=callers)
         return [each.plan for each in states], left_out
 
 
-def _obstacles(shares: Sequence[KeyShare], *, every_move: bool = False) -> dict[UUID, ApiError]:
+def in_parts(groups: Mapping[Quorums, list[Key]]) -> list[tuple[Quorums, list[Key]]]:
+    """Split the keys of each change into parts that fit into a plan."""
+    return [
+        (change, keys[start : start + size])
+        for change, keys in groups.items()
+        for size in [most_keys(len({*change.old, *change.new}))]
+        for start in range(0, len(keys), size)
+    ]
+
+
+def obstacles(shares: Sequence[KeyShare], *, every_move: bool = False) -> dict[UUID, ApiError]:
     """Lock these shares. Return the reason for each that is in a reshare or in a move, or can't be dealt."""
     ids = [share.id for share in shares]
     locked = list(
@@ -158,13 +162,14 @@ def _obstacles(shares: Sequence[KeyShare], *, every_move: bool = False) -> dict[
     return moves | conflicts_of(locked)
 
 
-def _raise_first(errors: dict[UUID, ApiError], named: Sequence[KeyShare] = ()) -> None:
+def raise_first(errors: dict[UUID, ApiError], named: Sequence[KeyShare] = ()) -> None:
+    """Raise the first error, if there is one. It begins with its key's name if that key is `named`."""
     for share_id, error in errors.items():
         title = next((f"{share.title}: " for share in named if share.id == share_id), "")
         raise ApiError(error.err_type, title + error.message)
 
 
-def _store(
+def store_plans(
     caller: Caller,
     kind: Kind,
     members: Members,
@@ -172,8 +177,9 @@ def _store(
     *,
     left_out: dict[str, str] | None = None,
     callers: Sequence[str] | None = None,
+    further: Mapping[Quorums, Mapping[str, Any]] = {},
 ) -> list[PlanState]:
-    """Store the call and one plan for each part, and have a worker begin them after the commit."""
+    """Store the call and one plan for each part, with its `further` fields. A worker begins them after the commit."""
     check_running()
     proposed = quorums.proposed_callers(members, callers, [change for change, _ in parts])
     if Plan.objects.filter(asked_by=caller.actor, ended_at=None).count() + len(parts) > MAX_OPEN:
@@ -193,7 +199,7 @@ def _store(
         old, new = (list(change.old), change.old_threshold), (list(change.new), change.new_threshold)
         own = proposed and [each for each in proposed if each in change.new]
         content = Content(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1, own)
-        content = replace(content, scheduled=caller.actor == SCHEDULE)
+        content = replace(content, scheduled=caller.actor == SCHEDULE, **further.get(change, {}))
         states.append(plan_store(content, content.encode(), members, absent=list(change.absent), **fields))
         wake(content.id)
     return states

@@ -88,7 +88,7 @@ def sign_own_part(state: PlanState) -> None:
     for key in state.in_stage("idle") if not state.joins else ():
         seat = signatures.sign_seat(state.digest, key.index, shares[key.row.share_id].identity)
         state.seat(key, {state.own: seat})
-    if state.plan.kind == "refresh":
+    if state.plan.kind in ("refresh", "kit"):
         return
     if not state.content.passes_rules(state.own):
         grants.state_own(state, shares, [[]] * len(state.keys))

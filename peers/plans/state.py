@@ -89,9 +89,10 @@ class KeyState:
             return "starting"
         if seen.session in UNSTARTED:
             return "joining"
-        if self.kind == "key":
-            failed = seen.session == ProtocolSession.State.FAILED
-            return "complete" if seen.share == KeyShare.State.ACTIVE else "failed" if failed else "running"
+        if self.kind in ("key", "kit"):
+            failed, ended = seen.session == ProtocolSession.State.FAILED, seen.session == ProtocolSession.State.DONE
+            is_made = ended if self.kind == "kit" else seen.share == KeyShare.State.ACTIVE
+            return "complete" if is_made else "failed" if failed else "running"
         if seen.reshare in (_R.COMPLETE, _R.CLEAN):
             return "complete"
         if seen.reshare in (_R.FAILED, _R.ABORTED, _R.SUPERSEDED):
@@ -107,6 +108,7 @@ class PlanState:
     """A plan at one moment. `letters` (each with its recipient) and `afterwards` wait for the commit.
 
     `answers` is the vertex whose question this step answers, and whether it wants this vertex's seats.
+    `waiting` has the indexes of the idle keys that can't get their kit yet.
     """
 
     plan: Plan
@@ -115,6 +117,7 @@ class PlanState:
     letters: list[tuple[str, Letter]] = field(default_factory=list)
     afterwards: list[Callable[[], object]] = field(default_factory=list)
     answers: tuple[str, bool] | None = None
+    waiting: set[int] = field(default_factory=set)
 
     @cached_property
     def content(self) -> Content:

@@ -95,7 +95,7 @@ def _report(state: PlanState) -> None:
     plan, position = state.plan, own_part.position(state, with_seats=False)
     at_rest = position.done if not position.busy and not state.in_stage("idle") else []
     parties = [key.row.share_id for key in state.keys] if state.joins else []
-    news = [position.stage, position.decision, position.left_out, at_rest, parties]
+    news = [position.stage, position.decision, position.left_out, at_rest, parties, *sorted(state.waiting)]
     reported = TH("position", msgspec.json.encode(news)).hex()
     silent = plan.ended_at is None and (state.now - plan.heard_at).total_seconds() > 2 * driving.longest_pause()
     if state.answers is not None:

@@ -120,8 +120,9 @@ def _own_shares(
     ]
     found = [share for share in shares if share is not None]
     causes = dict.fromkeys(conflicts_of(found), "conflict")
-    if content.kind == "refresh":
+    if content.kind in ("refresh", "kit"):
         causes |= dict.fromkeys(open_moves_of(found), "moving")
+    if content.kind == "refresh":
         causes |= {share.id: "busy" for share in found if _refreshes_today(share, asked_by) >= MAX_REFRESHES}
     codes = {n: "no_key" if share is None else causes.get(share.id, "") for n, share in enumerate(shares)}
     return shares, {index: code for index, code in codes.items() if code}

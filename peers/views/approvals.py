@@ -11,10 +11,12 @@ from audit import services as audit
 from keys.views import decisions
 from keys.views.authentication import principal_in
 from keys.views.base import OperatorDecision, ReaderView, valid
+from peers.kits.decision import FEW_OWNERS, MakeKit
 from peers.plans import standing
 from peers.plans.decisions import NewKey, PlannedMove, terms_set
 from peers.plans.members import Members
 from peers.plans.terms import Terms
+from peers.views.kit_serializers import ApproveKitSerializer
 from peers.views.plan_serializers import ApproveSerializer, StandingApprovalListAnswer
 from vertex.errors import ApiError
 from vertex.openapi import Empty, refuses
@@ -29,6 +31,11 @@ class Approve(decisions.Approve):
         """Approve a request or a proposal. If two operators must decide, the second one does it at the console. Other
         terms make a new decision, whose id the answer has. `statement_hash` is that of the facts before."""
         decision = decisions.open_decision(request, decision_id)
+        if decision.kind == MakeKit.name:
+            fields = valid(ApproveKitSerializer, request.data)
+            if decision.statement["few_owners"] and not fields["accept_few_owners"]:
+                raise ApiError("bad_request_params", f"{FEW_OWNERS}: send accept_few_owners")
+            return self.approve(request, decision, fields)
         if decision.kind not in (NewKey.name, PlannedMove.name):
             return super().post(request, decision_id)
         fields = valid(ApproveSerializer, request.data)

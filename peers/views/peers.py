@@ -44,8 +44,11 @@ def _shown(peer: Peer) -> dict[str, Any]:
 
 def _changed(name: str, waiting: Decision | None) -> Response:
     """Answer 200 with the peer if the change is made, or 202 if another operator must approve it."""
-    if waiting is None:
-        return Response(_shown(get_peer(name)))
+    return Response(_shown(get_peer(name))) if waiting is None else waiting_answer(waiting)
+
+
+def waiting_answer(waiting: Decision) -> Response:
+    """Return the answer for a change that another operator must approve."""
     return Response({"decision_id": str(waiting.id)}, status=202, headers={"Location": f"/decisions/{waiting.id}"})
 
 

@@ -29,7 +29,7 @@ from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, PREFER, protocol_call, refuses
 
 _THROUGH_PEERS = ("bad_n_and_t_params", "executor_result", "policy_validation_failed", "reshare_conflict")
-_OF_OLD_KEYS = (*_THROUGH_PEERS, "key_id_not_exists", *possible_errors("reshare"))
+OF_OLD_KEYS = (*_THROUGH_PEERS, "key_id_not_exists", *possible_errors("reshare"))
 _ASKED = OpenApiResponse(named.MoveAcceptedAnswer, description="The move has been asked for")
 
 
@@ -43,6 +43,16 @@ def _compared_share(request: Request, scheme: str, fields: dict[str, Any]) -> Ke
     return after_comparison(_share)(user=user_in(request), scheme=scheme, **asked)  # type: ignore[return-value]
 
 
+def named_shares(request: Request, key_ids: list[Any]) -> list[KeyShare]:
+    """Return the caller's shares that `key_ids` name. If it is empty, return all that are in use."""
+    ids = with_share_ids(principal_in(request), key_ids)
+    shares = KeyShare.objects.filter(user=user_in(request)).defer("sealed_share").order_by("created_at")
+    found = list(shares.filter(id__in=ids) if ids else shares.filter(state__in=requests.IN_USE))
+    if len(found) < len(ids):
+        raise ApiError("key_id_not_exists", "key_ids: a key does not exist, or is listed twice")
+    return found
+
+
 def _caller(request: Request, operation: Operation, *, goes_on: bool = False) -> Caller:
     """Return a call's user, with the time that `Prefer` gives its plan. With `goes_on`, it outlasts a waiting call."""
     wanted = preference_in(request)
@@ -50,8 +60,8 @@ def _caller(request: Request, operation: Operation, *, goes_on: bool = False) ->
     return Caller(operation.caller, operation, timedelta(seconds=seconds) if seconds else LIFE)
 
 
-def _accepted(request: Request, action: str, start: Callable[[Caller], object]) -> Response:
-    """Answer a call that asks for moves with 202, because operators must decide first."""
+def accepted(request: Request, action: str, start: Callable[[Caller], object]) -> Response:
+    """Answer a call that asks for moves or kits with 202, because operators must decide first."""
 
     def begin(operation: Operation, deadline: datetime) -> None:
         start(_caller(request, operation))
@@ -61,7 +71,7 @@ def _accepted(request: Request, action: str, start: Callable[[Caller], object]) 
         plans = Plan.objects.filter(operation=answer.data["operation_id"]).order_by("created_at")
         if not (ids := list(map(str, plans.values_list("id", flat=True)))):
             raise ApiError("not_ready", "the same call is just being made: repeat it", retry_after=1)
-        answer.data |= {"move_id": ids[0], "move_ids": ids}
+        answer.data |= {"plan_ids": ids} if action == "kit" else {"move_id": ids[0], "move_ids": ids}
     return answer
 
 
@@ -87,7 +97,7 @@ class Keygen(ProtocolCall):
 class Refresh(ProtocolCall):
     """POST /{s}/refresh"""
 
-    @protocol_call(named.RefreshSerializer, named.RefreshedAnswer, *_OF_OLD_KEYS)
+    @protocol_call(named.RefreshSerializer, named.RefreshedAnswer, *OF_OLD_KEYS)
     def post(self, request: Request) -> Response:
         """Refresh the shares of a key. The quorum and the public key stay the same. Without a room, this vertex asks
         its peers. With one, all parties call at once. The answer comes before the old shares are erased."""
@@ -106,7 +116,7 @@ class Refresh(ProtocolCall):
 class NewQuorum(UserView):
     """POST /{s}/reshare"""
 
-    @refuses(*_OF_OLD_KEYS)
+    @refuses(*OF_OLD_KEYS)
     @extend_schema(
         request=named.NewQuorumSerializer,
         parameters=[PREFER, IDEMPOTENCY_KEY],
@@ -121,13 +131,13 @@ class NewQuorum(UserView):
         def start(caller: Caller) -> None:
             requests.reshare_request(caller, share=_compared_share(request, self.scheme, fields), **quorum)
 
-        return _accepted(request, f"{self.scheme}.new-quorum", start)
+        return accepted(request, f"{self.scheme}.new-quorum", start)
 
 
 class Moves(move_views.Moves):
     """GET, POST /moves"""
 
-    @refuses(*_OF_OLD_KEYS, "not_ready")
+    @refuses(*OF_OLD_KEYS, "not_ready")
     @extend_schema(
         request=named.MoveSerializer,
         parameters=[PREFER, IDEMPOTENCY_KEY],
@@ -144,15 +154,11 @@ class Moves(move_views.Moves):
             return self.with_rooms(request, fields)
 
         def start(caller: Caller) -> None:
-            ids = with_share_ids(principal_in(request), fields.get("key_ids", []))
-            shares = KeyShare.objects.filter(user=user_in(request)).defer("sealed_share").order_by("created_at")
-            found = list(shares.filter(id__in=ids) if ids else shares.filter(state__in=requests.IN_USE))
-            if len(found) < len(ids):
-                raise ApiError("key_id_not_exists", "key_ids: a key does not exist, or is listed twice")
+            found = named_shares(request, ids := fields.get("key_ids", []))
             change = {"leaving": fields["from"], "joining": fields["to"], "absent": fields["absent"]}
             requests.replacement_request(caller, shares=found, every=not ids, callers=fields.get("callers"), **change)
 
-        return _accepted(request, "move", start)
+        return accepted(request, "move", start)
 
 
 class ContinueMove(ApiView):

@@ -1,0 +1,164 @@
+"""The enrolment of a custodian, which two operators decide after a test decryption, and its removal by one."""
+
+import hmac
+from collections.abc import Collection, Mapping
+from datetime import timedelta
+from typing import Any
+
+from django.db import transaction
+from django.db.models import QuerySet
+from django.db.models.functions import Lower, Now
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import DecisionKind, OperatorAnswer, Question
+from audit.services.people import PROPOSE, check_permission
+from keys.kits import custodians as offline
+from peers.models import Custodian, CustodianChallenge, OwnCard, Plan
+from peers.plans.content import parse
+from peers.plans.members import Members
+from peers.plans.state import changing
+from peers.plans.waking import wake
+from peers.selectors import NAME
+from vertex.errors import ApiError
+from vertex_input.errors import InputError
+
+SUBJECT = "custodian:"  # then the name
+CHALLENGE_LIFE = timedelta(days=30)
+COMPARED = "confirm that the custodian has read this fingerprint to you, and that no other company has the private key"
+_BAD = "bad_request_params"
+
+
+def all_custodians() -> QuerySet[Custodian]:
+    """Return the enrolled custodians in the order of their names."""
+    return Custodian.objects.order_by(Lower("name"))
+
+
+def find_custodian(name: str) -> Custodian | None:
+    """Return the custodian with this name, ignoring case, or None."""
+    return Custodian.objects.filter(name__iexact=name).first() if NAME.fullmatch(name) else None
+
+
+def described(custodian: Custodian, members: Members) -> dict[str, Any]:
+    """Return a custodian's name, fingerprint and owner. The owner is None for a custodian outside."""
+    owner = custodian.owner and members.name(custodian.owner)
+    return {"name": custodian.name, "fingerprint": offline.fingerprint(bytes(custodian.key)), "owner": owner}
+
+
+def subject_names(ids: Collection[str]) -> dict[str, str]:
+    """Return the name for each subject of an event or decision that is about a custodian."""
+    return {each: each.removeprefix(SUBJECT) for each in ids if each.startswith(SUBJECT)}
+
+
+def challenge_for(*, public_key: str, actor: str) -> str:
+    """Return the text that a custodian decrypts. A repeated call has the same code, so that a sent file stays valid."""
+    check_permission(actor, PROPOSE)
+    key = _parsed(public_key)
+    CustodianChallenge.objects.filter(created_at__lte=Now() - CHALLENGE_LIFE).delete()
+    row, _ = CustodianChallenge.objects.get_or_create(key=key, defaults={"code": offline.new_code()})
+    return offline.challenge(key, row.code)
+
+
+@transaction.atomic
+def custodian_enrol(*, name: str, actor: str, reason: str = "", **stated: Any) -> Decision:
+    """Enrol a custodian, or propose that. `stated` are the further arguments of `_checked`."""
+    answer, arguments = OperatorAnswer(actor, reason, acknowledged=True), _checked(name, actor, **stated)
+    return audit.decide(kind=EnrolCustodian.name, subject=SUBJECT + name, answer=answer, arguments=arguments)
+
+
+@transaction.atomic
+def custodian_request(*, name: str, actor: str, **stated: Any) -> Decision:
+    """Ask operators to enrol a custodian, without an answer of the actor."""
+    arguments = _checked(name, actor, **stated)
+    return audit.request_decision(kind=EnrolCustodian.name, subject=SUBJECT + name, arguments=arguments, asked_by=actor)
+
+
+def _checked(
+    name: str, actor: str, *, public_key: str, fingerprint: str, code: str, owner: str | None
+) -> dict[str, Any]:
+    """Return the decision's arguments. Raise ApiError unless the fingerprint and the code belong to the key."""
+    check_permission(actor, PROPOSE)
+    key = _parsed(public_key)
+    _lock_and_check(name, key)
+    if not _is_same(fingerprint, offline.fingerprint(key)):
+        raise ApiError(_BAD, "fingerprint: this public key has another one. Ask the custodian for both again")
+    sent = CustodianChallenge.objects.filter(key=key, created_at__gt=Now() - CHALLENGE_LIFE).first()
+    if sent is None:
+        raise ApiError(_BAD, "code: this vertex has no open challenge for this key. Get one for the custodian first")
+    if not _is_same(code, sent.code):
+        raise ApiError(_BAD, "code: it is wrong. Let the custodian run `vertex kit answer` on this vertex's challenge")
+    return {"key": key.hex(), "owner": None if owner is None else Members.read().named(owner, "owner")}
+
+
+def _parsed(public_key: str) -> bytes:
+    try:
+        return offline.parse_public(public_key)
+    except InputError as error:
+        raise ApiError(_BAD, f"public_key: {error}") from error
+
+
+def _is_same(typed: str, expected: str) -> bool:
+    return hmac.compare_digest(offline.digits(typed).encode(), offline.digits(expected).encode())
+
+
+def _lock_and_check(name: str, key: bytes) -> None:
+    if not NAME.fullmatch(name):
+        raise ApiError(
+            _BAD, "name: use 1 to 64 ASCII letters, digits, `_`, `.` or `-`, and begin with a letter or digit"
+        )
+    OwnCard.objects.select_for_update().first()  # changes take turns here, because a new custodian has no row to lock
+    if (other := Custodian.objects.filter(key=key).first()) is not None:
+        raise ApiError(_BAD, f"public_key: it is enrolled already, as {other.name}. To change that, remove it first")
+    if find_custodian(name) is not None:
+        raise ApiError(_BAD, "name: another custodian has it. Choose another name, or remove that custodian first")
+
+
+class EnrolCustodian(DecisionKind):
+    """The decision to enrol a custodian. `Decision.subject` is ``custodian:<name>``."""
+
+    name = "custodian"
+    title = "Enrol this custodian"
+    meaning = (
+        "The holder of this key has decrypted a test. Call the custodian at a number that you know, and reject the key "
+        "if its fingerprint differs. This vertex can't verify the owner."
+    )
+    done = "The custodian is enrolled. Each other vertex of a key must enrol it too, with the same owner."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        if "key" not in arguments or not subject.startswith(SUBJECT):
+            raise ApiError("already_voted", "no custodian waits under this name: see the page Recovery kits")
+        custodian = _row(subject, arguments)
+        _lock_and_check(custodian.name, bytes(custodian.key))
+        facts = described(custodian, Members.read()) | {"public_key": offline.public_text(bytes(custodian.key))}
+        return Question({"custodian": facts}, condition=COMPARED)
+
+    def carry_out(self, decision: Decision) -> None:
+        custodian, actor = _row(decision.subject, decision.arguments), decision.decided_by or ""
+        custodian.save(force_insert=True)
+        CustodianChallenge.objects.filter(key=custodian.key).delete()
+        data = decision.statement["custodian"]
+        audit.record(action="custodian.enrolled", actor=actor, subject=decision.subject, data=data)
+
+
+def _row(subject: str, arguments: Mapping[str, Any]) -> Custodian:
+    return Custodian(name=subject.removeprefix(SUBJECT), key=bytes.fromhex(arguments["key"]), owner=arguments["owner"])
+
+
+@transaction.atomic
+def custodian_remove(*, name: str, actor: str) -> None:
+    """Remove a custodian, and stop the open plans that name it. Its key still opens the kits that exist."""
+    check_permission(actor, PROPOSE)
+    OwnCard.objects.select_for_update().first()
+    if (custodian := find_custodian(name)) is None:
+        raise ApiError("not_found", "there is no custodian with this name")
+    key = bytes(custodian.key)
+    for plan_id, text in Plan.objects.filter(kind="kit", ended_at=None).order_by("id").values_list("id", "text"):
+        if any(each.key == key.hex() for each in parse(text).custodians):
+            with changing(plan_id) as state:  # a release holds this lock too
+                if state is not None:
+                    state.halt(state.own_refusal("custodian", about=key.hex()))
+                    state.plan.due_at = state.now
+                    wake(plan_id)
+    custodian.delete()
+    data = {"fingerprint": offline.fingerprint(key)}
+    audit.record(action="custodian.removed", actor=actor, subject=SUBJECT + custodian.name, data=data)

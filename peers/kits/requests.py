@@ -1,0 +1,110 @@
+"""The request for recovery kits. What can't work is refused here, before any operator is asked."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from django.db import transaction
+
+from audit import services as audit
+from keys.models import KeyShare
+from mpc.kit.header import MAX_CUSTODIANS, fewest_owners
+from peers.kits.custodians import all_custodians, find_custodian
+from peers.models import Custodian, Plan
+from peers.plans.content import Key, KitCustodian
+from peers.plans.members import Members
+from peers.plans.quorums import Holders, Quorums
+from peers.plans.requests import Caller, in_parts, obstacles, raise_first, store_plans
+from peers.plans.storing import key_in_plan
+from vertex.errors import ApiError
+
+_BAD = "bad_request_params"
+
+
+def kit_request(
+    caller: Caller,
+    *,
+    shares: Sequence[KeyShare],
+    custodians: Sequence[str] | None = None,
+    threshold: int | None = None,
+    accept_few_owners: bool = False,
+    every: bool = False,
+) -> tuple[list[Plan], dict[str, str]]:
+    """Ask for one kit of each key. Return the plans, and why keys were left out, by public key.
+
+    By default a kit has its key's threshold, and the one custodian of each of the key's vertices. With `every`, a key
+    that can't get a kit stops no other.
+    """
+    if not shares:
+        raise ApiError(_BAD, "no key is in use, so there is nothing to make a kit of")
+    members, enrolled = Members.read(), list(all_custodians())
+    holders, named = Holders(members, shares), None if custodians is None else _named(custodians)
+    with transaction.atomic(), audit.recorded_last():
+        errors, groups, kits = obstacles(shares, every_move=True), dict[Quorums, list[Key]](), dict[Quorums, Any]()
+        for share in (each for each in shares if each.id not in errors):
+            try:
+                quorum = _quorum(holders, share)
+                chosen = named or [_only_one_of(vertex, enrolled, members) for vertex in quorum.old]
+                kits[quorum] = _kit(quorum, members, chosen, threshold, accept_few_owners=accept_few_owners)
+                groups.setdefault(quorum, []).append(key_in_plan(share))
+            except ApiError as error:
+                errors[share.id] = error
+        if not every or not groups:
+            raise_first(errors, shares if len(shares) > 1 else ())
+        left_out = {key_in_plan(share).public_key: errors[share.id].message for share in shares if share.id in errors}
+        states = store_plans(caller, "kit", members, in_parts(groups), left_out=left_out, further=kits)
+        return [each.plan for each in states], left_out
+
+
+def _quorum(holders: Holders, share: KeyShare) -> Quorums:
+    vertices = holders.of(share)[0]
+    if len(set(vertices)) < len(vertices):
+        raise ApiError(_BAD, "one vertex holds several parties of this key: first reshare it to one party a vertex")
+    return holders.change(share, vertices, share.threshold or 0, (), keeps_all=True)
+
+
+def _named(names: Sequence[str]) -> list[Custodian]:
+    found: list[Custodian] = []
+    for name in names:
+        if (custodian := find_custodian(name)) is None:
+            known = ", ".join(each.name for each in all_custodians()[:20]) or "none"
+            raise ApiError(_BAD, f'custodians: "{name}" is not enrolled here. Enrol it, or choose from: {known}')
+        if custodian in found:
+            raise ApiError(_BAD, f"custodians: {custodian.name} is named twice")
+        found.append(custodian)
+    if not found:
+        raise ApiError(_BAD, "custodians: name at least one, or leave this out for one of each company")
+    return found
+
+
+def _only_one_of(vertex: str, enrolled: Sequence[Custodian], members: Members) -> Custodian:
+    owned, owner = [each for each in enrolled if each.owner == vertex], members.name(vertex)
+    if not owned:
+        raise ApiError(_BAD, f"custodians: none of {owner} is enrolled here. Enrol one, or name the kit's custodians")
+    if len(owned) > 1:
+        raise ApiError(_BAD, f"custodians: several of {owner} are enrolled here. Name the kit's custodians")
+    return owned[0]
+
+
+def _kit(
+    quorum: Quorums, members: Members, chosen: Sequence[Custodian], threshold: int | None, *, accept_few_owners: bool
+) -> dict[str, Any]:
+    """Return the fields of a plan that describe its kits."""
+    needed = quorum.old_threshold if threshold is None else threshold
+    if len(chosen) > MAX_CUSTODIANS:
+        raise ApiError(_BAD, f"custodians: these are {len(chosen)}. Name at most {MAX_CUSTODIANS}")
+    if not 1 <= needed <= len(chosen):
+        text = f"threshold: {needed} of {len(chosen)} custodians is impossible. Name more, or another threshold"
+        raise ApiError("bad_n_and_t_params", text)
+    for each in chosen:
+        if each.owner is not None and each.owner not in quorum.old:
+            text = f"custodians: {each.name} belongs to {members.name(each.owner)}, which holds no share of this key"
+            raise ApiError(_BAD, f"{text}. Choose another one")
+    fewest = fewest_owners(needed, [each.owner or "" for each in chosen])
+    if fewest < quorum.old_threshold and not accept_few_owners:
+        text = (
+            f"the custodians of {fewest} of the owners could recover a key that {quorum.old_threshold} companies guard"
+        )
+        advice = "Raise the threshold, choose other custodians, or set accept_few_owners"
+        raise ApiError(_BAD, f"{text}. All custodians outside count as one owner. {advice}")
+    listed = [KitCustodian(bytes(each.key).hex(), each.owner) for each in chosen]
+    return {"custodians": listed, "kit_threshold": needed, "few_owners": fewest < quorum.old_threshold}

@@ -1,0 +1,142 @@
+"""/custodians: the holders of offline keys. /kits and /kit-files: the making of recovery kits, and their download."""
+
+from typing import Any
+
+from django.db.models import QuerySet
+from django.http import FileResponse
+from drf_spectacular.utils import OpenApiResponse, extend_schema
+from rest_framework.request import Request
+from rest_framework.response import Response
+
+from audit.models import Decision
+from keys.kits.custodians import public_text
+from keys.selectors import fields_of, key_seen_by
+from keys.views.authentication import principal_in
+from keys.views.base import ApiView, OperatorDecision, UserView, paged, valid
+from peers.kits import custodians, files
+from peers.kits.requests import kit_request
+from peers.models import Custodian, KitFile
+from peers.plans.members import Members
+from peers.plans.requests import Caller
+from peers.views import kit_serializers as kits
+from peers.views.operations import check_user_or_operator
+from peers.views.peers import ReadByAll, waiting_answer
+from peers.views.plans import OF_OLD_KEYS, accepted, named_shares
+from vertex.errors import ApiError
+from vertex.openapi import IDEMPOTENCY_KEY, PREFER, Empty, Text, Waiting, refuses
+
+_FILTERS = ("key_id", "plan_id", "kit_id")
+
+
+def _shown(custodian: Custodian, members: Members) -> dict[str, Any]:
+    further = {"public_key": public_text(bytes(custodian.key)), "created_at": custodian.created_at}
+    return custodians.described(custodian, members) | further
+
+
+class Challenges(OperatorDecision):
+    """POST /custodian-challenges"""
+
+    @refuses("policy_validation_failed")
+    @extend_schema(request=kits.ChallengeSerializer, responses={200: Text("challenge")})
+    def post(self, request: Request) -> Response:
+        """Get the test that a custodian must decrypt before the enrolment. Its code is valid for 30 days."""
+        fields = valid(kits.ChallengeSerializer, request.data)
+        return Response({"challenge": custodians.challenge_for(**fields, actor=principal_in(request).actor)})
+
+
+class Custodians(ReadByAll):
+    """GET, POST /custodians"""
+
+    @extend_schema(responses=kits.CustodianListAnswer)
+    def get(self, request: Request) -> Response:
+        """List the enrolled custodians. API users may call this too."""
+        rows = list(custodians.all_custodians())
+        members = Members.read() if rows else None
+        return Response({"results": [_shown(row, members) for row in rows if members]})
+
+    @refuses("policy_validation_failed")
+    @extend_schema(request=kits.EnrolSerializer, responses={200: kits.CustodianAnswer, 202: Waiting()})
+    def post(self, request: Request) -> Response:
+        """Enrol a custodian, so that recovery kits can name it. Two operators decide."""
+        fields = valid(kits.EnrolSerializer, request.data)
+        decision = custodians.custodian_enrol(**fields, actor=principal_in(request).actor)
+        if decision.state == Decision.State.PROPOSED:
+            return waiting_answer(decision)
+        return Response(_shown(Custodian.objects.get(name=fields["name"]), Members.read()))
+
+
+class CustodianView(OperatorDecision):
+    """DELETE /custodians/{name}"""
+
+    @refuses("not_found", "policy_validation_failed")
+    @extend_schema(responses={200: Empty})
+    def delete(self, request: Request, name: str) -> Response:
+        """Remove a custodian, and stop the open requests that name it. Its key still opens the kits that exist."""
+        custodians.custodian_remove(name=name, actor=principal_in(request).actor)
+        return Response({})
+
+
+class Kits(UserView):
+    """POST /kits"""
+
+    @refuses(*OF_OLD_KEYS)
+    @extend_schema(
+        request=kits.MakeKitsSerializer,
+        parameters=[PREFER, IDEMPOTENCY_KEY],
+        responses={
+            200: kits.KitsMadeAnswer,
+            202: OpenApiResponse(kits.KitsAcceptedAnswer, description="The kits have been asked for"),
+        },
+    )
+    def post(self, request: Request) -> Response:
+        """Ask for recovery kits, which nothing can revoke. The operators of each of a key's vertices decide. The
+        operation fails only if no kit was made, so read `failed`. Only a repeated call is answered with its result."""
+        fields = valid(kits.MakeKitsSerializer, request.data)
+        key_ids = fields.pop("key_ids", [])
+
+        def start(caller: Caller) -> None:
+            kit_request(caller, shares=named_shares(request, key_ids), every=not key_ids, **fields)
+
+        return accepted(request, "kit", start)
+
+
+def _chosen(request: Request) -> tuple[QuerySet[KitFile], dict[str, str]]:
+    """Return the caller's kits that match the query, and its filters."""
+    check_user_or_operator(request)
+    given = {name: value for name, value in request.query_params.dict().items() if name in _FILTERS}
+    principal, fields = principal_in(request), valid(kits.KitChoiceSerializer, given)
+    if "key_id" in fields:
+        fields["key_id"] = key_seen_by(principal, key_id=fields["key_id"]).identity_id
+    if "kit_id" in fields:
+        fields["id"] = fields.pop("kit_id").lower()
+    return files.stored_kits(principal.user).filter(**fields), {name: str(value) for name, value in given.items()}
+
+
+def _line(kit: KitFile) -> dict[str, Any]:
+    return {"kit_id": kit.id, **fields_of(kit, "public_key", "plan_id", "created_at")}
+
+
+class KitFiles(ApiView):
+    """GET /kit-files"""
+
+    @refuses("key_id_not_exists", "you_have_to_be_admin")
+    @extend_schema(parameters=[kits.KitPageSerializer], responses=kits.KitFileListAnswer)
+    def get(self, request: Request) -> Response:
+        """List the kits that you can download here, in order of creation. Users see those of their keys."""
+        rows, given = _chosen(request)
+        return paged(request, rows, _line, serializer=kits.KitPageSerializer, **given)
+
+
+class KitDownload(ApiView):
+    """GET /kit-files/download"""
+
+    @refuses("not_found", "key_id_not_exists", "you_have_to_be_admin")
+    @extend_schema(parameters=[kits.KitChoiceSerializer], responses={(200, "text/plain"): str})
+    def get(self, request: Request) -> FileResponse:
+        """Download one kit, the newest of a key, or all of a plan. Guard the file like an xpub. It protects the funds
+        only outside the vertices, so give it to the custodians, and let them drill it."""
+        rows, given = _chosen(request)
+        if not given:
+            raise ApiError("bad_request_params", "name the kits by key_id, plan_id or kit_id")
+        chosen = rows.order_by("-created_at")[:1] if "key_id" in given else rows
+        return files.download(chosen, actor=principal_in(request).actor)
