@@ -1,10 +1,14 @@
-"""The outer format of a share's backup. This needs no Django."""
+"""The format of a share's backup. This needs no Django."""
 
 import base64
-from typing import Final, Literal
+from datetime import UTC, datetime
+from typing import Annotated, Final, Literal
+
+from msgspec import Meta
 
 from mpc.errors import Malformed
-from mpc.wire import Message, decode, encode
+from mpc.shares import Share, UncheckedShare
+from mpc.wire import Count, Hash, Identities, Message, SecretMessage, decode, encode
 from vertex_input.values import unquoted
 
 FORMAT: Final = "vertex-backup/1"
@@ -30,3 +34,35 @@ class Container(Message):
             return decode(Container, base64.b64decode("".join(unquoted(text).split()), validate=True))
         except (ValueError, Malformed) as error:
             raise Malformed("not a backup of a key share, or only a part of one") from error
+
+
+Seconds = Annotated[int, Meta(ge=0, lt=2**37)]  # Unix time in seconds
+
+
+class Content(SecretMessage):
+    """The content of a backup: a share with all its data except the state for oblivious transfers.
+
+    ``identity``: the secret half of the party's identity key. ``banned``: the banned counterparties, sorted.
+    """
+
+    identity: Hash
+    generation: Count
+    made_at: Seconds
+    banned: Identities
+    share: UncheckedShare
+
+    @property
+    def time(self) -> datetime:
+        return datetime.fromtimestamp(self.made_at, UTC)
+
+
+def parse_content(body: bytes) -> tuple[Content, Share]:
+    """Decode and check the content of a decrypted backup. Return the content and its share.
+
+    Raise Malformed if the content is invalid.
+    """
+    content = decode(Content, body)
+    share = content.share.check()
+    if content.banned != tuple(sorted({*content.banned} & {*share.identities} - {share.identity})):
+        raise Malformed("the bans are not a sorted list of this share's counterparties")
+    return content, share

@@ -3,7 +3,6 @@
 Run it on the host that has the backup key. It needs neither settings nor Django.
 """
 
-import os
 import re
 import sys
 from argparse import ArgumentParser
@@ -14,6 +13,7 @@ from typing import Any
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from keys.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
+from keys.kits.writing import write_new
 from mpc.errors import Malformed
 from mpc.sealing import SealError, seal, unseal
 from vertex.standalone import Failed, run
@@ -48,10 +48,9 @@ def perform(*, backup: Path, new: bool, key: Path, vertex: str | None, **options
 def _new_key(path: Path) -> str:
     key = X25519PrivateKey.generate()
     try:
-        with open(path, "x", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-            file.write(key.private_bytes_raw().hex())
-    except OSError as error:
-        raise Failed(f"no key was made: {path} can't be created: {error.strerror}") from error
+        write_new(path, key.private_bytes_raw().hex())
+    except InputError as error:
+        raise Failed(f"no key was made: {error}") from error
     return key.public_key().public_bytes_raw().hex()
 
 
@@ -59,12 +58,17 @@ def _reseal(backup: Path, key: Path, vertex: str | None) -> str:
     if not vertex:
         raise InputError("--vertex is missing: send the backup to the vertex, whose refusal names its box key")
     box = _key_in(vertex, "--vertex")
-    private = X25519PrivateKey.from_private_bytes(_key_in(read_input(key), name_of(key)))
-    container = Container.parse(_backup_in(read_input(backup), name_of(backup)))
+    private = read_backup_key(key)
+    container = Container.parse(backup_in(read_input(backup), name_of(backup)))
     if container.kind != "encrypted":
         raise Failed("this backup is not encrypted to a backup key: send it to the vertex as it is")
     body = box + seal(box, unseal(private, container.body, BACKUP), TO_VERTEX)
     return Container(format=FORMAT, kind="vertex", body=body).text()
+
+
+def read_backup_key(path: Path) -> X25519PrivateKey:
+    """Return the key that `--new` has written. Raise InputError."""
+    return X25519PrivateKey.from_private_bytes(_key_in(read_input(path), name_of(path)))
 
 
 def _key_in(text: str, name: str) -> bytes:
@@ -74,7 +78,7 @@ def _key_in(text: str, name: str) -> bytes:
     return bytes.fromhex(found[1])
 
 
-def _backup_in(text: str, name: str) -> str:
+def backup_in(text: str, name: str) -> str:
     """Return the backup in the API's answer. Return any other text unchanged."""
     if not text.lstrip().startswith("{"):
         return text

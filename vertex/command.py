@@ -33,6 +33,7 @@ STANDALONE = {
     "image": Standalone("deploy.image", "Build the container image of this release."),
     "verify_moves": Standalone("reshare.verify_moves", "Check a proof for auditors, and print its report."),
     "backup_open": Standalone("keys.backup_open", "Open an encrypted backup of a share and seal it to a vertex."),
+    "kit": Standalone("keys.kits.command", "Check recovery kits and backups of shares, and recover keys offline."),
     "demo": Standalone("cluster.demo.__main__", "Show a quorum change on real vertices.", starts_servers=True),
     "cluster": Standalone("cluster.__main__", "Run vertices and a relay on this machine.", starts_servers=True),
 }

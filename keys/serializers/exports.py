@@ -52,6 +52,9 @@ class ExportAnswer(serializers.Serializer[Any]):
         required=False,
         help_text="Only at the recipient: 32 bytes in hex. For Ed25519 a little-endian scalar, not a seed.",
     )
+    chain_code = serializers.CharField(
+        required=False, help_text="Only at the recipient: 32 bytes in hex. Derived addresses need it."
+    )
 
 
 class BackupAnswer(serializers.Serializer[Any]):

@@ -1,21 +1,19 @@
-"""Backups of single shares: their format, and their export.
+"""The export of a single share as a backup.
 
 A backup contains everything that another vertex needs to use the share, except the state for oblivious transfers. With
 this state, a restored backup would let a banned party continue its attack (cryptography.md, section 9).
 """
 
-from datetime import UTC, datetime
-from typing import Annotated
 from uuid import UUID
 
 from celery import shared_task
 from django.conf import settings
 from django.db import transaction
 from django.utils import timezone
-from msgspec import Meta
 
 from audit import services as audit
-from keys.backup_container import BACKUP, FORMAT, Container
+from keys.backup_container import BACKUP, FORMAT, Container, Content
+from keys.backup_container import parse_content as parse_content
 from keys.caller import check_caller
 from keys.calls import answers, operations, worker_calls
 from keys.models import ApiUser, KeyShare, Operation, ShareExport
@@ -28,30 +26,10 @@ from keys.shares.identities import identity_open
 from keys.shares.permissions import require
 from keys.shares.storage import share_open
 from keys.stopping import check_running
-from mpc.errors import Malformed
 from mpc.sealing import SealError, seal
-from mpc.shares import Share, UncheckedShare
-from mpc.wire import Count, Hash, Identities, SecretMessage, decode, encode
+from mpc.shares import UncheckedShare
+from mpc.wire import decode, encode
 from vertex.errors import ApiError
-
-Seconds = Annotated[int, Meta(ge=0, lt=2**37)]  # Unix time in seconds
-
-
-class Content(SecretMessage):
-    """The content of a backup: a share with all its data except the state for oblivious transfers.
-
-    ``identity``: the secret half of the party's identity key. ``banned``: the banned counterparties, sorted.
-    """
-
-    identity: Hash
-    generation: Count
-    made_at: Seconds
-    banned: Identities
-    share: UncheckedShare
-
-    @property
-    def time(self) -> datetime:
-        return datetime.fromtimestamp(self.made_at, UTC)
 
 
 def backup_mode() -> str:
@@ -133,15 +111,3 @@ def _container(key: KeyShare, mode: str) -> Container:
         text = "VERTEX_BACKUP_PUBLIC_KEY is not a valid key, so this vertex makes no backups"
         raise ApiError("server_share_backup_setting_disabled", text) from error
     return Container(format=FORMAT, kind="encrypted", body=body)
-
-
-def parse_content(body: bytes) -> tuple[Content, Share]:
-    """Decode and check the content of a decrypted backup. Return the content and its share.
-
-    Raise Malformed if the content is invalid.
-    """
-    content = decode(Content, body)
-    share = content.share.check()
-    if content.banned != tuple(sorted({*content.banned} & {*share.identities} - {share.identity})):
-        raise Malformed("the bans are not a sorted list of this share's counterparties")
-    return content, share

@@ -116,7 +116,8 @@ class ExportHandler(SessionHandler):
     def finish(self, session: ProtocolSession, lease: Lease, result: Secret | None) -> None:
         answer: dict[str, Any] = {}
         if result is not None and session.operation_id:
-            public, secret = bytes.fromhex(session.params["answer_to"]), {"private_key": result.reveal().hex()}
+            public, chain_code = bytes.fromhex(session.params["answer_to"]), session.share.chain_code or b""
+            secret = {"private_key": result.reveal().hex(), "chain_code": chain_code.hex()}
             answer = answers.seal_answer(session.operation_id, secret, public=public)
         with transaction.atomic():
             lease.update(state=ProtocolSession.State.DONE, finished_at=timezone.now(), lease_until=None)

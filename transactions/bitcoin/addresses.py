@@ -9,16 +9,22 @@ from transactions.effects import Unreadable
 
 
 class Network(NamedTuple):
-    """The prefixes of a network's addresses and extended public keys."""
+    """The prefixes of a network's addresses and keys."""
 
     segwit: str
     base58: int  # wallycore's number of the network
     xpub: bytes
     zpub: bytes  # SLIP-132
+    xprv: bytes
+    wif: bytes
 
 
-_MAIN = Network("bc", wally.WALLY_NETWORK_BITCOIN_MAINNET, bytes.fromhex("0488b21e"), bytes.fromhex("04b24746"))
-_TEST = Network("tb", wally.WALLY_NETWORK_BITCOIN_TESTNET, bytes.fromhex("043587cf"), bytes.fromhex("045f1cf6"))
+_MAIN = Network(
+    "bc", wally.WALLY_NETWORK_BITCOIN_MAINNET, *map(bytes.fromhex, ("0488b21e", "04b24746", "0488ade4", "80"))
+)
+_TEST = Network(
+    "tb", wally.WALLY_NETWORK_BITCOIN_TESTNET, *map(bytes.fromhex, ("043587cf", "045f1cf6", "04358394", "ef"))
+)
 NETWORKS = {"main": _MAIN, "test": _TEST, "signet": _TEST, "regtest": _TEST._replace(segwit="bcrt")}
 
 OP_RETURN = b"\x6a"

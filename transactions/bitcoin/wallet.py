@@ -41,17 +41,25 @@ class Wallet:
     @property
     def xpub(self) -> str:
         """Return the extended public key of depth 0: an xpub, or a tpub on test networks."""
-        return self._extended(NETWORKS[self.network].xpub)
+        return self._extended(NETWORKS[self.network].xpub, self.public_key)
 
     @property
     def zpub(self) -> str | None:
         """Return the zpub or vpub (SLIP-132), from which Electrum makes P2WPKH addresses. Taproot has no such form."""
-        return None if self.taproot else self._extended(NETWORKS[self.network].zpub)
+        return None if self.taproot else self._extended(NETWORKS[self.network].zpub, self.public_key)
 
     @property
     def descriptors(self) -> tuple[str, str]:
         """Return the descriptors (BIP380) of the receiving addresses and of the change, with origin and checksum."""
-        return self._descriptor(RECEIVE), self._descriptor(CHANGE)
+        return self.descriptors_with(self.xpub)
+
+    def descriptors_with(self, extended: str) -> tuple[str, str]:
+        """Return the descriptors with this extended key, which is the wallet's `xpub` or `xprv`."""
+        return self._descriptor(extended, RECEIVE), self._descriptor(extended, CHANGE)
+
+    def xprv(self, private_key: bytes) -> str:
+        """Return the extended form of the wallet's private key (32 bytes): an xprv, or a tprv on test networks."""
+        return self._extended(NETWORKS[self.network].xprv, b"\0" + private_key)
 
     def child(self, path: Sequence[int]) -> bytes:
         """Return the public key (33 bytes) at a path, before any taproot tweak. The empty path is the key itself."""
@@ -73,12 +81,12 @@ class Wallet:
         """Return the address of the child at a path."""
         return address_of(self.script(path), self.network)
 
-    def _extended(self, version: bytes) -> str:
+    def _extended(self, version: bytes, key: bytes) -> str:
         depth_parent_and_index = bytes(9)
-        return wally.base58check_from_bytes(version + depth_parent_and_index + self.chain_code + self.public_key)
+        return wally.base58check_from_bytes(version + depth_parent_and_index + self.chain_code + key)
 
-    def _descriptor(self, branch: int) -> str:
-        text = f"{'tr' if self.taproot else 'wpkh'}([{self.fingerprint.hex()}]{self.xpub}/{branch}/*)"
+    def _descriptor(self, extended: str, branch: int) -> str:
+        text = f"{'tr' if self.taproot else 'wpkh'}([{self.fingerprint.hex()}]{extended}/{branch}/*)"
         parsed = wally.descriptor_parse(text, None, wally.WALLY_NETWORK_NONE, 0)
         return f"{text}#{wally.descriptor_get_checksum(parsed, 0)}"
 

@@ -43,7 +43,9 @@ def test_recipient_gets_the_key_and_exported_shares_stop_signing(vertex: Vertex,
     key = AnswerKey()
     to_b, to_c = vertex.export([b, c], b, key.public)
     assert (to_b.state, to_c.state, to_c.result) == ("done", "done", {})
-    secret = bytes.fromhex(decrypted_answer(to_b, key)["private_key"])
+    answer = decrypted_answer(to_b, key)
+    secret = bytes.fromhex(answer["private_key"])
+    assert answer["chain_code"] == bytes(a.share.chain_code).hex()
     if scheme != "ed25519":
         assert PublicKey.from_secret(secret).format() == bytes(b.share.public_key or b"")
     for party in (b, c):
@@ -76,7 +78,7 @@ def test_exported_key_can_be_read_once_with_the_answer_key(vertex: Vertex) -> No
     operation = vertex.export(parties, parties[0], key.public)[0]
     assert answers.answer_of(operation).body == {}
     assert answers.public_result(operation) == {}
-    assert set(decrypted_answer(operation, key)) == {"private_key"}
+    assert set(decrypted_answer(operation, key)) == {"private_key", "chain_code"}
     operation.refresh_from_db()
     assert operation.result == {}
 

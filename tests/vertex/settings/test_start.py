@@ -216,7 +216,7 @@ def test_process_ends_with_all_bad_variables_and_no_traceback(command, code):
     assert "s3cr3t" not in ended.stderr + ended.stdout
 
 
-@pytest.mark.parametrize("command", ["verify_moves", "backup_open"])
+@pytest.mark.parametrize("command", ["verify_moves", "backup_open", "kit"])
 def test_offline_command_needs_no_settings(command, monkeypatch, capsys):
     monkeypatch.setenv("VERTEX_TWO_PERSON", "enabled")
     monkeypatch.setattr("vertex.command._load_settings", lambda *_: pytest.fail("the settings were loaded"))

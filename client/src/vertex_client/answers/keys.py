@@ -127,6 +127,7 @@ class PrivateKey:
     """An exported private key. `private_key` is None if another party receives the key. `repr` hides it."""
 
     private_key: str | None = field(default=None, repr=False)
+    chain_code: str | None = field(default=None, repr=False)  # derived addresses need it; older vertices omit it
 
 
 @dataclass(frozen=True)

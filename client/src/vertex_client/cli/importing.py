@@ -35,7 +35,7 @@ def import_key(
     name: KeyName = None,
     again: Annotated[bool, typer.Option("--again", help="Import it although it can sign at a vertex already")] = False,
 ) -> None:
-    """Import a wallet's key: hex, WIF, xprv or Solana key pair. The first vertex receives it, and deals the shares."""
+    """Import a key: hex, WIF, xprv, Solana key pair or a vertex's JSON. The first vertex gets it, and deals shares."""
     session: Session = context.obj
     with session.quorum() as quorum:
         names = importing_parties(list(quorum.vertices), threshold, at or None)

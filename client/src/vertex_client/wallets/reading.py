@@ -1,4 +1,4 @@
-"""The recognition of a wallet's export: hex, WIF, an extended private key, or a Solana key pair.
+"""The recognition of a wallet's export: hex, WIF, an extended private key, a Solana key pair, or a vertex's JSON.
 
 No error repeats any part of the text.
 """
@@ -6,6 +6,7 @@ No error repeats any part of the text.
 import re
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Any
 
 from vertex_client.answers import SCHEMES, Scheme
 from vertex_client.wallets import libraries
@@ -13,6 +14,7 @@ from vertex_client.wallets.addresses import Kind, Network, address, child
 from vertex_client.wallets.encodings import BASE58, from_base58, to_base58, with_checksum
 from vertex_client.wallets.key import KeyFormat, Secret, WalletKey
 from vertex_input.errors import InputError
+from vertex_input.inputs import parse_json
 from vertex_input.values import unquoted
 
 MAX_EXPORT = 8_192  # characters
@@ -67,6 +69,8 @@ def read_wallet_key(text: str, scheme: Scheme | None = None, key_format: KeyForm
 def _recognised(text: str, scheme: Scheme | None, key_format: KeyFormat | None) -> WalletKey:
     if text.startswith("["):
         return _of_bytes(_numbers(text), "JSON list", scheme, key_format)
+    if text.startswith("{") and '"private_key"' in text:
+        return _of_vertex(parse_json(text, "the private key"), scheme)
     for pattern, refusal in REFUSED.items():
         if re.fullmatch(pattern, text):
             raise InputError(refusal)
@@ -90,6 +94,20 @@ def _recognised(text: str, scheme: Scheme | None, key_format: KeyFormat | None) 
         if not is_hex and place >= start and character not in BASE58:
             raise InputError(f"character {place + 1} of the private key is not Base58: give {FORMS}")
     return _of_base58(from_base58(text[start:]), WIF_LABELS.get(label), scheme)
+
+
+def _of_vertex(fields: dict[str, Any], scheme: Scheme | None) -> WalletKey:
+    """Read the answer of a vertex's export, or the `key.json` of `vertex kit`, which also has scheme and public key."""
+    for name in ("private_key", "chain_code"):
+        if not isinstance(fields.get(name), str) or not re.fullmatch("[0-9a-fA-F]{64}", fields[name]):
+            raise InputError(f"this JSON object needs 64 hex digits as {name}: copy it again, or give {FORMS}")
+    scheme = fields.get("scheme", scheme)
+    if scheme not in (*SCHEMES, None) or fields.get("key_format", "scalar") != "scalar":
+        raise InputError(f"this JSON object has a scheme or key_format that no vertex exports: give {FORMS}")
+    key = _of_bytes(bytes.fromhex(fields["private_key"]), "JSON with chain code", scheme, "scalar")
+    if fields.get("public_key", key.public_key) != key.public_key:
+        raise InputError("this JSON object is damaged, because private_key does not fit public_key: copy it again")
+    return replace(key, chain_code=Secret(bytes.fromhex(fields["chain_code"])))
 
 
 def _numbers(text: str) -> bytes:

@@ -1,0 +1,144 @@
+"""Backups of shares without a vertex: `check-backup`, `open-backup` and `recover-backups` of `vertex kit`."""
+
+from argparse import Namespace
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from keys.backup_container import BACKUP, Container, Content, parse_content
+from keys.backup_open import backup_in, read_backup_key
+from keys.kits.custodians import fingerprint
+from keys.kits.files import SHARE, block, blocks_in
+from keys.kits.key_files import confirmed_machine, read_key, unsealed
+from keys.kits.outputs import Output
+from keys.kits.verifying import faults_of, key_title
+from keys.kits.whole_key import WholeKey
+from keys.kits.writing import write_new
+from mpc.identity import Identity, encode_keygen_id
+from mpc.sealing import SealError, seal, unseal
+from mpc.secret import Secret
+from mpc.shares import Share, UncheckedShare
+from mpc.sharing import lagrange
+from mpc.wire import Count, SecretMessage, decode, encode
+from vertex_input.errors import InputError
+from vertex_input.inputs import name_of, read_input
+
+_PURPOSE = "share to a recovering machine"
+
+
+class SentShare(SecretMessage):
+    """The part of a backup that a recovering machine gets. The party's identity key stays with its company."""
+
+    generation: Count
+    share: UncheckedShare
+
+
+class Backup(NamedTuple):
+    """A checked share, and the name of its file."""
+
+    name: str
+    generation: int
+    share: Share
+
+    def __str__(self) -> str:
+        share = self.share
+        return (
+            f"{self.name}: {key_title(share.scheme, share.public_key)}, "
+            f"generation {self.generation} ({share.gid.hex()[:16]}), "
+            f"party {encode_keygen_id(share.identity)}, threshold {share.t} of {share.n}"
+        )
+
+
+def check(options: Namespace) -> Iterator[str]:
+    """Check each backup's share against its public key, and yield its public facts."""
+    for path in options.backups:
+        content, backup = _opened(read_input(path), name_of(path), options.backup_key)
+        yield f"{backup}, made {content.time:%Y-%m-%d %H:%M} UTC"
+
+
+def open_backups(options: Namespace) -> Iterator[str]:
+    """Write the shares of backups, sealed to the recovering machine."""
+    machine, blocks = confirmed_machine(options), []
+    for path in options.backups:
+        content, backup = _opened(read_input(path), name_of(path), options.backup_key)
+        sealed = seal(machine, encode(SentShare(content.generation, content.share)), _PURPOSE)
+        blocks.append(block(SHARE, sealed, backup=str(backup), machine=fingerprint(machine)))
+        yield str(backup)
+    write_new(options.out, "".join(blocks), secret=False)
+    yield f"Take {options.out} to the machine {fingerprint(machine)}. Only that machine can read it."
+
+
+def recover(options: Namespace) -> Iterator[str]:
+    """Write each key of which the files have shares. One generation of each must reach its threshold."""
+    output, by_key, keys = Output.of(options), defaultdict(list), []
+    for path in options.backups:
+        for backup in _backups_at(path, options):
+            by_key[backup.share.scheme, backup.share.public_key].append(backup)
+    for backups in by_key.values():
+        used = _one_generation(backups)
+        yield from (f"Not used, because of its generation: {each}" for each in backups if each not in used)
+        keys.append(_combined(used))
+    yield from output.write(keys)
+
+
+def _one_generation(backups: Sequence[Backup]) -> list[Backup]:
+    generations = defaultdict(list)
+    for each in backups:
+        generations[each.share.gid, *(point.to_bytes() for point in each.share.feldman)].append(each)
+    for same in generations.values():
+        if len({each.share.x for each in same}) >= same[0].share.t:
+            return same
+    if len(generations) > 1:
+        raise _refusal("these backups are of different generations, and none of those reaches its threshold", backups)
+    raise _refusal(f"this key needs the backups of {backups[0].share.t} different parties", backups)
+
+
+def _combined(backups: Sequence[Backup]) -> WholeKey:
+    """Interpolate checked shares of one polynomial."""
+    if len({each.share.chain_code for each in backups}) > 1:
+        raise _refusal("one of these backups is damaged, because their chain codes differ", backups)
+    first, values = backups[0].share, {each.share.x: each.share.scalar for each in backups}
+    group = first.group
+    secret = group.sum_scalars(group.mul_add(lagrange(group, x, values), value) for x, value in values.items())
+    return WholeKey(first.scheme, Secret(group.encode_scalar(secret)), first.chain_code)
+
+
+def _refusal(cause: str, backups: Sequence[Backup]) -> InputError:
+    return InputError("\n".join([f"no key was written: {cause}", *map(str, backups)]))
+
+
+def _backups_at(path: Path, options: Namespace) -> Iterator[Backup]:
+    text, name = read_input(path), name_of(path)
+    if "-----" not in text:
+        yield _opened(text, name, options.backup_key)[1]
+        return
+    for sealed in blocks_in(text, SHARE, name):
+        if not options.key:
+            raise InputError(f"{name} is sealed to a recovering machine: name that machine's key with --key")
+        with faults_of(f"{name} is damaged"):
+            sent = decode(SentShare, unsealed(read_key(options.key), sealed, _PURPOSE, name))
+            yield Backup(name, sent.generation, sent.share.check())
+
+
+def _opened(text: str, name: str, keys: Sequence[Path]) -> tuple[Content, Backup]:
+    with faults_of(name):
+        container = Container.parse(backup_in(text, name))
+    with faults_of(f"{name} is damaged"):
+        content, share = parse_content(_decrypted(container, name, keys))
+    if Identity(content.identity).public != share.identity:
+        raise InputError(f"{name} is damaged: its identity key does not belong to its share")
+    return content, Backup(name, content.generation, share)
+
+
+def _decrypted(container: Container, name: str, keys: Sequence[Path]) -> bytes:
+    if container.kind == "plaintext":
+        return container.body
+    if container.kind == "vertex":
+        raise InputError(f"{name} is sealed to one vertex: give the backup from which `vertex backup_open` made it")
+    for path in keys:
+        with suppress(SealError):
+            return unseal(read_backup_key(path), container.body, BACKUP)
+    cause = "is damaged, or is encrypted to another backup key" if keys else "is encrypted"
+    raise InputError(f"{name} {cause}: name its key with --backup-key, or let its company run `vertex kit open-backup`")

@@ -1,0 +1,118 @@
+"""The files of a recovered key, in the forms that wallets import, and the command `vertex kit convert`."""
+
+import hashlib
+import json
+import os
+import uuid
+from argparse import Namespace
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import wallycore as wally
+from Crypto.Hash import keccak
+from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+
+from keys.kits.whole_key import WholeKey, read_path, read_whole_key
+from keys.kits.writing import check_new, write_folders
+from mpc.secret import Secret
+from transactions import ethereum, solana
+from transactions.bitcoin.addresses import NETWORKS
+from transactions.bitcoin.wallet import Wallet, path_text
+from vertex_input.errors import InputError
+from vertex_input.files import read_text
+
+SCRYPT = {"n": 2**17, "r": 8, "p": 1, "dklen": 32}  # needs 128 MiB
+# The paths of the addresses on a key's page: Bitcoin's is at m/0/0, and the others are those of the key itself.
+_SHOWN: dict[str, list[tuple[int, ...]]] = {"ecdsa": [(), (0, 0)], "bip340": [(0, 0)], "ed25519": [()]}
+
+
+def convert(options: Namespace) -> Iterator[str]:
+    """Write the files of a key that is already whole."""
+    yield from Output.of(options).write([read_whole_key(options.file, options.scheme)])
+
+
+@dataclass(frozen=True, eq=False)
+class Output:
+    """The user's choice of a new folder, a Bitcoin network, further paths, and a password for Ethereum keystores."""
+
+    folder: Path
+    network: str
+    paths: list[tuple[int, ...]]
+    password: Secret | None
+
+    @staticmethod
+    def of(options: Namespace) -> "Output":
+        """Return the checked options. Raises InputError."""
+        check_new(options.out)
+        password = _password(options.password_file) if options.password_file else None
+        return Output(options.out, options.network, list(map(read_path, options.path)), password)
+
+    def write(self, keys: Iterable[WholeKey]) -> Iterator[str]:
+        """Write a subfolder for each key, and then yield its addresses."""
+        folders, seen = {}, Counter[str]()
+        for key in {(key.name, key.chain_code): key for key in keys}.values():
+            seen[key.name] += 1  # a key that was imported twice can have two chain codes
+            name = key.name if seen[key.name] == 1 else f"{key.name}-{seen[key.name]}"
+            folders[name] = {file: f"{text}\n" for file, text in self._files(key)}
+        write_folders(self.folder, folders)
+        for name, files in folders.items():
+            yield f"Wrote {self.folder / name}"
+            yield from (f"  {line}" for line in files["addresses.txt"].splitlines())
+        yield "These files spend without any policy. Move the funds or import the key, and then destroy them."
+
+    def _files(self, key: WholeKey) -> Iterator[tuple[str, str]]:
+        paths = list(dict.fromkeys(_SHOWN[key.scheme] + self.paths))
+        yield "key.json", key.reveal_json()
+        lines = (f"{path_text(path)} {each}" for path in paths for each in self._addresses(key, path))
+        yield "addresses.txt", "\n".join(lines)
+        if key.scheme == "ed25519":
+            return  # a wallet would take a bare scalar for a seed, and show another address
+        wallet = self._wallet(key)
+        xprv = wallet.xprv(key.secret.reveal())
+        yield "xprv.txt", xprv
+        yield "descriptors.txt", "\n".join(wallet.descriptors_with(xprv))
+        for path in paths:
+            child, name = key.child(path), path_text(path).replace("/", "-")
+            secret = child.secret.reveal()
+            yield f"{name}.hex", secret.hex()
+            yield f"{name}.wif", wally.base58check_from_bytes(NETWORKS[self.network].wif + secret + b"\x01")
+            if key.scheme == "ecdsa" and self.password is not None:
+                yield f"{name}.keystore.json", _keystore(child, self.password)
+
+    def _addresses(self, key: WholeKey, path: tuple[int, ...]) -> Iterator[str]:
+        if key.scheme == "ecdsa":
+            yield f"ethereum {ethereum.address_of(key.child(path).public_key)}"
+        if key.scheme == "ed25519":
+            yield f"solana {solana.address_of(key.child(path).public_key)}"
+        else:
+            yield f"bitcoin {self._wallet(key).address(path)}"
+
+    def _wallet(self, key: WholeKey) -> Wallet:
+        return Wallet(key.public_key, key.chain_code, key.scheme == "bip340", self.network)
+
+
+def _password(path: Path) -> Secret:
+    """Refuse spaces at the ends, because wallets differ in whether they count."""
+    text = read_text(path, 1_024).strip("\n")
+    if not text or "\n" in text or text != text.strip():
+        raise InputError(f"{path} must have a password on one line, without spaces at its ends")
+    return Secret(text.encode())
+
+
+def _keystore(key: WholeKey, password: Secret) -> str:
+    """Return a key in version 3 of Ethereum's Web3 Secret Storage."""
+    salt, counter = os.urandom(32), os.urandom(16)
+    derived = hashlib.scrypt(password.reveal(), salt=salt, maxmem=2**28, **SCRYPT)
+    encrypted = Cipher(algorithms.AES(derived[:16]), modes.CTR(counter)).encryptor().update(key.secret.reveal())
+    crypto = {
+        "cipher": "aes-128-ctr",
+        "cipherparams": {"iv": counter.hex()},
+        "ciphertext": encrypted.hex(),
+        "kdf": "scrypt",
+        "kdfparams": {**SCRYPT, "salt": salt.hex()},
+        "mac": keccak.new(data=derived[16:] + encrypted, digest_bits=256).hexdigest(),
+    }
+    address = ethereum.address_of(key.public_key)[2:].lower()
+    return json.dumps({"version": 3, "id": str(uuid.uuid4()), "address": address, "crypto": crypto})
