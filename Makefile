@@ -5,7 +5,7 @@ PARTIES ?= 5
 MINUTES ?= 30
 EXAMPLES ?= 30
 SEED ?= 1
-READERS ?= ethereum bitcoin solana
+READERS ?= ethereum bitcoin solana kit
 VENV := .venv
 PY := $(VENV)/bin/python
 INSTALLED := $(VENV)/.installed
@@ -75,6 +75,7 @@ cluster: $(INSTALLED)
 bench: $(INSTALLED)
 	@$(PY) -m cluster.bench
 	@$(PY) -m tests.bench.nonces
+	@$(PY) -m tests.bench.kit_files
 	@$(PY) -m tests.bench.against_release
 	@exec $(PY) -m tests.bench.attacked
 

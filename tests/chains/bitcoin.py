@@ -70,7 +70,7 @@ class Bdk:
 
 @contextmanager
 def bdk_wallet(project: Project, descriptors: Sequence[str]) -> Iterator[Bdk]:
-    """Run a watch-only wallet with these descriptors. It ends with its input."""
+    """Run a wallet with these descriptors. It ends with its input."""
     command = ["python", str(CLIENTS / "bdk_wallet.py"), *descriptors]
     with subprocess.Popen(command, env=project.env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
         yield Bdk(child)

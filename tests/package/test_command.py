@@ -12,6 +12,7 @@ from zipfile import ZipFile
 import psycopg
 import pytest
 
+from tests.keys.kits.offline import CUSTODIANS, frozen
 from tests.package.wheel import CHECKOUT, Installed, files_below
 from vertex.version import VERSION
 
@@ -75,6 +76,10 @@ def test_command_that_can_not_run_gives_the_reason(installed: Installed, line: s
 
 def test_command_of_the_client_is_installed_too(installed: Installed) -> None:
     assert "Usage: vertex-client" in installed.ok("vertex-client --help")
+
+
+def test_kit_is_drilled_without_settings(installed: Installed) -> None:
+    assert "has passed" in installed.ok(f"vertex kit drill {frozen('ecdsa').kit} --key {CUSTODIANS[0]}")
 
 
 def test_init_writes_an_installation(installed: Installed) -> None:

@@ -28,7 +28,7 @@ class Stage:
 # The apps' tests run in one process and go through all layers.
 APPS = "audit/ console/ keys/ keystore/ mpc/ node/ peers/ relay/ reshare/ transactions/ vertex/ wallets/ client/src/"
 SESSIONS = "keys/calls/ keys/receipts/ keys/services/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
-PAYMENTS = "wallets/ transactions/ keys/policies/ keys/chains/ keys/effects peers/signing/"
+PAYMENTS = "wallets/ transactions/ keys/policies/ keys/chains/ keys/effects keys/kits/ peers/signing/"
 STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
 GUIDES = "docs/api docs/openapi docs/audit docs/policies docs/tutorial"
 BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"

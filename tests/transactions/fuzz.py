@@ -109,7 +109,10 @@ def _changed(value: Any, rng: random.Random, others: list[Any]) -> Any:
 
 
 def reader_of(name: str) -> Any:
-    """Return what the fuzzer needs to know about a chain's reader."""
+    """Return what the fuzzer needs to know about a reader."""
+    if name == "kit":
+        with atheris.instrument_imports(include=["keys", "mpc", "vertex_input"]):
+            return import_module("tests.keys.kits.fuzzing")
     if name != "ethereum":
         with atheris.instrument_imports(include=["transactions"]):
             return import_module(f"tests.transactions.{name}.fuzzing")
@@ -122,7 +125,7 @@ def main() -> None:
     parser.add_argument("folder", type=Path)
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--reader", choices=("ethereum", "bitcoin", "solana"), default="ethereum")
+    parser.add_argument("--reader", choices=("ethereum", "bitcoin", "solana", "kit"), default="ethereum")
     options = parser.parse_args()
     reader, folder = reader_of(options.reader), options.folder / options.reader
     inputs, dictionary = folder / "inputs", folder / "dictionary"

@@ -1,6 +1,6 @@
-"""A watch-only wallet of BDK. It reads a line of JSON for each call, and prints a line with the result.
+"""A wallet of BDK. It reads a line of JSON for each call, and prints a line with the result.
 
-The arguments are the descriptors for receiving and for change.
+The arguments are the descriptors for receiving and for change. Only `sign` needs private keys in them.
 """
 
 import json
@@ -38,7 +38,14 @@ def finalise(signed: str) -> str:
     return psbt.extract_tx().serialize().hex()
 
 
-CALLS = {each.__name__: each for each in (address, receive, pay, finalise)}
+def sign(unsigned: str) -> str:
+    psbt = bdk.Psbt(unsigned)
+    if not wallet.sign(psbt):
+        sys.exit("BDK can't sign the PSBT")
+    return psbt.extract_tx().serialize().hex()
+
+
+CALLS = {each.__name__: each for each in (address, receive, pay, finalise, sign)}
 for line in sys.stdin:
     name, arguments = json.loads(line)
     print(json.dumps(CALLS[name](**arguments)), flush=True)
