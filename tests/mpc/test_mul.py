@@ -8,7 +8,8 @@ import pytest
 from mpc.errors import CheckFailed, Malformed
 from mpc.forms import CORRECTED, OLD
 from mpc.hashing import TH, XOF
-from mpc.mul import MulReceiver, MulSender, verify_extension
+from mpc.limbs import subset_sum
+from mpc.mul import MulReceiver, MulSender, gadget, verify_extension
 from mpc.ot.bits import unpack
 from mpc.ot.extension import verify
 from mpc.params import Q
@@ -241,3 +242,9 @@ def test_repr_shows_no_secret():
     for holder in (receiver, sender):
         with pytest.raises(TypeError):
             vars(holder)
+
+
+def test_each_form_has_a_gadget_of_its_own():
+    gadget.cache_clear()
+    first = [subset_sum(gadget(form), unpack(b"\1".ljust(form.choices_length, b"\0"))) for form in (OLD, CORRECTED)]
+    assert first == [int.from_bytes(XOF(32, "gadget")), GADGET[0]]
