@@ -10,6 +10,10 @@ from vertex.errors import ApiError
 TIMED_OUT, TOO_LATE = "timed_out", "too_late"
 # This cause is a sentence, because older vertices show it (40 characters) to their callers.
 OLD_FORM = "old_multiplication_upgrade_all_signers"
+OLD_FORM_EXPLAINED = (
+    "one signer offers only the old multiplication, and another has VERTEX_CORRECTED_ONLY: "
+    "`vertex doctor` names the parties that must upgrade"
+)
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from keys import clock
 from keys.key_ids import KeyId
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.crews import step_aside
-from keys.sessions.faults import PartyFault
+from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED, PartyFault
 from keys.sessions.relays import inbox, relay
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
@@ -88,6 +88,8 @@ def refused_error(err_type: str, party: str | None = None) -> PartyRefused:
         return PartyRefused(releases_differ(), "releases_differ")
     named = f": {encode_keygen_id(bytes.fromhex(party))}, by an unsigned report" if party else ""
     text = f"another party refused the call that names this room ({err_type[:40]}){named}"
+    if err_type == OLD_FORM:
+        text += f"; {OLD_FORM_EXPLAINED}"
     return PartyRefused(text, err_type, [bytes.fromhex(party)] if party else ())
 
 

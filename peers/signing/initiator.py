@@ -9,13 +9,13 @@ from django.conf import settings
 from django.db import transaction
 
 from keys.caller import guard_token_later
-from keys.models import KeyShare, ProtocolSession
+from keys.models import KeyShare, PartyOffer, ProtocolSession
 from keys.policies.check import Denied, Permit, ask_rule_servers
 from keys.policies.counts import Planned
 from keys.services.sign_handler import RELEASED, SignHandler
 from keys.services.signing import check_request
 from keys.sessions.attendance import describe, room_attendance
-from keys.sessions.faults import TIMED_OUT, Attendance, PartyFault
+from keys.sessions.faults import OLD_FORM, TIMED_OUT, Attendance, PartyFault
 from keys.sessions.lease import Lease
 from keys.sessions.services import session_fail
 from keys.sessions.signing_requests import Item, items_of, signature_answer, signatures_of
@@ -204,6 +204,8 @@ def _suspects(session: ProtocolSession, request: Request, fault: PartyFault, sha
     # The reason in a room is unsigned. With one peer and one request, it can't be meant for another.
     if fault.cause == "policy_validation_failed" and len(peers) == 1 and not shared:
         return list(peers), Conduct("refused", fault.cause)
-    return [name for name, party in peers.items() if bytes.fromhex(party) in fault.suspects], Conduct(
-        "failed", fault.cause
-    )
+    suspects = fault.suspects
+    if fault.cause == OLD_FORM:  # replace the old signer, not the one that has refused it
+        old = PartyOffer.objects.filter(party__in=list(map(bytes.fromhex, peers.values())), corrected=False)
+        suspects = frozenset(bytes(each.party) for each in old) or suspects
+    return [name for name, party in peers.items() if bytes.fromhex(party) in suspects], Conduct("failed", fault.cause)

@@ -3,6 +3,7 @@
 from django.conf import settings
 
 from keys.models import KeyShare
+from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED
 from keys.sessions.signing_requests import may_be_signed
 from peers.letters.opening import MAX_SKEW
 from peers.signing.history import History
@@ -25,6 +26,7 @@ _DID = {
     "not_asked": "was not asked",
 }
 _CAUSES = {
+    OLD_FORM: OLD_FORM_EXPLAINED,
     "letterbox_not_found": "it is down, has suspended this vertex, or has not accepted its card",
     "letterbox_full": "it doesn't read its letters",
 }

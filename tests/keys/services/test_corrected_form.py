@@ -18,6 +18,7 @@ from mpc.identity import encode_keygen_id
 from mpc.sign import Offered, sign
 from node import doctor
 from peers.models import Activity, PeerParty
+from peers.signing.initiator import _suspects
 from peers.signing.invited import _is_abandoned
 from tests.mpc import cheats
 from tests.peers.made import new_peer
@@ -151,3 +152,12 @@ def test_third_signers_refusal_of_the_old_form_raises_no_alarm_about_the_initiat
 
 def test_refusal_of_the_old_form_does_not_count_as_a_failure():
     assert outcome_of(OldFormRefused([bytes(32)])) == "refused"
+
+
+@pytest.mark.django_db
+def test_initiator_suspects_the_old_signer_instead_of_the_one_that_refuses_it():
+    session = ProtocolSession(params={"peers": {name: public(name).hex() for name in "bc"}})
+    refusal = PartyFault("", OLD_FORM, [public("b")])
+    assert _suspects(session, None, refusal, shared=False)[0] == ["b"]
+    sign_handler.check_offers(Offered({public("b"): CORRECTED, public("c"): OLD}))
+    assert _suspects(session, None, refusal, shared=False)[0] == ["c"]
