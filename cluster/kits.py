@@ -40,7 +40,7 @@ def make_kits(shares: Sequence[Share], deciding: Sequence[Vertex], **fields: Any
     """
     for share in shares:
         wait_for_names(share)
-    terms = {"accept_few_owners": fields.get("accept_few_owners", False)}
+    terms = {"accept_kit_risk": fields.get("accept_kit_risk", False)}
     with closing(Caller(shares[0].vertex.url, shares[0].api_key)) as user:
         begun = user.call("POST", "/kits", {"key_ids": [each.public_key for each in shares], **fields}, expected=202)
         operation = partial(user.get, f"/operations/{begun['operation_id']}")

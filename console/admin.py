@@ -4,6 +4,7 @@ from django.contrib import admin
 from django.contrib.auth.models import Group
 
 from console.pages.addresses import NamedAddressAdmin
+from console.pages.custodians import CustodianAdmin
 from console.pages.decisions import DecisionAdmin
 from console.pages.deletions import DeletionAdmin
 from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
@@ -25,6 +26,7 @@ __all__ = [
     "ApiKeyAdmin",
     "ApiUserAdmin",
     "AuditHeadAdmin",
+    "CustodianAdmin",
     "DecisionAdmin",
     "DeletionAdmin",
     "EventAdmin",

@@ -1,4 +1,4 @@
-"""The progress of requests through one vertex, and the pages of those for a new key or a refresh."""
+"""The progress of requests through one vertex, and the pages of those for a new key, a refresh or kits."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -30,9 +30,10 @@ from keys import clock
 from keys.models import KeyShare
 from keys.selectors import public_key_hex
 from keys.stopping import MAX_REASON
+from peers.kits.files import unfinished_kits
 from peers.models import Plan, PlannedKey
 from peers.plans import facts, progress
-from peers.plans.decisions import NewKey
+from peers.plans.decisions import kind_of
 from peers.plans.members import Members
 from peers.plans.orders import plan_cancel
 from peers.plans.requests import SCHEDULE
@@ -113,7 +114,8 @@ def cancel(request: HttpRequest, plan: Plan) -> None:
         return
     reason = request.POST.get("reason", "").replace("\0", "")[:MAX_REASON]
     plan_cancel(plan_id=plan.id, actor=actor_of(request), reason=reason)
-    messages.success(request, "Cancelled. What has begun goes on, because a delay could cost a key.")
+    goes_on = "What has begun goes on, because a delay could cost a key."
+    messages.success(request, f"Cancelled. {'This vertex sends no further part.' if plan.kind == 'kit' else goes_on}")
 
 
 def progress_page(model_admin: GrowingAdmin, request: HttpRequest, template: str, **context: Any) -> HttpResponse:
@@ -126,9 +128,9 @@ def progress_page(model_admin: GrowingAdmin, request: HttpRequest, template: str
 
 @admin.register(Plan)
 class PlanAdmin(GrowingAdmin):
-    """The requests for a new key or a refresh. Those for a new quorum are listed as moves."""
+    """The requests for a new key, a refresh or kits. Those for a new quorum are listed as moves."""
 
-    empty_text = "Requests for a new key or a refresh appear here, from this vertex and from its peers."
+    empty_text = "Requests for a new key, a refresh or a recovery kit appear here, from this vertex and from its peers."
     list_display = ["title", "state_badge", "asker", "created_at"]
     search_fields = ["id"]
     search_help_text = "Id of a request"
@@ -136,7 +138,7 @@ class PlanAdmin(GrowingAdmin):
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Plan]:
         done = PlannedKey.objects.filter(plan=OuterRef("pk"), done=True)
-        plans = super().get_queryset(request).filter(kind__in=("key", "refresh"))
+        plans = super().get_queryset(request).filter(kind__in=("key", "refresh", "kit"))
         attempts = Reshare.objects.filter(old_share=OuterRef("share"), session__room=OuterRef("room"))
         # An attempt's session is deleted some time after its end. The share's last attempt then stands for it.
         last = Reshare.objects.filter(old_share=OuterRef("share")).exclude(rid=None).order_by("-created_at")
@@ -177,7 +179,8 @@ class PlanAdmin(GrowingAdmin):
         if plan is None:
             raise Http404
         if request.method != "POST":
-            return progress_page(self, request, "request_progress", title="Request", **_live(read(plan)))
+            live = _live_kits if plan.kind == "kit" else _live
+            return progress_page(self, request, "request_progress", title="Request", **live(read(plan)))
         if request.POST.get("change") != "cancel" or not request.user.has_perm(PROPOSE):
             raise PermissionDenied
         cancel(request, plan)
@@ -227,10 +230,35 @@ def _live(state: PlanState) -> dict[str, Any]:
     )
 
 
+def _live_kits(state: PlanState) -> dict[str, Any]:
+    """Return the progress of a plan of recovery kits."""
+    plan, done = state.plan, len(state.in_stage("done"))
+    lines = [
+        {
+            "name": facts.title_of(about),
+            "url": page_url(KeyShare(id=key.share_id)) if key.row.share_id else "",
+            "public_key": about.public_key,
+            "stage": badge(*_STAGES.get(key.stage, ("running", "busy"))),
+            "reason": key.refusal.text if key.refusal else key.row.error,
+        }
+        for key, about in zip(state.keys, state.content.keys, strict=True)
+    ]
+    shown = {
+        "label": "Recovery kit",
+        "keys": lines,
+        "stages": f"{done} of {len(lines)} with a kit",
+        "kits": done if plan.ended_at else 0,  # an earlier download would lack keys
+        "unfinished": unfinished_kits([plan.id]).count() if plan.ended_at else 0,
+        "refresh": 0 if plan.ended_at else 3,
+        "ids": [("id of the request", str(plan.id))],
+    }
+    return progress_of(state) | _decision(plan) | shown
+
+
 def _decision(plan: Plan) -> dict[str, Any]:
     """Return the link to this vertex's decision. A refresh has one only if a rule holds it for an operator."""
     if plan.decision is None:
         return {}
     waits = plan.approved_at is None and plan.ended_at is None and plan.stop is None
-    url = decision_url(NewKey.name, str(plan.id)) if plan.kind == "key" else page_url(Decision(id=plan.decision))
+    url = page_url(Decision(id=plan.decision)) if plan.kind == "refresh" else decision_url(kind_of(plan), str(plan.id))
     return {"decision_url": url, "decide": "Decide about this request" if waits else ""}

@@ -1,4 +1,4 @@
-"""The pages on which an operator asks for a new key, a new quorum, a refresh, or the replacement of a peer."""
+"""The pages on which an operator asks for a new key, a new quorum, a refresh, kits, or the replacement of a peer."""
 
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -8,6 +8,7 @@ from uuid import UUID
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
+from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.utils.html import format_html
 
@@ -15,21 +16,23 @@ from audit.services.people import PROPOSE
 from console.pages.plans import lines_of, progress_url
 from console.pages.policy_pages import page_url, render
 from console.toolkit import once
-from console.toolkit.admins import ReadOnlyAdmin
+from console.toolkit.admins import BadList, ReadOnlyAdmin
 from console.toolkit.decision_form import actor_of
-from console.toolkit.labels import bold, quoted
+from console.toolkit.kit_forms import KitForm
+from console.toolkit.labels import bold, counted, quoted
 from console.toolkit.request_forms import NewKeyForm, QuorumForm, RefreshForm, ReplacementForm
 from console.toolkit.terms_form import in_console_words
 from keys.models import KeyShare
 from keys.selectors import public_key_hex
+from peers.kits.decision import COST
 from peers.models import Peer, Plan
 from peers.plans.members import Members
 from peers.plans.requests import IN_USE, Caller
 from vertex.errors import ApiError
 
-WHO_ASKS = "Only operators and approvers can ask for a new key, a new quorum or a refresh."
+WHO_ASKS = "Only operators and approvers can ask for a new key, a new quorum, a refresh or a recovery kit."
 _SHOWN = 200  # keys that a page lists
-_Form = NewKeyForm | QuorumForm | RefreshForm | ReplacementForm
+_Form = NewKeyForm | QuorumForm | RefreshForm | ReplacementForm | KitForm
 
 
 def new_key(keys: ReadOnlyAdmin, request: HttpRequest) -> HttpResponse:
@@ -85,9 +88,34 @@ def replace_peer(peers: ReadOnlyAdmin, request: HttpRequest, peer: Peer) -> Http
         "button": "Ask to move these keys",
         "closed": "" if shares else f"{peer.name} holds no share of a key that is in use here.",
     }
-    listed = {"keys": shares[:_SHOWN], "number": len(shares), "more": max(0, len(shares) - _SHOWN)}
     form = partial(ReplacementForm, peer=peer, shares=shares)
-    return _page(peers, request, form, shares, **page, **texts, **listed)
+    return _page(peers, request, form, shares, **page, **texts, **_listed(shares))
+
+
+def make_kits(keys: ReadOnlyAdmin, request: HttpRequest, key_id: UUID | None = None) -> HttpResponse:
+    """Show the form of one key's recovery kit, or of those of all keys that the list's search and filters find."""
+    _check_may_ask(request)
+    page = {"title": "Make a recovery kit", "heading": "Recovery kits", "of_kits": True}
+    if "sent" in request.GET:
+        return render(request, keys, "replaced", **page, **_outcome(request.GET["sent"]))
+    try:
+        found = [_share(request, key_id)] if key_id else keys.get_changelist_instance(request).queryset
+    except BadList as error:
+        return TemplateResponse(request, "bad_list.html", {"problem": str(error)}, status=400)
+    shares = [share for share in found if share.state in IN_USE]
+    texts: dict[str, Any] = page | {
+        "heading": f"Make a recovery kit of {counted(len(shares), 'key')}",
+        "lead": f"With a kit, the funds survive the loss of all vertices. {COST} "
+        "The operators of each vertex decide, also here. Then the file must go to the custodians, who drill it.",
+        "button": "Ask for the kit",
+        "closed": "" if shares else "None of these keys is in use.",
+        "back": page_url(KeyShare(id=key_id)) if key_id else reverse("admin:keys_keyshare_changelist"),
+    }
+    return _page(keys, request, partial(KitForm, shares=shares), shares, **texts, **_listed(shares))
+
+
+def _listed(shares: Sequence[KeyShare]) -> dict[str, Any]:
+    return {"keys": shares[:_SHOWN], "number": len(shares), "more": max(0, len(shares) - _SHOWN)}
 
 
 def _check_may_ask(request: HttpRequest) -> None:

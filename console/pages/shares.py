@@ -41,6 +41,7 @@ class KeyShareAdmin(GrowingAdmin):
     empty_text = "Make a key with your peers under “New key”, or let your software make one as an API user."
     who_adds = requests.WHO_ASKS
     change_list_template = "console/keys.html"
+    list_after_template = "console/parts/make_kits.html"
     list_display = ["title", "state_badge", "quorum", "user", "policy", "generation", "public", "changed"]
     list_filter = ["state", "scheme"]
     search_fields = ["id", "user", "policy"]
@@ -70,6 +71,8 @@ class KeyShareAdmin(GrowingAdmin):
         return [
             path("<uuid:key_id>/quorum/", view(self.quorum_view), name="keys_keyshare_quorum"),
             path("<uuid:key_id>/refresh/", view(self.refresh_view), name="keys_keyshare_refresh"),
+            path("<uuid:key_id>/kit/", view(self.kit_view), name="keys_keyshare_kit"),
+            path("kit/", view(self.kit_view), name="keys_keyshare_kit"),
             *super().get_urls(),
         ]
 
@@ -88,6 +91,10 @@ class KeyShareAdmin(GrowingAdmin):
     def refresh_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
         """Show the page that asks for new shares of a key."""
         return requests.refresh(self, request, key_id)
+
+    def kit_view(self, request: HttpRequest, key_id: UUID | None = None) -> HttpResponse:
+        """Show the form that asks for recovery kits."""
+        return requests.make_kits(self, request, key_id)
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None

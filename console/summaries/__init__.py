@@ -1,7 +1,18 @@
 """The summarisers, which put each kind of decision into words. `console.toolkit.summaries` explains their results."""
 
 from console.pages.cards import card_summary
-from console.summaries import access, calls, holdings, moves, payment_orders, plans, policies, reshares, shares
+from console.summaries import (
+    access,
+    calls,
+    holdings,
+    kit_making,
+    moves,
+    payment_orders,
+    plans,
+    policies,
+    reshares,
+    shares,
+)
 from console.toolkit.summaries import register
 from keys.policies.call_decisions import CALLS
 
@@ -16,6 +27,8 @@ def register_summarisers() -> None:
     register("move", moves.move_summary, load=moves.load_moves)
     register("move", plans.planned_move_summary, load=plans.load_plans, having="plan")
     register("new_key", plans.new_key_summary, load=plans.load_plans)
+    register("kit", kit_making.kit_summary)
+    register("custodian", kit_making.custodian_summary)
     register("policy_of_key", policies.policy_of_key_summary, load=policies.load_open_moves)
     register("policy_of_user", policies.policy_of_user_summary, load=policies.load_open_moves)
     register("refresh_schedule", policies.schedule_summary)

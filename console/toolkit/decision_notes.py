@@ -1,4 +1,4 @@
-"""The notes at the top of the decision about a move or a new key, whose request can end without this vertex."""
+"""The notes at the top of the decision about a move, a new key or kits, whose request can end without this vertex."""
 
 from typing import Any
 from uuid import UUID
@@ -6,12 +6,13 @@ from uuid import UUID
 from django.urls import reverse
 
 from audit.models import Decision
+from peers.kits.decision import MakeKit
 from peers.models import Plan
 from peers.plans.decisions import NewKey, PlannedMove
 from peers.plans.progress import plan_detail
 from reshare.models import Move, MovedKey
 
-KINDS_OF_REQUESTS = (NewKey.name, PlannedMove.name)
+KINDS_OF_REQUESTS = (NewKey.name, PlannedMove.name, MakeKit.name)
 _AT_A_JOINER = (
     "This vertex gets shares of these keys. Compare the digits of each vertex that you don't know yet with its "
     "operators."

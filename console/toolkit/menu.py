@@ -14,6 +14,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "reshare.Reshare": "Reshares",
         "reshare.Move": "Moves",
         "audit.Deletion": "Old shares",
+        "peers.Custodian": "Recovery kits",
         "keys.ProtocolSession": "Protocol runs",
     },
     "Rules": {"keys.Policy": "Policies", "keys.Rule": "Rules", "keys.NamedAddress": "Address book"},

@@ -98,12 +98,21 @@ def new_key_text(about: Mapping[str, Any], scheme: str, title: str) -> SafeStrin
     return format_html("{}{} with the quorum {}", kind, name, new_quorum(about))
 
 
+def kit_text(titles: Sequence[str], threshold: int, custodians: int) -> SafeString:
+    """Return the words after "recovery kit": its keys, and who can open it."""
+    keys = format_html("the key {}", quoted(titles[0])) if len(titles) == 1 else f"each of {len(titles)} keys"
+    return format_html("of {}, for {} of {}", keys, threshold, counted(custodians, "custodian"))
+
+
 def heading_of(state: PlanState) -> SafeString:
     """Return the sentence about what a plan changes."""
     about, keys = facts.quorums_of(state), state.content.keys
     titles = list(map(facts.title_of, keys))
     if state.plan.kind == "move":
         return format_html("Move of {}.", move_text(about, titles))
+    if state.plan.kind == "kit":
+        plan = state.content
+        return format_html("Recovery kit {}.", kit_text(titles, plan.kit_threshold, len(plan.custodians)))
     if state.plan.kind == "key":
         return format_html("New {}.", new_key_text(about, keys[0].scheme, titles[0]))
     return format_html("Refresh of the key {} with the quorum {}.", quoted(titles[0]), new_quorum(about))

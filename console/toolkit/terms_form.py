@@ -23,6 +23,7 @@ _FIELD = re.compile(r"(?:\A|(?<=: ))([a-z_]+): ")
 # The API's words for what a form has a field for.
 _WORDS = {
     "ame it in `absent`": "ame it as absent",
+    "set accept_kit_risk": "tick the exception",
     "set callers_sign_anything": "tick the waiver",
     "Name peers in `callers`, or leave it out": "Tick peers, or do without the waiver",
     "callers_sign_anything": "the waiver",

@@ -26,7 +26,7 @@ def kit_request(
     shares: Sequence[KeyShare],
     custodians: Sequence[str] | None = None,
     threshold: int | None = None,
-    accept_few_owners: bool = False,
+    accept_kit_risk: bool = False,
     every: bool = False,
 ) -> tuple[list[Plan], dict[str, str]]:
     """Ask for one kit of each key. Return the plans, and why keys were left out, by public key.
@@ -43,8 +43,10 @@ def kit_request(
         for share in (each for each in shares if each.id not in errors):
             try:
                 quorum = _quorum(holders, share)
-                chosen = named or [_only_one_of(vertex, enrolled, members) for vertex in quorum.old]
-                kits[quorum] = _kit(quorum, members, chosen, threshold, accept_few_owners=accept_few_owners)
+                chosen = named or [
+                    _only_one_of(vertex, enrolled, members) for vertex in sorted(quorum.old, key=members.name)
+                ]
+                kits[quorum] = _kit(quorum, members, chosen, threshold, accept_kit_risk=accept_kit_risk)
                 groups.setdefault(quorum, []).append(key_in_plan(share))
             except ApiError as error:
                 errors[share.id] = error
@@ -86,7 +88,7 @@ def _only_one_of(vertex: str, enrolled: Sequence[Custodian], members: Members) -
 
 
 def _kit(
-    quorum: Quorums, members: Members, chosen: Sequence[Custodian], threshold: int | None, *, accept_few_owners: bool
+    quorum: Quorums, members: Members, chosen: Sequence[Custodian], threshold: int | None, *, accept_kit_risk: bool
 ) -> dict[str, Any]:
     """Return the fields of a plan that describe its kits."""
     needed = quorum.old_threshold if threshold is None else threshold
@@ -100,11 +102,11 @@ def _kit(
             text = f"custodians: {each.name} belongs to {members.name(each.owner)}, which holds no share of this key"
             raise ApiError(_BAD, f"{text}. Choose another one")
     fewest = fewest_owners(needed, [each.owner or "" for each in chosen])
-    if fewest < quorum.old_threshold and not accept_few_owners:
+    if fewest < quorum.old_threshold and not accept_kit_risk:
         text = (
             f"the custodians of {fewest} of the owners could recover a key that {quorum.old_threshold} companies guard"
         )
-        advice = "Raise the threshold, choose other custodians, or set accept_few_owners"
+        advice = "Raise the threshold, choose other custodians, or set accept_kit_risk"
         raise ApiError(_BAD, f"{text}. All custodians outside count as one owner. {advice}")
     listed = [KitCustodian(bytes(each.key).hex(), each.owner) for each in chosen]
     return {"custodians": listed, "kit_threshold": needed, "few_owners": fewest < quorum.old_threshold}

@@ -33,8 +33,8 @@ class Approve(decisions.Approve):
         decision = decisions.open_decision(request, decision_id)
         if decision.kind == MakeKit.name:
             fields = valid(ApproveKitSerializer, request.data)
-            if decision.statement["few_owners"] and not fields["accept_few_owners"]:
-                raise ApiError("bad_request_params", f"{FEW_OWNERS}: send accept_few_owners")
+            if decision.statement["few_owners"] and not fields["accept_kit_risk"]:
+                raise ApiError("bad_request_params", f"{FEW_OWNERS}: send accept_kit_risk")
             return self.approve(request, decision, fields)
         if decision.kind not in (NewKey.name, PlannedMove.name):
             return super().post(request, decision_id)

@@ -70,7 +70,7 @@ class MakeKitsSerializer(RequestSerializer):
     threshold = StrictIntegerField(
         required=False, min_value=1, max_value=MAX_CUSTODIANS, help_text="Of custodians. By default that of the key."
     )
-    accept_few_owners = StrictBooleanField(
+    accept_kit_risk = StrictBooleanField(
         required=False, default=False, help_text="Allows a kit that fewer companies can open than must sign."
     )
 
@@ -81,7 +81,7 @@ class MakeKitsSerializer(RequestSerializer):
 
 
 class ApproveKitSerializer(ConfirmationSerializer):
-    accept_few_owners = StrictBooleanField(required=False, default=False)
+    accept_kit_risk = StrictBooleanField(required=False, default=False)
 
 
 class KitsAcceptedAnswer(AcceptedAnswer):

@@ -197,7 +197,6 @@ class ApproveSerializer(ConfirmationSerializer):
     )
     callers = NamesField(required=False, help_text="By default those of the policy, the request or the old quorum.")
     callers_sign_anything = StrictBooleanField(required=False, help_text="Lets `callers` ask without a judging rule.")
-    accept_few_owners = StrictBooleanField(required=False, help_text="Needed for a recovery kit with `few_owners`.")
     keys_a_day = StrictIntegerField(
         required=False, min_value=0, max_value=MAX_KEYS_A_DAY, help_text="Also approves so many keys like this a day."
     )

@@ -11,6 +11,7 @@ from cluster.bench import (
     delay,
     generations,
     growth,
+    kit_plans,
     metrics,
     move,
     peers,
@@ -187,6 +188,12 @@ def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
     assert compared.bar == pytest.approx(compared.more["single"] / rest.GAIN)
     assert compared.more["ratio"] == pytest.approx(compared.more["single"] / compared.value)
     assert [figure.bar for figure in figures] == [8.0, 2000.0, 120.0, None, compared.bar, 4000.0, 3000.0, rest.LIST_BAR]
+
+
+def test_plan_of_many_kits_is_compared_with_a_small_one(cluster: Cluster) -> None:
+    with patch.multiple(kit_plans, FEW=1, MANY=2):
+        [figure] = kit_plans.measure(cluster)
+    assert figure.value == pytest.approx(figure.more["seconds for 2"] / 2 / figure.more["seconds for 1"])
 
 
 def test_key_with_many_generations_is_compared_with_a_new_one(cluster: Cluster) -> None:

@@ -175,6 +175,17 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     ),
     "move_keys": (Vertex.move_keys("c", "d", key_ids=["K"]), "POST /moves", {"from": "c", "to": "d", "key_ids": ["K"]}),
     "continue_move": (Vertex.continue_move("I", absent=["c"]), "POST /moves/I/continue", {"absent": ["c"]}),
+    "custodians": (Vertex.custodians(), "GET /custodians", None),
+    "custodian_challenge": (Vertex.custodian_challenge("P"), "POST /custodian-challenges", {"public_key": "P"}),
+    "enrol_custodian": (
+        Vertex.enrol_custodian("I", "P", owner=None, fingerprint="f", code="c"),
+        "POST /custodians",
+        {"name": "I", "public_key": "P", "owner": None, "fingerprint": "f", "code": "c"},
+    ),
+    "remove_custodian": (Vertex.remove_custodian("I"), "DELETE /custodians/I", None),
+    "make_kits": (Vertex.make_kits(["K"], threshold=3), "POST /kits", {"key_ids": ["K"], "threshold": 3}),
+    "kit_files": (Vertex.kit_files(key_id="K"), "GET /kit-files?key_id=K", None),
+    "download_kits": (Vertex.download_kits(plan_id="I"), "GET /kit-files/download?plan_id=I", None),
     "standing_approvals": (Vertex.standing_approvals(), "GET /standing-approvals", None),
     "end_standing_approval": (Vertex.end_standing_approval("I"), "DELETE /standing-approvals/I", None),
     "import_key": (

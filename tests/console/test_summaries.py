@@ -27,7 +27,7 @@ from tests.console.pages import visible
 
 pytestmark = pytest.mark.check
 
-ELSEWHERE = {"new_key"}  # the kinds whose sentences other files test
+ELSEWHERE = {"kit", "custodian", "new_key"}  # the kinds whose sentences other files test
 USER, OPERATOR, KEY = "The API user treasury asks to", "The operator operator asks to", "the key “Hot wallet”"
 CHANGE, NO_PEER = "gamma leaves and delta joins", "a vertex that is no peer"
 QUORUMS = ["2 of alpha (this vertex), beta, gamma", "2 of alpha (this vertex), beta, delta"]

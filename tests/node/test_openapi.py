@@ -39,7 +39,7 @@ CREATING = (
         )
     }
     | {"post /keys/{key_id}/agree"}
-    | {"post /party-list", "post /moves", "post /wallets/bitcoin/psbt"}
+    | {"post /party-list", "post /moves", "post /kits", "post /wallets/bitcoin/psbt"}
 )
 # Operations that return a secret. They never answer 202, because no later call may return the secret.
 RETURNING_SECRETS = {
@@ -244,4 +244,7 @@ def test_creating_operations_accept_an_idempotency_key_and_slow_ones_a_wait_pref
     assert keyed == CREATING | CREATING_IMMEDIATELY | RETURNING_SECRETS | paying
     assert {route for route, names in headers.items() if "Prefer" in names} == CREATING | {"get /audit/head"}
     waiting = {route for route, operation in found.items() if "202" in operation["responses"]}
-    assert waiting == CREATING | {"get /audit/head", "post /peers", "post /peers/{name}/resume"} | PROPOSING
+    assert (
+        waiting
+        == CREATING | {"get /audit/head", "post /custodians", "post /peers", "post /peers/{name}/resume"} | PROPOSING
+    )

@@ -6,12 +6,16 @@ from contextlib import contextmanager
 import pytest
 from django.test import override_settings
 
+from keys.shares.kits import record_kit
+from mpc.wire import encode
+from peers.kits import custodians, files
 from peers.models import Plan, RefreshTry, StandingApproval
 from peers.plans import orders, standing
 from peers.plans.decisions import terms_set
 from peers.plans.state import PlanState, changing
 from peers.schedule.starting import record_outcome
 from peers.schedule.status import Cause, Obstacle
+from tests.peers.kits import made
 from tests.peers.plans.scene import OWN, Scene
 from tests.reshare.full_disk import Act
 
@@ -95,7 +99,33 @@ def _skipped(scene: Scene) -> Act:
     return lambda: record_outcome(share, last, Obstacle(Cause.MOVE, "a move of this key is open"))
 
 
+def _enrolled(scene: Scene) -> Act:
+    fields = made.enrolment()
+    return lambda: custodians.custodian_enrol(**fields, actor="admin")
+
+
+def _removed(scene: Scene) -> Act:
+    made.approved(scene)
+    return lambda: custodians.custodian_remove(name="safe1", actor="admin")
+
+
+def _released(scene: Scene) -> Act:
+    run = made.Run(scene, made.approved(scene))
+    record_kit(encode(run.certificate()))  # which has an event of its own
+    return run.release
+
+
+def _downloaded(scene: Scene) -> Act:
+    made.Run(scene, made.approved(scene)).release().finish()
+    return lambda: files.download(files.stored_kits(), actor="admin")
+
+
 PLAN_CHANGES: dict[str, Callable[[], Act]] = {
+    "custodian.enrolled": _in_scene(_enrolled),
+    "custodian.removed": _in_scene(_removed),
+    "kit.released": _in_scene(_released),
+    "kit.stored": _in_scene(lambda scene: made.Run(scene, made.approved(scene)).release().finish),
+    "kit.downloaded": _in_scene(_downloaded),
     "plan.asked": _in_scene(_asked),
     "plan.refused": _in_scene(_refused),
     "plan.cancelled": _in_scene(_cancelled),

@@ -98,7 +98,8 @@ class Scene:
         parties = {name: new_party() for name in quorum if name != OWN}
         identity = identity_create() if OWN in quorum else None
         publics = [each.public for each in parties.values()] + ([bytes(identity.public)] if identity else [])
-        gid, public_key, listed = token_bytes(32), b"\2" + token_bytes(32), sorted(each.hex() for each in publics)
+        gid, public_key = fields.get("gid", token_bytes(32)), fields.get("public_key", b"\2" + token_bytes(32))
+        listed = sorted(each.hex() for each in publics)
         share, name = None, fields.pop("name", f"wallet {len(self._made) + 1}")
         if identity is not None:
             known = [(parties[each].public, self.others[each].peer) for each in parties if each in self.others]

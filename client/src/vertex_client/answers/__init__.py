@@ -21,6 +21,7 @@ from vertex_client.answers.admin import (
     Version,
 )
 from vertex_client.answers.common import SCHEMES, Page, PeerOutcome, Problem, Scheme
+from vertex_client.answers.custodians import Challenge, Custodian, Custodians, Enrolment, KitFile, MadeKits
 from vertex_client.answers.keys import (
     Account,
     Agreed,
@@ -85,13 +86,17 @@ __all__ = [
     "Backup",
     "Begun",
     "Card",
+    "Challenge",
     "Counts",
+    "Custodian",
+    "Custodians",
     "Decision",
     "DecisionOption",
     "Delivery",
     "DeliveryId",
     "EcdsaPublicKey",
     "EcdsaSignature",
+    "Enrolment",
     "Evaluation",
     "Event",
     "EventPage",
@@ -105,6 +110,8 @@ __all__ = [
     "KeyLine",
     "KeyShare",
     "KeysByUser",
+    "KitFile",
+    "MadeKits",
     "Move",
     "MoveLine",
     "MovedKey",

@@ -10,7 +10,7 @@ from typing import Annotated
 
 import typer
 
-from vertex_client.cli import decisions, keys, payments, peers, reports, reshares, signing, watching
+from vertex_client.cli import custodians, decisions, keys, payments, peers, reports, reshares, signing, watching
 from vertex_client.cli.cancelling import cancel
 from vertex_client.cli.importing import import_key
 from vertex_client.cli.psbt import psbt
@@ -27,6 +27,8 @@ app = typer.Typer(
 users = typer.Typer(help="Manage API users at the vertices (admin).", no_args_is_help=True)
 app.add_typer(users, name="users")
 app.add_typer(peers.app, name="peers")
+app.add_typer(custodians.app, name="custodians")
+app.add_typer(custodians.kits, name="kits")
 app.add_typer(payments.app, name="payments")
 app.add_typer(decisions.app, name="decisions")
 app.add_typer(decisions.standing, name="standing-approvals")

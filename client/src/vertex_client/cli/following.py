@@ -103,6 +103,9 @@ class Follower:
         for name in fields.get("without_grant", ()) if not self.session.json else ():
             warning = f"{name} won't sign if you ask, until its operators name this vertex in the key's callers"
             typer.echo(printable(f"warning: {warning}"), err=True)
+        for plan_id in fields.get("plan_ids", ()) if not self.session.json else ():
+            command = self.session.command("kits", "download", "FILE", "--plan", plan_id, at=self.chosen.at)
+            self._say(f"the kits must leave the vertices: {command}")
         if fields.get("failed") or (data is not None and data["failures"]):
             raise typer.Exit(FAILED)
 
@@ -229,6 +232,11 @@ def _progress_text(data: Mapping[str, Any]) -> str:
 def _result_lines(result: Mapping[str, Any]) -> Iterator[str]:
     if "old_shares_erased" in result:  # scripts read this line alone, so the old shares go to standard error
         yield f"key_id {result['key_id']}"
+        return
+    if "kits" in result:
+        yield from (f"{key}: kit {kit_id}" for key, kit_id in result["kits"].items())
+        yield from (f"{key}: no kit, because {reason}" for key, reason in result["failed"].items())
+        yield from (f"the kit {kit_id} of a failed attempt may exist too" for kit_id in result["unfinished"])
         return
     if "moved" not in result:
         yield from (f"{name} {value}" for name, value in result.items() if isinstance(value, str))

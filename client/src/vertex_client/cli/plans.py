@@ -52,26 +52,26 @@ def keygen(request: Request, scheme: Scheme, parties: Sequence[str], threshold: 
         known = "".join(f"; {each}" for each in _known_names(request.chosen.vertex))
         raise ValueError(f"name the vertices that get a share, this one among them{known}")
     call = Vertex.generate_key(scheme, names("the list", parties), threshold, name=name, callers=request.callers)
-    _run(request, call, only_result=True)
+    run(request, call, only_result=True)
 
 
 def refresh(request: Request, key: ChosenKey) -> None:
     """Refresh a key."""
-    _run(request, Vertex.refresh_key(key.scheme, key.key_id))
+    run(request, Vertex.refresh_key(key.scheme, key.key_id))
 
 
 def reshare(request: Request, key: ChosenKey, to: str, threshold: int, absent: str | None) -> None:
     """Change the quorum of a key."""
     away = names("--absent", [absent]) if absent else None
     new = names("--to", [to])
-    _run(request, Vertex.change_quorum(key.scheme, key.key_id, new, threshold, absent=away, callers=request.callers))
+    run(request, Vertex.change_quorum(key.scheme, key.key_id, new, threshold, absent=away, callers=request.callers))
 
 
 def move(request: Request, leaving: str, joining: str, key_ids: Sequence[str] | None, *, absent: bool) -> None:
     """Replace one vertex by another in these keys, or in all."""
     leaving, joining = _one_name("--from", leaving), _one_name("--to", joining)
     away = [leaving] if absent else None
-    _run(request, Vertex.move_keys(leaving, joining, key_ids=key_ids, absent=away, callers=request.callers))
+    run(request, Vertex.move_keys(leaving, joining, key_ids=key_ids, absent=away, callers=request.callers))
 
 
 def names(option: str, words: Sequence[str]) -> list[str]:
@@ -88,7 +88,7 @@ def _one_name(option: str, typed: str) -> str:
     return first
 
 
-def _run(request: Request, call: Call[Any], *, only_result: bool = False) -> None:
+def run(request: Request, call: Call[Any], *, only_result: bool = False) -> None:
     """Send the request, and follow it to its end. If that fails, print the next steps and exit."""
     session = request.session
     follower = Follower(session, request.chosen, request.timeout, only_result=only_result)

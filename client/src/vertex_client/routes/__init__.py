@@ -2,6 +2,7 @@
 
 from vertex_client.routes.addresses import AddressRoutes
 from vertex_client.routes.admin import AdminRoutes
+from vertex_client.routes.custodians import CustodianRoutes
 from vertex_client.routes.keys import KeyRoutes
 from vertex_client.routes.ledger import LedgerRoutes
 from vertex_client.routes.moving import MovingRoutes
@@ -22,6 +23,7 @@ class Routes(
     AdminRoutes,
     PeerRoutes,
     PlanRoutes,
+    CustodianRoutes,
     PolicyRoutes,
     WebhookRoutes,
     AddressRoutes,

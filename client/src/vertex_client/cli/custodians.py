@@ -1,0 +1,163 @@
+"""The commands that enrol custodians, and that make and download recovery kits."""
+
+import os
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from vertex_client.arguments import printable
+from vertex_client.calls import without_none
+from vertex_client.cli import plans
+from vertex_client.cli.failures import NEXT_STEPS
+from vertex_client.cli.session import (
+    NAMES,
+    AtOne,
+    IdempotencyKey,
+    NameLists,
+    Seconds,
+    Session,
+    Through,
+    Watch,
+    typed_id,
+)
+from vertex_client.cli.show import as_json, text_table, utc
+from vertex_client.cli.through import chosen_keys, vertex_at
+from vertex_client.vertex import Vertex
+from vertex_input.values import items
+
+app = typer.Typer(help="List, enrol and remove the custodians of recovery kits.", no_args_is_help=True)
+kits = typer.Typer(help="Make and download recovery kits.", no_args_is_help=True)
+
+Name = Annotated[str, typer.Argument(help="The custodian's name at this vertex")]
+PublicKey = Annotated[str, typer.Argument(help="The custodian's public key, which `vertex kit show` prints")]
+STEPS = {name: NEXT_STEPS[name] for name in ("bad_answer", "access_denied", "you_have_to_be_admin")} | {
+    "not_found": "see `vertex-client custodians list` and `kits list`. If those fail too, upgrade the vertex"
+}
+
+
+@app.command("list", cls=NameLists)
+def list_custodians(context: typer.Context, at: AtOne = None) -> None:
+    """List the enrolled custodians."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        found = vertex.custodians().results
+        if session.json or not found:
+            session.line(as_json(found) if session.json else "no custodians: see `vertex-client custodians --help`")
+        else:
+            rows = [(each.name, each.owner or "(outside)", each.fingerprint) for each in found]
+            session.console.print(text_table(("name", "owner", "fingerprint"), rows))
+
+
+@app.command(cls=NameLists)
+def challenge(context: typer.Context, public_key: PublicKey, at: AtOne = None) -> None:
+    """Print the file that a custodian decrypts with `vertex kit answer` before the enrolment (admin)."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        found = vertex.custodian_challenge(public_key)
+        session.line(as_json(found) if session.json else "\n".join(map(printable, found.challenge.splitlines())))
+
+
+@app.command(cls=NameLists)
+def enrol(
+    context: typer.Context,
+    name: Name,
+    public_key: PublicKey,
+    *,
+    fingerprint: Annotated[str, typer.Option(help="As the custodian has read it to you over another channel")],
+    code: Annotated[str, typer.Option(help="The custodian's answer to this vertex's challenge")],
+    owner: Annotated[str | None, typer.Option(help="The vertex whose company has the private key")] = None,
+    outside: Annotated[bool, typer.Option("--outside", help="No vertex's company has the private key")] = False,
+    at: AtOne = None,
+) -> None:
+    """Enrol a custodian (admin, two operators). Each vertex of a key must do that, with the same owner."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        if outside == (owner is not None):
+            raise ValueError("state who has the private key: give either --owner VERTEX or --outside")
+        made = vertex.enrol_custodian(name, public_key, owner=owner, fingerprint=fingerprint, code=code)
+        waits = f"another operator must approve decision {made.decision_id} in the console"
+        session.line(as_json(made) if session.json else printable(f"{name} is enrolled" if made.custodian else waits))
+
+
+@app.command(cls=NameLists)
+def remove(context: typer.Context, name: Name, at: AtOne = None) -> None:
+    """Remove a custodian, and stop the open requests that name it (admin)."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        vertex.remove_custodian(name)
+        session.line("{}" if session.json else f"{printable(name)} is removed; its key still opens the kits that exist")
+
+
+@kits.command(cls=NameLists)
+def make(
+    context: typer.Context,
+    keys: Annotated[list[str] | None, typer.Argument(help="The public keys, or their first digits")] = None,
+    *,
+    all: Annotated[bool, typer.Option("--all", help="All your keys")] = False,
+    custodians: Annotated[
+        str | None, typer.Option(help="Their names: x y, or x,y. By default one for each company", metavar=NAMES)
+    ] = None,
+    threshold: Annotated[
+        int | None, typer.Option("--threshold", "-t", help="How many custodians can recover. By default as for the key")
+    ] = None,
+    accept_kit_risk: Annotated[
+        bool, typer.Option("--accept-kit-risk", help="Allow a kit that fewer companies can open than must sign")
+    ] = False,
+    through: Through = None,
+    idempotency_key: IdempotencyKey = None,
+    watch: Watch = True,
+    timeout: Seconds = None,
+) -> None:
+    """Ask for recovery kits, which nothing can revoke. The operators of each vertex decide."""
+    session: Session = context.obj
+    with session.quorum() as quorum, chosen_keys(session, quorum, keys or (), through) as chosen:
+        if all == bool(keys):
+            raise ValueError("either name the keys, or give --all")
+        if chosen is None:
+            raise ValueError("one vertex asks its peers for kits: name it with --through")
+        call = Vertex.make_kits(
+            chosen.key_ids,
+            all_keys=all or None,
+            custodians=None if custodians is None else list(items(custodians)),
+            threshold=threshold,
+            accept_kit_risk=accept_kit_risk or None,
+        )
+        plans.run(plans.Request(session, chosen, idempotency_key, watch, timeout), call)
+
+
+@kits.command("list", cls=NameLists)
+def list_kits(context: typer.Context, at: AtOne = None) -> None:
+    """List the kits that can be downloaded from a vertex."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        found = list(vertex.each(Vertex.kit_files(limit=1000)))
+        lines = [
+            f"{utc(each.created_at)} key {each.public_key} plan {each.plan_id} kit {each.kit_id}" for each in found
+        ]
+        session.line(as_json(found) if session.json else "\n".join(map(printable, lines)) or "no kits")
+
+
+@kits.command(cls=NameLists)
+def download(
+    context: typer.Context,
+    file: Annotated[Path, typer.Argument(help="The new file, which only you can read")],
+    *,
+    key: Annotated[str | None, typer.Option(help="The newest kit of the key with this whole public key")] = None,
+    plan: Annotated[str | None, typer.Option(help="All kits of this plan")] = None,
+    kit: Annotated[str | None, typer.Option(help="The kit with this id")] = None,
+    at: AtOne = None,
+) -> None:
+    """Write kits to a file. Guard it like an xpub."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex, ExitStack() as undo:
+        if len(given := without_none(key=key, plan=plan, kit=kit)) != 1:
+            raise ValueError("give one of --key, --plan and --kit: `vertex-client kits list` shows them")
+        with open(file, "x", encoding="utf-8", opener=partial(os.open, mode=0o600)) as out:
+            undo.callback(file.unlink)
+            out.write(vertex.download_kits(**{f"{what}_id": typed_id(f"a {what}", x) for what, x in given.items()}))
+        undo.pop_all()
+        advice = "give it to each custodian, and let them drill their own copies"
+        session.line(as_json({"file": str(file)}) if session.json else f"wrote {printable(str(file))}: {advice}")

@@ -1,0 +1,59 @@
+"""Summaries of the decisions to enrol a custodian, and to make recovery kits."""
+
+from collections.abc import Iterator, Mapping
+from datetime import datetime
+from typing import Any
+
+from django.utils.html import format_html
+
+from console.toolkit.kit_forms import owner_text
+from console.toolkit.labels import Fact, bold, counted, joined, quoted, short, whole
+from console.toolkit.parties import quorum_text
+from console.toolkit.plan_words import kit_text, known
+from console.toolkit.summaries import Case, Summary
+from keys.models import Scheme
+
+
+def custodian_summary(case: Case) -> Summary:
+    """Return the summary of the decision to enrol a custodian."""
+    about = case.statement["custodian"]
+    wish = format_html("enrol the custodian {}, {}", bold(about["name"]), owner_text(about["owner"]))
+    final = "Each kit needs a decision of its own. One operator can remove a custodian, but its kits stay."
+    facts, ids = [("fingerprint", whole(about["fingerprint"]))], [("public key", whole(about["public_key"]))]
+    return Summary(wish, final, facts=facts, ids=ids, replaces=["custodian"])
+
+
+def kit_summary(case: Case) -> Summary:
+    """Return the summary of the decision about a plan's kits."""
+    about, warnings = case.statement, []
+    text = kit_text([key["name"] for key in about["keys"]], about["threshold"], len(about["custodians"]))
+    if about["few_owners"]:
+        owners = counted(about["fewest_owners"], "owner")
+        warnings.append(f"{owners} alone can take the funds, although {about['key_threshold']} companies must sign.")
+    if earlier := sum(len(key["kits"]) for key in about["keys"]):
+        warnings.append(f"A new kit doesn't revoke the {counted(earlier, 'earlier kit')}.")
+    return Summary(
+        format_html("make a recovery kit {}", text),
+        about["cost"],
+        warnings,
+        _facts(about),
+        ids=[(f"digits of {name}", digits) for name, digits in about["vertices"].items()],
+        replaces=about.keys() - {"digest"},
+        asked_by=about["asked_by"],
+        until=datetime.fromisoformat(about["until"]),
+    )
+
+
+def _facts(about: Mapping[str, Any]) -> Iterator[Fact]:
+    for number, each in enumerate(about["custodians"], 1):
+        shown = bold(each["name"]), owner_text(each["owner"]), whole(each["fingerprint"])
+        yield f"custodian {number}", format_html("{}, {}<br>{}", *shown)
+    owners = counted(about["fewest_owners"], "owner")
+    yield "can recover", f"any {about['threshold']} of them, so at least {owners}. All outside count as one owner."
+    yield "must sign", quorum_text(about["key_threshold"], known(sorted(about["vertices"])))
+    for key in about["keys"]:
+        shown = quoted(key["name"]), "" if key["kits"] else ", without a kit so far", whole(key["public_key"])
+        yield f"{Scheme(key['scheme']).label} key", format_html("{}{}<br>{}", *shown)
+        for kit in key["kits"]:
+            custodians = joined(map(whole, kit["custodians"]))
+            yield "its earlier kit", format_html("{}: any {} of {}", short(kit["id"]), kit["threshold"], custodians)

@@ -1,0 +1,79 @@
+"""Tests of the pages that enrol custodians, ask for recovery kits, and hand them out."""
+
+import pytest
+from django.urls import reverse
+
+from console.toolkit.kit_links import download_urls
+from keys.kits.custodians import fingerprint, public_text
+from keys.kits.files import KIT, blocks_in
+from peers.models import Custodian, Plan
+from peers.plans.content import parse
+from tests.audit.console import PASSWORD, client_of
+from tests.console.at_a import confirm, decision_page, error_at, filled, operator, progress_text
+from tests.console.pages import visible
+from tests.peers.kits.made import Run, content, enrol, enrolment, public, real_key
+from tests.peers.plans.scene import scene
+
+__all__ = ["operator", "scene"]
+pytestmark = pytest.mark.check
+
+
+def test_two_operators_enrol_a_custodian_and_one_removes_it(operator, settings):
+    settings.VERTEX_TWO_PERSON = True
+    url, viewer = reverse("admin:peers_custodian_add"), client_of("viewer")
+    assert "vertex kit show" in error_at(operator.post(url, {"challenge": "", "public_key": "x"}), "public_key")
+    body = enrolment(1, operator.post(url, {"challenge": "", "public_key": public_text(public(1))}).content.decode())
+    assert "is wrong" in error_at(operator.post(url, body | {"code": "1"}), "code")
+    assert viewer.post(url, body).status_code == 403
+    decision = operator.post(url, body | {"owner": "(outside)"}).url
+    for person in (operator, client_of("approver")):
+        assert not Custodian.objects.exists()
+        shown = person.get(decision)
+        assert body["fingerprint"] in visible(shown)
+        answer = {"decision": "confirm", "reason": "called", "password": PASSWORD, "acknowledged": "on"}
+        person.post(decision, filled(shown) | answer)
+    assert "safe1, outside all companies" in visible(viewer.get(reverse("admin:peers_custodian_changelist")))
+    page = reverse("admin:peers_custodian_change", args=[Custodian.objects.get().id])
+    assert body["public_key"] in visible(operator.get(page))
+    assert viewer.post(page, {"change": "remove"}).status_code == 403
+    operator.post(page, {"change": "remove"})
+    assert not Custodian.objects.exists()
+
+
+def test_form_asks_for_the_keys_that_the_list_has_found(operator, scene):
+    enrol(scene)
+    for name, quorum in (("cold one", "abc"), ("hot", "abc"), ("cold two", "abd")):
+        scene.key(quorum, name=name)
+    url = reverse("admin:keys_keyshare_kit") + "?q=cold"
+    assert url in operator.get(reverse("admin:keys_keyshare_changelist") + "?q=cold").content.decode()
+    form = filled(operator.get(url))
+    assert "tick the exception" in visible(operator.post(url, form | {"custodians": "safe1", "threshold": "1"}))
+    assert "none of d is enrolled" in visible(operator.post(url, form, follow=True))
+    assert [key.name for key in parse(Plan.objects.get().text).keys] == ["cold one"]
+    assert client_of("viewer").get(url).status_code == 403
+
+
+def test_decision_shows_the_cost_and_earlier_kits_and_operators_download_the_file(operator, scene):
+    made = real_key(scene, name="<i>cold</i>")
+    confirm(client_of("approver"), plan := scene.asked(content(scene, made)))
+    run = Run(scene, plan).release()
+    assert download_urls([run.header.id.hex()]) == {}
+    data, [url] = run.finish(), download_urls([run.header.id.hex()]).values()
+    for each in (url, reverse("admin:kits_download", args=[plan.id])):
+        assert list(blocks_in(operator.get(each).getvalue().decode(), KIT, "it")) == [data]
+        assert client_of("viewer").get(each).status_code == 403
+    for text in (progress_text(operator, plan), visible(operator.get(reverse("admin:peers_custodian_changelist")))):
+        assert "drill their own copies" in text
+        assert "Download" in text
+    second = scene.asked(content(scene, made, kit_threshold=1, few_owners=True))
+    text = visible(operator.get(decision_page(second)))
+    for part in (
+        "<i>cold</i>",
+        "for 1 of 3 custodians",
+        "without any vertex, policy or approval",
+        "1 owner alone can take the funds",
+        "doesn't revoke the 1 earlier kit",
+        "owned by c",
+        fingerprint(public(3)),
+    ):
+        assert part in text
