@@ -133,7 +133,8 @@ def check_pairs(session: Channel, share: Share, pairs: Mapping[bytes, PairState]
     The state must belong to the same generation of shares as ``share``.
     """
     if any(peer not in pairs or pairs[peer].gid != share.gid for peer in session.others):
-        raise Abort("this party has no OT set-up with one of the signers: refresh the key to make one")
+        advice = "refresh the key, or if a party is gone, reshare the key without it"
+        raise Abort(f"this party has no OT set-up with one of the signers: {advice}")
 
 
 def claim_session(session: Channel) -> Protocol[None]:

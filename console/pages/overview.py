@@ -26,6 +26,7 @@ from console.toolkit import skipped
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Chart, bar_chart
 from console.toolkit.labels import Text
+from console.toolkit.lost_keys import lost_keys
 from console.toolkit.missing import missing, next_step
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, readings_of
@@ -93,6 +94,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "trouble": trouble,
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
         "payments": Counter(each.state for each in unmined()),
+        "lost_keys": lost_keys(),
         "outdated": skipped.warnings_of(),
         "health": [*trouble.health(stopped=stop is not None), *_own_health(), *siem_health()],
         "signed": _signed(),

@@ -36,7 +36,8 @@ _OUTCOMES = {
     "withdrawn": _Outcome("no longer asked", "gone"),
 }
 SKIPPED = "moved without this vertex"
-_ENDS = {"cancelled": "cancelled", "went_on": SKIPPED}  # the causes of an end that is no failure
+# The causes of an end that is no failure.
+_ENDS = {"cancelled": "cancelled", "went_on": SKIPPED, "finished": "reported as done"}
 UNERASED = "old shares remain"
 _PHASES = {
     "checking": "busy",

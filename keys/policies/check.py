@@ -295,7 +295,8 @@ def _refusal(call: GuardedCall, binding: Binding) -> str | None:
     if rule.kind == Rule.EXTERNAL:
         return None
     if call.action != "reshare" and _escapes_rule(call, binding):
-        return f"{call.action} could bypass this rule, and policy {policy.name} doesn't allow {call.action}"
+        fault = f"{call.action} could bypass this rule, and policy {policy.name} doesn't allow {call.action}"
+        return f"{fault}. Operators can replace it by a policy with {call.action} in its grant `allows`"
     return KINDS[rule.kind].refusal(call, rule.parameters, now)
 
 

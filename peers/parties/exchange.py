@@ -13,6 +13,7 @@ from uuid import UUID, uuid4
 import msgspec
 from celery import shared_task
 from django.conf import settings
+from django.db.models import QuerySet
 
 from keys import vertex_identity
 from keys.models import KeyShare, PartyIdentity
@@ -85,8 +86,18 @@ def answer_question(received: Received, asked: WhichParties) -> None:
             with suppress(ShareUnusable):  # the party has left its key
                 memberships[party.hex()] = membership(share.identity).hex()
     statements.store(received, asked.statements)
+    _ask_about_claimed(asked, shares.filter(identity__public__in=list(map(bytes.fromhex, memberships))))
     stated = statements.statements_for(received.peer.name, list(map(bytes.fromhex, memberships)))
     received.answer(Parties(asked.topic, memberships, asked.cursor, stated))
+
+
+def _ask_about_claimed(asked: WhichParties, shares: QuerySet[KeyShare]) -> None:
+    """Ask again about those parties of these shares that have no name, and that the peer states as its own.
+
+    The peer may have restored one from a backup since its last answer.
+    """
+    claimed = [bytes.fromhex(party) for stated in asked.statements for party in stated.parties]
+    statements.ask_again_about(queries.unnamed_among(claimed), shares)
 
 
 def learn_answer(received: Received, answer: Parties) -> set[str]:

@@ -13,6 +13,7 @@ _POLICY, _CONFLICT, _BAD, _FAILED = (
     "bad_request_params",
     "executor_result",
 )
+IF_GONE = "If a vertex or its share is lost, reshare without that vertex, and name it in `absent`"
 # The error type and the sentence for each code.
 _CODES = {
     "rejected": (_POLICY, "the operators of {vertex} have rejected it"),
@@ -39,6 +40,7 @@ _CODES = {
     "cancelled": (_FAILED, "it was cancelled at {vertex}"),
     "revoked": ("access_denied", "the API key that asked at {vertex} was revoked, or has expired"),
     "went_on": (_FAILED, "{vertex} has moved keys without this vertex: ask it for the outcome, and copy its receipts"),
+    "finished": (_FAILED, "{vertex} reports it as done, which a restored database can lack: see the key's page"),
     "ended": (_FAILED, "{vertex} has ended it"),
 }
 

@@ -41,6 +41,11 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
     for index, cause in position.left_out.items():
         if index < count and state.keys[index].stage == "idle":
             state.leave_out(state.keys[index], worded(msgspec.structs.replace(cause, vertex=vertex), state.members))
+    for key in state.in_stage("idle"):
+        if key.index in position.done and not key.row.room:  # a restore of this database has lost the attempt
+            state.leave_out(key, finished := worded(Cause(vertex, "finished"), state.members))
+            if not state.in_stage("idle", *IN_FLIGHT):
+                state.halt(finished)
     if position.stage in ("refused", "rejected"):
         cause = msgspec.structs.replace(position.cause or Cause(vertex, "ended"), vertex=vertex)
         of_old_release = Activity.objects.filter(peer=state.members.peers.get(vertex), corrected=False)

@@ -16,6 +16,7 @@ from peers.kits.files import stored_kits, unfinished_kits
 from peers.letters.plan_kinds import Cause, End
 from peers.models import Plan
 from peers.plans import own_part, progress
+from peers.plans.causes import IF_GONE
 from peers.plans.state import PlanState, read
 from reshare.erasure_progress import erasures_of
 from reshare.models import Move
@@ -35,7 +36,7 @@ def end_letter(state: PlanState, recipient: str) -> End:
     if recipient in state.plan.absent and state.in_stage("done"):
         return End(state.plan.id, state.plan.turn, Cause(state.own, "went_on"))
     refusal = progress.refusal_of(state)
-    return End(state.plan.id, state.plan.turn, refusal.cause if refusal is not None else Cause(state.own, "ended"))
+    return End(state.plan.id, state.plan.turn, refusal.cause if refusal is not None else Cause(state.own, "finished"))
 
 
 def end(state: PlanState) -> None:
@@ -95,12 +96,14 @@ def _about_unfinished(states: Sequence[PlanState]) -> str:
 def _error(state: PlanState, note: str) -> ApiError:
     refusal = progress.refusal_of(state) or state.own_refusal("ended")
     text, cause = f"{_WHAT[state.plan.kind]}: {refusal.text}", refusal.cause
-    if cause.code == "went_on":
+    if cause.code in ("went_on", "finished"):
         text = refusal.text
     if cause.code == "late":
         text += f" ({progress.missing_of(state)})"
-    if cause.vertex in state.content.leaving and cause.vertex != state.own:
+    if cause.vertex in state.content.leaving and cause.vertex != state.own and cause.code != "finished":
         text += f". To go on without {state.members.name(cause.vertex)}, repeat the call and name it in `absent`"
+    elif cause.code == "no_key" or (cause.code == "late" and state.content.old and state.plan.opened_at is None):
+        text += f". {IF_GONE}"
     peers = [each for each in progress.outcomes_of(state) if each["name"] != settings.VERTEX_NAME]
     waited = cause.code == "late" and any(each["outcome"] == "approval" for each in progress.outcomes_of(state))
     return ApiError("policy_validation_failed" if waited else refusal.err_type, text + note, peers=peers)

@@ -7,12 +7,18 @@ from django.conf import settings
 
 from audit.peer_names import holders_of
 from keys.models import KeyShare
+from peers.plans.causes import IF_GONE
 from peers.plans.content import old_needed
 from peers.plans.facts import keygen_id
 from peers.plans.members import Members
 from vertex.errors import ApiError
 
 _BAD = "bad_request_params"
+_FEW = (
+    "Restore a lost share from its backup, and replace or remove its old vertex's card here. "
+    "docs/recovery.md has the steps, and the other ways"
+)
+_REJOIN = "If it has lost its share, reshare without it first, and then with it"
 
 
 @dataclass(frozen=True)
@@ -99,19 +105,18 @@ class Holders:
         if len(set(old)) < len(old):
             raise ApiError(_BAD, "one vertex holds several parties of this key: use the routes with a room")
         if strangers := [party for party in unnamed if keeps_all or party not in absent]:
-            advice = "Accept its vertex's card and wait some seconds" + (
-                "" if keeps_all else ", or name it in `absent`"
-            )
+            advice = "Accept its vertex's card and wait some seconds. If its share is lost, "
+            advice += "reshare this key, and name the party in `absent`" if keeps_all else "name the party in `absent`"
             raise ApiError(_BAD, f"the party {strangers[0]} of this key belongs to no peer. {advice}")
         away = {self._absent(name, old, new) for name in absent if name not in unnamed}
         for vertex in set(old) - away:
             if not members.is_active(vertex):
-                advice = "Two operators can resume it" if vertex in new else "Name it in `absent`"
+                advice = f"Two operators can resume it. {IF_GONE}" if vertex in new else "Name it in `absent`"
                 raise ApiError(_BAD, f"the peer {members.name(vertex)} is suspended. {advice}")
         needed = old_needed(len(share.parties), share.threshold or 0)
         if len(old) - len(away) < needed:
             text = f"absent: {needed} of this key's {len(share.parties)} parties must deal it and delete their shares"
-            raise ApiError("bad_n_and_t_params", f"{text}, but only {len(old) - len(away)} would take part")
+            raise ApiError("bad_n_and_t_params", f"{text}, but only {len(old) - len(away)} would take part. {_FEW}")
         return Quorums(old, share.threshold or 0, new, threshold, tuple(sorted(away)), len(unnamed))
 
     def _absent(self, name: str, old: Collection[str], new: Collection[str]) -> str:
@@ -124,7 +129,7 @@ def check_may_be_absent(members: Members, vertex: str, old: Collection[str], new
     """Raise `bad_request_params` unless a vertex is another one that leaves."""
     name = members.name(vertex)
     if vertex in new:
-        raise ApiError(_BAD, f"absent: {name} is in the new quorum, so it must take part")
+        raise ApiError(_BAD, f"absent: {name} is in the new quorum, so it must take part. {_REJOIN}")
     if vertex == members.own:
         raise ApiError(_BAD, f"absent: {name} is this vertex. Ask another party of the key")
     if vertex not in old:

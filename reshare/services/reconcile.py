@@ -22,6 +22,7 @@ from keys import host_changes
 from keys.calls.sealed_secrets import ensure_box
 from keys.models import KeyShare, PartyIdentity
 from keys.receipts import audit_heads
+from keys.selectors import public_key_hex
 from keys.services import keygen_receipts
 from keys.services.key_export import restore_export_marks
 from keys.shares.bans import destroy_banned_pairs
@@ -198,7 +199,8 @@ def _restore_row(record: dict[str, object]) -> None:
         # reported.
         log.exception("share_row_not_restored", key=str(record["key_id"]))
         with transaction.atomic():
-            data = {"gid": str(record["gid"])}
+            public_key = public_key_hex(str(record["scheme"]), bytes.fromhex(str(record["public_key"])))
+            data = {"gid": str(record["gid"]), "public_key": public_key}
             audit.record(action="share.not_restored", actor="system", subject=str(record["key_id"]), data=data)
         return
     _reissue_stored(record)

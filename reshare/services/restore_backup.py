@@ -106,7 +106,7 @@ def restore(*, operation: Operation, content: Content, share: Share) -> KeyShare
     if operation.user is None or share.identity != identity.public:
         raise ApiError("bad_request_params", "key_share: the share does not belong to the identity in the backup")
     if share.scheme != operation.arguments["scheme"]:
-        raise ApiError("bad_request_params", "key_share: this share is of another scheme")
+        raise ApiError("bad_request_params", f"key_share: this share is of another scheme: use {share.scheme}")
     name = journal_name(identity.public, share.gid)
     entry = keystore().journal.read(name)
     stored: dict[str, Any] | None = json.loads(entry) if entry is not None else None

@@ -11,7 +11,7 @@ from keys.policies.request import Action
 from keys.selectors import key_of
 from keys.services.keygen import party_list
 from keys.sessions.relays import resolve
-from keys.sessions.rooms import Room
+from keys.sessions.rooms import Room, RoomRefused
 from keys.sessions.services import in_flight, session_open
 from keys.shares import bans
 from keys.shares.permissions import require
@@ -100,6 +100,9 @@ def refresh_request(
     """Start a reshare that replaces the shares but keeps the quorum and the threshold."""
     key = _old_share(user, key_id, scheme, None)
     parties = [bytes.fromhex(party) for party in key.parties]
+    if room.size is not None and room.size < len(parties):
+        text = f"room_size must be {len(parties)}, because a refresh needs all parties"
+        raise RoomRefused("bad_request_params", f"{text}. If one is gone, reshare the key without it")
     return _open(operation, key, Role.EXISTING, parties, key.threshold or 0, None, room, actor, None, refresh=True)
 
 

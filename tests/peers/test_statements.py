@@ -9,10 +9,11 @@ from django.utils import timezone
 
 from keys.policies import attaching, editing
 from keys.policies.callers import remove_caller
-from peers.letters.kinds import Parties, Stated
+from peers.letters.kinds import Parties, Stated, WhichParties
 from peers.letters.opening import Received
 from peers.models import Activity, CallersChange, PeerParty
 from peers.parties import exchange, queries, statements
+from peers.services.suspending import peer_remove
 from tests.peers.plans.scene import scene
 from tests.peers.plans.test_succession import granting
 
@@ -50,6 +51,23 @@ def test_change_of_callers_is_stated_to_the_holders_until_they_answer(scene, mon
     answer(scene, "c", Parties(letter.topic, cursor=letter.cursor))
     exchange.which_parties_task("c")
     assert sent.call_count == 2
+
+
+@pytest.mark.parametrize(("holder", "knows_key", "asks"), [("?", True, True), ("?", False, False), ("b", True, False)])
+def test_peer_that_claims_a_party_without_a_name_is_asked_again(scene, holder, knows_key, asks):
+    key, now = scene.key("ab?"), timezone.now()
+    own = bytes(key.share.identity.public)
+    proofs = {own.hex(): exchange._proof(bytes(32 if knows_key else 1), own, scene.ids["d"])}
+    letter = WhichParties(uuid4(), proofs, statements=[Stated([key.parties[holder].public.hex()], [], now)])
+    exchange.answer_question(Received(scene.others["d"].peer, "", letter, 0, now), letter)
+    assert CallersChange.objects.filter(share_id=key.share.id).exists() == asks
+    assert not PeerParty.objects.filter(peer__name="d").exists()
+
+
+def test_parties_of_a_removed_peer_are_asked_for_again(scene):
+    with_b, _ = scene.key("abc"), scene.key("acd")
+    peer_remove(name="b", actor="admin")
+    assert [each.share_id for each in CallersChange.objects.all()] == [with_b.share.id]
 
 
 def test_peer_outside_the_key_gets_no_statement(scene):

@@ -30,14 +30,14 @@ APPS = "audit/ console/ keys/ keystore/ mpc/ node/ peers/ relay/ reshare/ transa
 SESSIONS = "keys/calls/ keys/receipts/ keys/services/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
 PAYMENTS = "wallets/ transactions/ keys/policies/ keys/chains/ keys/effects keys/kits/ peers/signing/"
 STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
-GUIDES = "docs/api docs/openapi docs/audit docs/policies docs/tutorial"
+GUIDES = "docs/api docs/openapi docs/audit docs/policies docs/recovery docs/tutorial"
 BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"
 PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
 
 # Stages start in this order, so the slowest come first. Those that mostly wait alternate with those that compute.
 STAGES = (
     Stage("image", "check", "image", f"{PACKAGING} server/ vertex/settings docs/production", real=True, heavy=True),
-    Stage("drill", "long", "drill", f"deploy/ keystore/ wallets/ {BACK_ENDS} docs/backup", real=True, heavy=True),
+    Stage("drill", "long", "drill", f"deploy/ keystore/ wallets/ {BACK_ENDS} docs/recovery", real=True, heavy=True),
     Stage("upgrade", "check", "upgrade", f"{STORED} {SESSIONS} cluster/demo/console", real=True),
     Stage("console", "test", "console audit node vertex keystore", f"{APPS} server/ docs/op docs/keystore"),
     Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),

@@ -92,7 +92,16 @@ def test_absent_vertex_is_told_that_the_keys_have_moved_without_it(scene: Scene)
     plan = scene.waiting("move", "initiator")
     orders.plan_continue(plan_id=plan.id, absent=["c"], actor="admin")
     plan.keys.update(done=True)
-    assert [ending.end_letter(scene.state(plan), scene.ids[name]).cause.code for name in "bc"] == ["ended", "went_on"]
+    codes = [ending.end_letter(scene.state(plan), scene.ids[name]).cause.code for name in "bc"]
+    assert codes == ["finished", "went_on"]
+
+
+def test_restored_driver_ends_a_move_once_a_peer_reports_all_its_keys_as_done(scene: Scene) -> None:
+    plan = scene.waiting("move", "initiator", keys=2)
+    scene.report(plan, "b", "ready", done=[0])
+    assert ([key.stage for key in scene.state(plan).keys], plan.ended_at) == (["left_out", "idle"], None)
+    scene.report(plan, "b", "ready", done=[0, 1])
+    assert (plan.ended_at is not None, plan.stop["cause"]["code"]) == (True, "finished")
 
 
 def test_absent_initiators_call_says_that_the_keys_have_moved_without_it(scene: Scene, alice: Api) -> None:

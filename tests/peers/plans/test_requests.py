@@ -51,7 +51,7 @@ REFUSED: dict[str, dict[str, tuple[dict[str, Any], str, str]]] = {
         "absent vertex that stays": ({"absent": ["b"]}, BAD, "b is in the new quorum"),
         "absent vertex without a share": ({"absent": ["e"]}, BAD, "e holds no share"),
         "this vertex absent": ({"parties": ["b", "d"], "absent": ["a"]}, BAD, "a is this vertex"),
-        "too many absent": ({"parties": ["a", "d"], "absent": ["b", "c"]}, QUORUM, "only 1 would take part"),
+        "too many absent": ({"parties": ["a", "d"], "absent": ["b", "c"]}, QUORUM, "1 would take part. Restore a"),
         "absent vertex of 3 of 3": ({"key_id": "3 of 3", "absent": ["c"]}, QUORUM, "3 of this key's 3 parties"),
         "misspelt absent": ({"absnet": ["c"]}, BAD, "`absent`"),
         "share in a reshare": ({"key_id": "retiring"}, CONFLICT, "in flight"),

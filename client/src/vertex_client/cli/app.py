@@ -10,7 +10,18 @@ from typing import Annotated
 
 import typer
 
-from vertex_client.cli import custodians, decisions, keys, payments, peers, reports, reshares, signing, watching
+from vertex_client.cli import (
+    backups,
+    custodians,
+    decisions,
+    keys,
+    payments,
+    peers,
+    reports,
+    reshares,
+    signing,
+    watching,
+)
 from vertex_client.cli.cancelling import cancel
 from vertex_client.cli.importing import import_key
 from vertex_client.cli.psbt import psbt
@@ -26,6 +37,7 @@ app = typer.Typer(
 )
 users = typer.Typer(help="Manage API users at the vertices (admin).", no_args_is_help=True)
 app.add_typer(users, name="users")
+app.add_typer(backups.app, name="backup")
 app.add_typer(peers.app, name="peers")
 app.add_typer(custodians.app, name="custodians")
 app.add_typer(custodians.kits, name="kits")

@@ -57,7 +57,7 @@ PEER_STEPS = {
     "approval": "ask them to decide in their console",
     "refused": "ask its operators for the reason, and whether the key's policy lists this vertex in callers",
     "silent": "ask its operators whether it runs",
-    "failed": "repeat the command, or choose other peers with --signer",
+    "failed": "repeat the command, or choose other peers with --signer. A restored share needs a reshare first",
     "unreachable": "ask its operators whether it runs, and whether this vertex is an active peer there",
     "clock": "correct the clocks of both vertices",
     "suspended": "two operators can resume it: vertex-client peers resume NAME",

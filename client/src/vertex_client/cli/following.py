@@ -25,6 +25,7 @@ PLAN_PEER_STEPS = {
     "silent": "ask its operators whether it runs. If it leaves the quorum, --absent goes on without it",
 } | {outcome: PEER_STEPS[outcome] for outcome in ("unreachable", "clock", "suspended")}
 UNHEARD = frozenset({"silent", "unreachable", "suspended"})
+NEEDS_ALL = "a refresh waits for all parties: if one is gone, cancel it, and use reshare with --absent"
 ERASING = "waits for the deletion of the old shares; `vertex-client status` shows whose"
 
 
@@ -51,6 +52,7 @@ class Follower:
                 if last.operation.finished_at is None:
                     if not self._shown and not self.session.json:
                         self._say(f"operation {operation_id} goes on, also if you end this command", *advice)
+                        self._say(*([NEEDS_ALL] if last.operation.action.endswith(".refresh") else []))
                     self._show(_operation_data(last))
             if last is not None and last.operation.action.endswith(".refresh") and last.operation.result:
                 advice = advice[:1]  # it can't be cancelled any more
@@ -173,6 +175,8 @@ class Follower:
 
 def _steps(error: VertexError) -> list[str]:
     """Return what to do after an operation has failed. The same Idempotency-Key would get the same failure."""
+    if "reports it as done" in error.err_msg:
+        return ["see the present quorum: vertex-client keys"]
     condition = "if you still want it" if "cancelled by" in error.err_msg else "once the cause is removed"
     return [f"the request has ended: {condition}, ask again, without its --idempotency-key"]
 

@@ -153,6 +153,11 @@ def listed_keys(vertex: Vertex) -> list[Key]:
     return group_by_generation({"this vertex": vertex.each(Vertex.keys(limit=1000))})
 
 
+def key_at(vertex: Vertex, typed: str) -> ChosenKey:
+    """Find a key of one vertex by its id, its public key, or the first digits of that."""
+    return _find(vertex, typed, partial(listed_keys, vertex))
+
+
 def _find(vertex: Vertex, typed: str, listed: Callable[[], list[Key]]) -> ChosenKey:
     """Find a key by its id, its public key, or the first digits of that. `listed` returns all keys of the vertex.
 

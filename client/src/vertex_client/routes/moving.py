@@ -105,10 +105,10 @@ class MovingRoutes:
 
     @Route
     def restore_share(
-        self, scheme: Scheme, *, key_share: str, export_type: Literal["plaintext", "encrypted"]
+        self, scheme: Scheme, *, key_share: str, export_type: Literal["plaintext", "encrypted"] | None = None
     ) -> Call[Restored]:
         """Restore a share from a backup. It is suspended until an operator calls `agree_to_share`."""
-        body = {"key_share": key_share, "export_type": export_type}
+        body = without_none(key_share=key_share, export_type=export_type)
         return Call("POST", path(scheme, "backup", "import-key-share"), read(Restored), body)
 
     @Route

@@ -1,0 +1,90 @@
+"""The commands that back up one vertex's share, and restore it at another vertex."""
+
+import json
+import os
+from pathlib import Path
+from typing import Annotated, cast
+
+import typer
+
+from vertex_client.answers import SCHEMES, Scheme
+from vertex_client.arguments import printable
+from vertex_client.cli.failures import NEXT_STEPS
+from vertex_client.cli.session import AtOne, NameLists, PublicKey, Reason, Session, Yes, one_of, typed_id
+from vertex_client.cli.show import as_json, utc
+from vertex_client.cli.through import key_at, vertex_at
+from vertex_client.config import write_private
+from vertex_input.errors import InputError
+from vertex_input.files import read_text
+from vertex_input.inputs import parse_json
+
+app = typer.Typer(help="Back up a vertex's share, and restore it after that vertex's loss.", no_args_is_help=True)
+
+# The usual advice for these errors is about reshares and other parties.
+STEPS = {name: step for name, step in NEXT_STEPS.items() if name not in ("reshare_conflict", "executor_result")}
+AGREE = "Is the share's old vertex gone for good, with no reshare in flight, and no ban since the backup?"
+
+
+@app.command(cls=NameLists)
+def save(
+    context: typer.Context,
+    public_key: PublicKey,
+    file: Annotated[Path, typer.Argument(help="A new file for the backup")],
+    at: AtOne = None,
+) -> None:
+    """Write a backup of this vertex's share. The ledger lists it until operators state its destruction."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        # Check the file first, because the ledger would also list a backup that can't be stored.
+        if os.path.lexists(file):
+            raise InputError(f"{file} exists: name a new file")
+        if not (file.parent.is_dir() and os.access(file.parent, os.W_OK | os.X_OK)):
+            raise InputError(f"{file.parent} is not a writable folder: name another file")
+        key = key_at(vertex, public_key)
+        backup = vertex.backup_share(key.scheme, key.key_id)
+        about = {"scheme": key.scheme, "export_type": backup.export_type}
+        write_private(file, json.dumps(about | {"key_share": backup.key_share}))
+        text = f"{file} has the {backup.export_type} backup. The next reshare or refresh outdates it"
+        session.line(json.dumps(about) if session.json else printable(text))
+
+
+@app.command(cls=NameLists)
+def restore(
+    context: typer.Context,
+    file: Annotated[Path, typer.Argument(help="The backup, or the output of `vertex backup_open`")],
+    scheme: Annotated[str | None, typer.Option(help=f"{' | '.join(SCHEMES)}. By default the file's, or ecdsa")] = None,
+    at: AtOne = None,
+) -> None:
+    """Restore a share from its backup. It is suspended until operators agree."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        text = read_text(file).strip()
+        saved = parse_json(text, str(file)) if text.startswith("{") else {"key_share": text}
+        if not (isinstance(backup := saved.get("key_share"), str) and backup):
+            raise InputError(f"{file} has no backup: name a file of `backup save` or `vertex backup_open`")
+        chosen = cast("Scheme", one_of("scheme", scheme or str(saved.get("scheme", "ecdsa")), SCHEMES))
+        restored = vertex.restore_share(chosen, key_share=backup)
+        if session.json:
+            session.line(as_json(restored))
+            return
+        session.line(f"the share of {utc(restored.bans_known_until)} UTC is restored, and suspended")
+        session.line(f"→ attach its policy, then: {session.command('backup', 'agree', restored.key_id, at=at)}")
+
+
+@app.command(cls=NameLists)
+def agree(
+    context: typer.Context,
+    key: Annotated[str, typer.Argument(help="The restored share's id, or its whole public key")],
+    reason: Reason = None,
+    at: AtOne = None,
+    yes: Yes = False,
+) -> None:
+    """Let a restored share act (admin, two operators)."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        key_id = typed_id("a key", key)
+        if not yes:
+            typer.confirm(AGREE, abort=True, err=True)
+        answer = vertex.agree_to_share(key_id, reason=reason)
+        text = "the share can act" if answer.agreed else "another operator must agree on the key's page in the console"
+        session.line(as_json(answer) if session.json else text)

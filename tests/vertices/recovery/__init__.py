@@ -1,0 +1,1 @@
+"""Tests that follow docs/recovery.md on real vertices."""
