@@ -68,6 +68,8 @@ HARMLESS = _by_kind(
             receipts.received reshare.told""",
         "The journal holds this vertex's declarations, and no permission depends on those of others.": """
             holding.declared holding.destroyed""",
+        "The journal holds the kit. Without its drills, a kit only counts as less protection.": """
+            kit.recorded kit.drilled""",
         "It shows the progress of a reshare, which follows from the journal and the receipts.": """
             reshare.began reshare.running reshare.voting reshare.committed reshare.complete reshare.clean
             reshare.superseded reshare.alarms""",

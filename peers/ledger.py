@@ -27,6 +27,7 @@ from peers.parties.statements import held_by
 from peers.queries import holders_of
 from reshare.ledger.entries import Account, Entry, accounts_of
 from reshare.ledger.intake import take_in_worker
+from reshare.ledger.queries import take_due_kits
 from vertex import redis_commands
 from vertex.celery import app
 from vertex.liveness import reconciled
@@ -39,8 +40,8 @@ _A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a dig
 
 
 def sweep() -> None:
-    """Have a worker compare the holdings that are due with the peers."""
-    if due := take_due(_AT_ONCE):
+    """Have a worker compare the holdings and kits that are due with the peers."""
+    if due := sorted({*take_due(_AT_ONCE), *take_due_kits(_AT_ONCE)}):
         app.send_task(_TASK, args=[[(str(key_id), gid.hex()) for key_id, gid in due]], queue="life")
 
 
@@ -71,6 +72,7 @@ def _name_holders(account: Account, holders: Mapping[bytes, str | None]) -> None
 def compare(received: Received, digests: Mapping[str, str], entries: Sequence[Entry] = (), *, turn: int = 0) -> None:
     """Store a peer's entries, and answer with this vertex's evidence about the generations that still differ."""
     work = 10 * len(digests) + sum(10 + len(each.receipts) + len(each.declarations) for each in entries)
+    work += sum(10 * len(each.kits) + len(each.drills) for each in entries)
     if not work or not reconciled() or _is_flood(received.peer, work):
         return
     take_in_worker(entries, actor=received.peer.actor)

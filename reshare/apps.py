@@ -13,7 +13,7 @@ class ReshareConfig(AppConfig):
         from reshare import selectors
         from reshare.engine.alarms import AlarmCollector
         from reshare.ledger.decisions import DESTROYED, LOST
-        from reshare.ledger.prospects import of_deletions, of_moves
+        from reshare.ledger.prospects import of_calls, of_deletions, of_moves
         from reshare.ledger.selectors import names as holding_names
         from reshare.orders.decisions import CHOICES
         from reshare.orders.move_decision import MoveKeys
@@ -27,4 +27,6 @@ class ReshareConfig(AppConfig):
             services.register(decision_kind)
         prospects.register(services.DeleteShare.name, of_deletions)
         prospects.register(MoveKeys.name, of_moves)
+        for name in ("reshare", "delete"):
+            prospects.register(name, of_calls)
         REGISTRY.register(AlarmCollector())

@@ -31,11 +31,11 @@ from reshare.proofs.rendering import as_lines, as_page
 from reshare.serializers import (
     MoveAnswer,
     MoveListAnswer,
+    MoveVoteSerializer,
     PartyListAnswer,
     PartyListSerializer,
     ReportAnswer,
     ReportSerializer,
-    VoteSerializer,
 )
 from reshare.services.move_keys import move_detail, move_line, move_request
 from reshare.services.proof_scopes import scope_of
@@ -109,10 +109,10 @@ class ApproveMove(OperatorDecision):
     """POST /moves/{id}/approve"""
 
     @refuses("not_found", "already_voted", "policy_validation_failed")
-    @extend_schema(request=VoteSerializer, responses={200: MoveAnswer})
+    @extend_schema(request=MoveVoteSerializer, responses={200: MoveAnswer})
     def post(self, request: Request, move_id: str) -> Response:
         """Let the keys move, or continue a paused move. If two operators must decide, this call only proposes it."""
-        move, fields = find_move(request, move_id), valid(VoteSerializer, request.data)
+        move, fields = find_move(request, move_id), valid(MoveVoteSerializer, request.data)
         answer = operator_answer(request, fields, acknowledged=fields["exports_destroyed"])
         audit.decide(kind=MoveKeys.name, subject=str(move.id), answer=answer)
         move.refresh_from_db()
@@ -150,4 +150,11 @@ class ReportView(ApiView):
         proof = proof_of(scope_of(user=principal.user, move=move, key=key, **period))
         report = report_about(proof)
         forms = {"text": "".join(f"{line}\n" for line in as_lines(report)), "page": as_page(report), "proof": proof}
-        return Response({"verdict": report.verdict, "settled": report.is_settled, **forms})
+        return Response(
+            {
+                "verdict": report.verdict,
+                "settled": report.is_settled,
+                "only_kits_stand": report.only_kits_stand,
+                **forms,
+            }
+        )

@@ -21,8 +21,10 @@ from keys.request_fields import (
 )
 from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers.answer_fields import Hex, KeygenId, PartyNames
+from keys.serializers.people import ACCEPT_KIT_RISK
 from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, IdListField, IdListMixin, QuorumField, RoomSerializer
 from keys.services.party_lists import MAX_PARTIES
+from mpc.wire import MAX_RECEIPT_BYTES, MAX_RECEIPTS
 from reshare.engine.alarms import Alarm
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import CHOICES
@@ -49,6 +51,13 @@ class ReshareSerializer(ExpectedKeyMixin, IdListMixin, RoomSerializer):
 
 class JoiningSerializer(ReshareSerializer):
     """A request of a party that joins. It needs `expected_pubkey` if no party of the old quorum stays."""
+
+    kits = StrictListField(
+        child=HexField(max_bytes=32),
+        required=False,
+        max_length=MAX_RECEIPTS,
+        help_text="The ids of all recovery kits of the key, unless operators have approved its move here.",
+    )
 
 
 _THRESHOLDS, _PARTIES = ("threshold", "new_threshold"), ("keygen_ids", "others_keygen_ids")
@@ -79,6 +88,12 @@ class VoteSerializer(RequestSerializer):
     reason = StrictCharField(required=False, allow_blank=True, max_length=1000, default="")
     exports_destroyed = StrictBooleanField(required=False, default=False)
     statement_hash = HexField(required=False, allow_null=True)
+
+
+class MoveVoteSerializer(VoteSerializer):
+    """An operator's approval of a move."""
+
+    accept_kit_risk = StrictBooleanField(required=False, default=False, help_text=ACCEPT_KIT_RISK)
 
 
 class PartyAnswer(serializers.Serializer[Any]):
@@ -216,6 +231,13 @@ class MovedKeySerializer(RequestSerializer):
     old_threshold = QuorumField(required=False)
     public_key = HexField(required=False, max_bytes=33)
     policies = StrictListField(child=ReceivedPolicySerializer(), required=False, max_length=100)
+    kits = StrictListField(
+        child=HexField(max_bytes=MAX_RECEIPT_BYTES),
+        required=False,
+        max_length=MAX_RECEIPTS,
+        help_text="The certificates in `facts.kits` of the old quorum's moves.",
+    )
+    restored = StrictBooleanField(required=False, help_text="Whether one of these moves has `facts.restored`.")
 
 
 class MoveSerializer(RequestSerializer):
@@ -301,8 +323,9 @@ class ReportSerializer(RequestSerializer):
 class ReportAnswer(serializers.Serializer[Any]):
     verdict = serializers.CharField(help_text="The report's first line.")
     settled = serializers.BooleanField(
-        help_text="Each key has new shares, and no old share, parked share, old backup or whole key is left."
+        help_text="Each key has new shares, and no old share, parked share, old backup, whole key or kit is left."
     )
+    only_kits_stand = serializers.BooleanField(help_text="The keys would be settled without their recovery kits.")
     text = serializers.CharField(help_text="The report, as `vertex verify_moves` prints it with the peers' cards.")
     page = serializers.CharField(help_text="The same as an HTML file, for printing.")
     proof = serializers.CharField(help_text="The file for `vertex verify_moves`, in the format `vertex-moves/2`.")

@@ -8,6 +8,7 @@ from keys.sessions.dispatch import task_name
 from keys.sessions.tasks import run_protocol
 from reshare.engine.executor import advance
 from reshare.ledger.decisions import declare_task
+from reshare.ledger.kits import journal_kit_task
 from reshare.models import Reshare
 from reshare.services.clean_up import clean_up_task
 from reshare.services.delete_share import delete_task
@@ -21,6 +22,7 @@ __all__ = [
     "clean_up_task",
     "declare_task",
     "delete_task",
+    "journal_kit_task",
     "reconcile_task",
     "reshare_task",
     "restore_task",

@@ -2,6 +2,7 @@
 
 The exit status is 0 if every key is settled, and the given cards name all parties. It is 1 if not, or if the file is
 forged. It is 2 if nothing was checked, because the file or a card can't be read, or the file has a newer format.
+It is 3 instead of 0 if a recovery kit stands.
 """
 
 import sys
@@ -47,13 +48,15 @@ def check(
     yield from as_lines(report)
     if page is not None:
         _write_page(report, page)
-    if not report.is_settled:
+    if not (report.is_settled or report.only_kits_stand):
         raise Failed(f"the proof is incomplete: {report.verdict}")
     if not cards:
         yield from ("", "No company was verified. Get each company's card from that company, and add --cards FILE.")
     elif report.unproven:
         causes = "A card is missing or another vertex's, the vertex signed no outcome, or the parties are made up"
         raise Failed(visible(f"your cards don't prove who is behind {', '.join(report.unproven[:10])}. {causes}"))
+    if report.only_kits_stand:
+        raise Failed("the old shares are erased, but the custodians of a recovery kit can still recover a key", 3)
 
 
 def _write_page(report: Report, path: Path) -> None:

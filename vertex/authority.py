@@ -92,6 +92,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "DELETE /standing-approvals/{standing_approval_id}",
             "POST /reshares/{name}/abort",
             "POST /moves/{move_id}/pause",
+            "POST /ledger/drills",
             "POST /decisions/{decision_id}/reject",
             "POST /approvals/{approval_id}/deny",
         ),

@@ -28,6 +28,7 @@ from vertex.errors import ApiError
 
 LIFE = timedelta(days=7)  # a proposal that nobody approves expires after this time
 State = Decision.State
+KIT_RISK = "keys_whose_kit_needs_less_than_the_quorum"  # each operator must accept this entry of a statement
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +37,7 @@ class OperatorAnswer:
 
     `statement_hash` (32 bytes) is the hash of the facts that the operator saw. `in_person` means that the operator
     answered at the console, with a passkey or a password. `proof` is the passkey's signature. `acknowledged` means that
-    the operator confirms the question's condition.
+    the operator confirms the question's condition, and `accepts_kit_risk` the statement's `KIT_RISK`.
     """
 
     actor: str
@@ -45,6 +46,7 @@ class OperatorAnswer:
     in_person: bool = False
     acknowledged: bool = False
     proof: Proof | None = None
+    accepts_kit_risk: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,6 +146,9 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
         raise ApiError("bad_request_params", "the facts have changed since you saw them: read the current ones")
     if question.condition and not answer.acknowledged:
         raise ApiError("bad_request_params", question.condition)
+    if KIT_RISK in question.statement and not answer.accepts_kit_risk:
+        text = "with a recovery kit, former parties or fewer companies than the new threshold could recover a key"
+        raise ApiError("bad_request_params", f"{text}. Accept that (accept_kit_risk), or reject the move")
     decision = _open_locked(kind, subject, current) or _new(kind, subject, named, question, asked_by=answer.actor)
     agreement = Agreement(decision_kind.people, question.involved, decision)
     if agreement.step_of(answer.actor, in_person=answer.in_person) is Step.PROPOSE:

@@ -6,14 +6,14 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.core.paginator import Paginator
-from django.db.models import Count
+from django.db.models import Count, Min, Value
 from django.http import HttpRequest
 from django.template.defaultfilters import pluralize
 
 from audit import holdings
 from audit.declarations import SHARE_COPIES
 from audit.holdings import Remains
-from audit.models import Holding
+from audit.models import Holding, Kit
 from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
@@ -21,7 +21,8 @@ from console.summaries.reshares import signed_names
 from console.toolkit.parties import vertex_label
 from keys.models import KeyShare
 from reshare.ledger.decisions import DESTROYED, HOLDER, LOST
-from reshare.ledger.selectors import KeyLedger, ledgers_of, ledgers_of_keys
+from reshare.ledger.kits import shares_with_kits
+from reshare.ledger.selectors import KeyLedger, kits_of, ledgers_of, ledgers_of_keys
 from reshare.models import Reshare
 from reshare.orders.decisions import Discard
 
@@ -43,11 +44,37 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
         return "An old quorum could still sign. Have these shares and copies destroyed, or move the funds.", "bad"
     if exposure.has_whole_key:
         return "A copy of the whole key could sign. No reshare revokes it.", "bad"
+    if ledger.kits:
+        also = " So could the backups of the present shares." * exposure.could_sign
+        return f"The custodians of a recovery kit could sign, and no reshare revokes that.{also}", "warn"
     if exposure.could_sign:
         return "The backups of the present shares could sign together, so keep them apart.", "warn"
     if exposure.generations:
         return "What exists besides the present shares is too little to sign.", "busy"
     return "The ledger has no old share, no parked share and no copy of this key.", "good"
+
+
+def survival_of(ledger: KeyLedger) -> tuple[str, str] | None:
+    """Return sentences about the lost vertices that a key survives, and their tone."""
+    if (found := ledger.survival) is None:
+        return None
+    text = f"By its shares, this key survives the loss of {found.by_shares or 'none'} of its {found.parties} vertices."
+    if found.by_kit:
+        return f"{text} With its drilled recovery kit, it survives the loss of all.", "good"
+    if found.lost_vertices == found.parties:
+        return (
+            f"{text} With the backups of {found.backups} shares it survives all, until the next reshare or refresh.",
+            "busy",
+        )
+    lost = f"{found.by_shares + 1} {pluralize(found.by_shares + 1, 'vertex,vertices')}"
+    if found.backups:
+        text, lost = f"{text} Backups can restore {found.backups} of them.", f"{lost} without a backup"
+    if ledger.kits:
+        return (
+            f"{text} Losing {lost} may lose the funds for ever, because too few custodians have drilled its kit.",
+            "warn",
+        )
+    return f"{text} Losing {lost} loses the funds for ever. A recovery kit prevents that.", "warn"
 
 
 def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str, Any]]:
@@ -62,6 +89,8 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
         {
             "share": ledger.share,
             "verdict": verdict_of(ledger),
+            "survival": survival_of(ledger),
+            "kits": kits_of(ledger),
             "generations": [
                 (_title(each, ledger), each, [(row, _holder(row, names), actions.get(row.id)) for row in each.holdings])
                 for each in ledger.exposure.generations
@@ -112,9 +141,13 @@ def card_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
 
 def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
     """Return the totals by company, and one page of keys. The most urgent keys come first."""
-    page = Paginator(holdings.keys_by_urgency(), _SHOWN).get_page(number)
+    only_kits = shares_with_kits().exclude(identity__in=holdings.standing().values("key_id")).values("identity")
+    last: Any = only_kits.annotate(rank=Value(4), oldest=Min("created_at")).order_by()
+    keys = holdings.keys_by_urgency().order_by().union(last).order_by("rank", "oldest", "key_id")
+    page = Paginator(keys, _SHOWN).get_page(number)
     return {
         "page": page,
+        "kits": Kit.objects.count(),
         "cards": _cards(request, ledgers_of_keys([each["key_id"] for each in page])),
         "totals": [each | {"what": Holding.Kind(each["kind"]).label} for each in holdings.totals()],
         "actions": list(_actions_by_holder()) if request.user.has_perm(PROPOSE) else [],
@@ -134,4 +167,5 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
 
 def remain_of(key_ids: Any) -> bool:
     """Return whether anything but backups of present shares remains of these `Key`s. A query can give the ids."""
-    return holdings.standing().filter(key_id__in=key_ids).exclude(kind__in=SHARE_COPIES, is_old=False).exists()
+    held = holdings.standing().filter(key_id__in=key_ids).exclude(kind__in=SHARE_COPIES, is_old=False)
+    return held.values("key_id").union(shares_with_kits().filter(identity__in=key_ids).values("identity")).exists()

@@ -1,4 +1,4 @@
-"""The pages by which operators exchange files of receipts with a vertex that is no peer."""
+"""The pages by which operators exchange files of receipts with a vertex that is no peer, and add drills."""
 
 from collections.abc import Iterable
 from datetime import timedelta
@@ -19,8 +19,11 @@ from keys.models import KeyShare
 from reshare.ledger import files
 from reshare.ledger.entries import Account, accounts_of
 from reshare.ledger.intake import take
+from reshare.ledger.kits import add_drills
 from reshare.models import Move, Reshare
 from vertex.errors import ApiError
+from vertex_input.errors import InputError
+from vertex_input.files import decode
 
 _ADDED = "receipts"  # the session's entry with the generations (hex) of the last file
 
@@ -29,6 +32,7 @@ def urls() -> list[URLPattern]:
     """Return the routes of these pages, below those of the deletions."""
     guard = admin.site.admin_view
     return [
+        path("drills/", guard(_drills), name="audit_deletion_drills"),
         path("receipts/", guard(_page), name="audit_deletion_receipts"),
         path("receipts/answer/", guard(_answer), name="audit_deletion_receipts_answer"),
         path("receipts/key/<uuid:share_id>/", guard(_of_key), name="audit_deletion_receipts_of_key"),
@@ -76,6 +80,20 @@ def _add(request: HttpRequest) -> None:
         return
     request.session[_ADDED] = list(dict.fromkeys(each.gid.hex() for each in entries))
     messages.success(request, f"All signatures are valid. New receipts and declarations: {new}.")
+
+
+def _drills(request: HttpRequest) -> HttpResponse:
+    _require(request)
+    if request.method != "POST":
+        context = {"title": "Add drills", "opts": Deletion._meta, "may_add": request.user.has_perm(PROPOSE)}
+        return TemplateResponse(request, "console/drills.html", admin.site.each_context(request) | context)
+    _require(request, PROPOSE)
+    try:
+        text = "\n".join(decode(each.read(), "a file") for each in request.FILES.getlist("file"))
+        messages.success(request, f"All drills are valid. New ones: {add_drills(text, actor=actor_of(request))}.")
+    except (ApiError, InputError) as error:
+        messages.error(request, f"Nothing was stored: {error}.")
+    return HttpResponseRedirect(request.path)
 
 
 def _answer(request: HttpRequest) -> HttpResponse:

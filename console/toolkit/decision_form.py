@@ -18,6 +18,7 @@ from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldAdminTextareaWidget,
 
 from audit import passkey_proofs, passkeys
 from audit.services import OperatorAnswer, Question, record, statement_hash
+from audit.services.decisions import KIT_RISK
 from console.toolkit.fresh import fresh_number, use_number
 from vertex.throttles import password_wait
 
@@ -48,6 +49,11 @@ class DecisionForm(forms.Form):
     nonce = forms.CharField(max_length=100, widget=forms.HiddenInput)
     decision = forms.ChoiceField(choices=[("confirm", "Confirm"), ("reject", "Reject")])
     acknowledged = forms.BooleanField(required=False, widget=UnfoldBooleanWidget)
+    accept_kit_risk = forms.BooleanField(
+        required=False,
+        widget=UnfoldBooleanWidget,
+        label="Accept that former parties, or fewer companies than the new threshold, can recover a key from its kit",
+    )
 
     def __init__(self, request: HttpRequest, *, kind: str, subject: str, question: Question | None) -> None:
         super().__init__(request.POST if request.method == "POST" else None)
@@ -60,6 +66,8 @@ class DecisionForm(forms.Form):
             del self.fields["passkey"], self.fields["nonce"]
         # If there are no facts to approve, operators can only reject. They need no valid hash, so hash an empty dict.
         self.initial["statement_hash"] = statement_hash(question.statement if question is not None else {}).hex()
+        if question is None or KIT_RISK not in question.statement:
+            del self.fields["accept_kit_risk"]
         if question is None or not question.condition:
             del self.fields["acknowledged"]
         else:
@@ -132,6 +140,7 @@ class DecisionForm(forms.Form):
             in_person=True,
             acknowledged=fields.get("acknowledged", False),
             proof=self._proof,
+            accepts_kit_risk=fields.get("accept_kit_risk", False),
         )
 
     def _has_password(self) -> bool:

@@ -175,6 +175,8 @@ SENTENCES: dict[str, str] = {
     "policy.rule_removed": "{actor} removed the rule {rule} from the policy {subject}",
     "policy.schedule_set": "{actor} changed the refreshes of the policy {subject} (days: {refresh_every_days})",
     "refresh.skipped": "This vertex skipped the scheduled refresh of {subject}: {reason}",
+    "kit.recorded": "The ledger counts a recovery kit of {subject}, for {threshold} of {custodians} custodians",
+    "kit.drilled": "{actor} added the drill of custodian {number} for a recovery kit of {subject}",
     "holding.declared": "The ledger counts a copy of {subject} at {party} ({what})",
     "holding.destroyed": "{party} signed that its copy or parked share of {subject} is destroyed ({what})",
     "receipts.conflict": "A party signed receipts that contradict each other, in {subject}",

@@ -18,6 +18,7 @@ from keys.request_fields import (
 from keys.request_names import OFF, RequestSerializer, Unsupported
 
 MAX_LIFE = 10 * 366 * 86_400  # the longest life of an API key with an expiry date, in seconds
+ACCEPT_KIT_RISK = "Approve a move although a recovery kit needs only former parties, or too few companies."
 NO_SCOPE = Unsupported("A user's API key has no scope. Restrict the user with a default policy instead.", OFF)
 
 
@@ -93,3 +94,4 @@ class ConfirmationSerializer(DecisionSerializer):
     """An operator's approval. That of a move or a deletion needs `exports_destroyed` if the old shares have backups."""
 
     exports_destroyed = StrictBooleanField(required=False, default=False)
+    accept_kit_risk = StrictBooleanField(required=False, default=False, help_text=ACCEPT_KIT_RISK)

@@ -215,7 +215,13 @@ def body_or_query(request: Request) -> dict[str, Any]:
 def operator_answer(request: Request, fields: Mapping[str, Any], *, acknowledged: bool = False) -> OperatorAnswer:
     """Return an operator's answer to a decision, as given in the request's fields."""
     actor = principal_in(request).actor
-    return OperatorAnswer(actor, fields["reason"], fields.get("statement_hash"), acknowledged=acknowledged)
+    return OperatorAnswer(
+        actor,
+        fields["reason"],
+        fields.get("statement_hash"),
+        acknowledged=acknowledged,
+        accepts_kit_risk=fields.get("accept_kit_risk", False),
+    )
 
 
 def parse_key_id(text: str) -> KeyId:

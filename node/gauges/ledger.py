@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from audit.holdings import old_quorums, totals
-from audit.models import Holding
+from audit.models import Holding, Kit
 from node.gauges.families import age, gauge
 from vertex import metrics
 
@@ -15,6 +15,7 @@ _LABELS = ["holder", "kind", "state"]
 def holdings() -> Iterator[Metric]:
     """Yield the gauges of old quorums, and of the shares and copies that still count."""
     yield gauge("vertex_old_quorums", "Old or parked generations that could still sign", old_quorums().count())
+    yield gauge("vertex_recovery_kits", "Recovery kits in the ledger", Kit.objects.count())
     numbers = GaugeMetricFamily("vertex_holdings", "Old shares, parked shares and copies", labels=_LABELS)
     ages = GaugeMetricFamily("vertex_oldest_holding_seconds", "Age of the oldest of them, or 0", labels=_LABELS)
     found = {(x["holder"] or metrics.OTHER, x["kind"], x["state"]): (x["number"], x["oldest"]) for x in totals()}

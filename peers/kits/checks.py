@@ -14,6 +14,7 @@ from peers.plans.state import KeyState, PlanState
 from peers.plans.storing import conflicts_of, open_moves_of
 
 MAX_CERTIFICATE_BYTES = 32_000  # of all kits of one key, because each reshare carries them in one message
+MAX_IN_RECORD = 256_000  # the same for all parties together, because a reshare's record must fit into a letter
 State = KeyShare.State
 
 
@@ -36,7 +37,8 @@ def full_keys(state: PlanState, shares: Collection[KeyShare]) -> set[bytes]:
     """Return the public keys of those shares whose certificates leave no room for one of this plan."""
     kits = Kit.objects.filter(public_key__in=[share.public_key for share in shares]).values("public_key")
     longest = 400 + 240 * len(state.content.old) + 90 * len(state.content.custodians)
-    full = kits.annotate(size=Sum(Length("certificate"))).filter(size__gt=MAX_CERTIFICATE_BYTES - longest)
+    most = min(MAX_CERTIFICATE_BYTES, MAX_IN_RECORD // len(state.content.old))
+    full = kits.annotate(size=Sum(Length("certificate"))).filter(size__gt=most - longest)
     return {bytes(each["public_key"]) for each in full}
 
 

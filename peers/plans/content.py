@@ -63,6 +63,8 @@ class Content(Struct, frozen=True, omit_defaults=True):
     not_after: Time
     callers: Vertices | None = None
     scheduled: bool = False
+    certificates: Annotated[list[bytes], Meta(max_length=MAX_SEATS)] = []  # of the kits that a move's keys have
+    restored: Annotated[list[Hex32], Meta(max_length=MAX_KEYS)] = []  # each `gid` with a share from a backup
     custodians: Annotated[list[KitCustodian], Meta(max_length=MAX_CUSTODIANS)] = []
     kit_threshold: int = 0
     few_owners: bool = False

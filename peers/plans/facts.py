@@ -15,6 +15,7 @@ from mpc.identity import encode_keygen_id
 from peers.plans import grants
 from peers.plans.content import Content, Key
 from peers.plans.members import STRANGER
+from peers.plans.moved_kits import facts_about_kits
 from peers.plans.state import KeyState, PlanState
 from peers.plans.succession import Successions
 from reshare.models import MovedKey
@@ -83,7 +84,7 @@ def store_key_facts(state: PlanState, *, with_outlook: bool = False) -> None:
     holders = holders_of({keygen_id(party) for key in state.content.keys for party in key.parties})
     received = passed_on(state) if state.joins else [[] for _ in state.keys]
     rules = RepeatedRules(policy for policies in received for policy in policies)
-    rows = []
+    rows, kits = [], facts_about_kits(state.content)
     for key in state.keys:
         facts = _public_facts(state, key, holders) | {"received_policies": list(map(rules.once, received[key.index]))}
         if (share := shares.get(key.row.share_id)) is None:
@@ -95,7 +96,7 @@ def store_key_facts(state: PlanState, *, with_outlook: bool = False) -> None:
             facts["callers"] = successions.of(share, leaving)
         if with_outlook:
             facts["outlook"] = grants.outlook_of(state, key)
-        rows.append(MovedKey(pk=key.row.moved_id, facts=facts))
+        rows.append(MovedKey(pk=key.row.moved_id, facts=facts | kits[key.index]))
     MovedKey.objects.bulk_update(rows, ["facts"])
 
 

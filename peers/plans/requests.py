@@ -25,6 +25,7 @@ from peers.plans import quorums
 from peers.plans.content import LIFE, Content, Key, Kind, most_keys
 from peers.plans.decisions import apply_terms
 from peers.plans.members import Members
+from peers.plans.moved_kits import keys_that_fit, with_kits
 from peers.plans.quorums import Quorums
 from peers.plans.state import PlanState
 from peers.plans.storing import conflicts_of, key_in_plan, open_moves_of, plan_store
@@ -144,7 +145,7 @@ def in_parts(groups: Mapping[Quorums, list[Key]]) -> list[tuple[Quorums, list[Ke
     return [
         (change, keys[start : start + size])
         for change, keys in groups.items()
-        for size in [most_keys(len({*change.old, *change.new}))]
+        for size in [min(most_keys(len({*change.old, *change.new})), keys_that_fit(keys))]
         for start in range(0, len(keys), size)
     ]
 
@@ -200,6 +201,7 @@ def store_plans(
         own = proposed and [each for each in proposed if each in change.new]
         content = Content(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1, own)
         content = replace(content, scheduled=caller.actor == SCHEDULE, **further.get(change, {}))
+        content = with_kits(content) if kind == "move" else content
         states.append(plan_store(content, content.encode(), members, absent=list(change.absent), **fields))
         wake(content.id)
     return states

@@ -15,13 +15,14 @@ import msgspec
 from msgspec import Meta
 
 from audit import declarations
-from audit.models import Holding
+from audit.models import Holding, Kit
 from audit.queries import declarations_about
 from keys.models import KeyShare, Statement
 from keys.receipts import receipts
 from mpc.hashing import TH
 from reshare.engine.snapshot import attempt_of, rule_receipts
 from reshare.evidence import preimages
+from reshare.ledger.kits import MAX_RECEIVED_DRILLS, StandingKit, with_drills
 from reshare.models import Reshare
 from reshare.rule import facts
 from vertex.errors import ApiError
@@ -32,12 +33,14 @@ _Signed = Annotated[list[bytes], Meta(max_length=receipts.MAX_RECEIPTS)]
 
 
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An attempt to replace the generation `gid` with its receipts, or declarations about that generation."""
+    """An attempt to replace the generation `gid` with its receipts, declarations about it, or a recovery kit."""
 
     gid: Annotated[bytes, Meta(min_length=32, max_length=32)]
     preimage: bytes | None = None
     receipts: _Signed = []
     declarations: _Signed = []
+    kits: _Signed = []  # certificates
+    drills: _Signed = []
 
 
 @dataclass(frozen=True)
@@ -90,12 +93,20 @@ class Account:
         return declarations_about(self.key_id, self.gid)
 
     @cached_property
+    def kits(self) -> list[StandingKit]:
+        """The key's kits. A replaced generation has only its own, because later ones would show leavers the quorum."""
+        public_keys = KeyShare.objects.filter(identity=self.key_id).values("public_key")
+        found = with_drills(Kit.objects.filter(public_key__in=public_keys))
+        return [each for each in found if each.kit.header.gid == self.gid or not self.facts.completed]
+
+    @cached_property
     def digest(self) -> str:
         """A hash that is equal at two vertices if neither can learn anything decisive from the other."""
         rids = {row.rid for row in self.decided}
         signed = {(x.subject, x.party, x.kind) for x in self.signed if x.subject in rids and x.kind in _DECISIVE}
         declared = {(x.gid, x.party, x.kind, x.serial) for x in map(declarations.parse, self.declared)}
-        return TH("account", msgspec.msgpack.encode([sorted(signed), sorted(declared)])).hex()
+        kits = sorted((kit.id, sorted(each.id for each in drills)) for kit, drills in self.kits)
+        return TH("account", msgspec.msgpack.encode([sorted(signed), sorted(declared), *kits])).hex()
 
     def entries(self) -> Iterator[Entry]:
         """Yield the evidence, in the order in which another vertex needs it.
@@ -106,6 +117,9 @@ class Account:
         yield from map(_entry_of, [*making.exclude(completed_at=None).defer("hellos"), *self.decided])
         if self.declared:
             yield Entry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
+        for kit, drills in self.kits:
+            encoded = [bytes(each.encoded) for each in drills[-MAX_RECEIVED_DRILLS:]]
+            yield Entry(self.gid, kits=[bytes(kit.certificate)], drills=encoded)
 
     def audience(self) -> set[bytes]:
         """Return the parties that may learn this evidence: those of this generation, its attempts, and later ones."""

@@ -13,9 +13,11 @@ from django.db.models import F, Q
 
 from audit.models import Holding
 from audit.services.holdings import SHORTEST_PAUSE
+from keys.models import KeyShare
 from keys.receipts.receipts import MAX_RECEIPTS
 from reshare.evidence.preimages import verified_statement
 from reshare.ledger.entries import Account, Entry
+from reshare.ledger.kits import shares_with_kits
 from vertex.errors import ApiError
 from vertex_input.errors import InputError
 from vertex_input.files import decode
@@ -32,10 +34,13 @@ def accounts_to_carry(key_ids: Collection[UUID]) -> list[Account]:
     was_late = Q(ended_at__gt=F("since") + timedelta(seconds=SHORTEST_PAUSE))
     groups = (
         rows.filter(ended_at=None).order_by("-is_old", "since"),
+        shares_with_kits().filter(identity__in=key_ids, state__in=KeyShare.SIGNING).values_list("identity", "gid"),
         rows.order_by("key_id", "-since").distinct("key_id"),
         rows.filter(Q(declaration__isnull=False) | was_late).order_by("-since"),
     )
-    return list(dict.fromkeys(Account(key_id, bytes(gid)) for each in groups for key_id, gid in each[:MAX_ENTRIES]))
+    return list(
+        dict.fromkeys(Account(key_id, bytes(gid or b"")) for each in groups for key_id, gid in each[:MAX_ENTRIES])
+    )
 
 
 def write(accounts: Iterable[Account], limit: int = FILE_BYTES) -> dict[str, Any]:

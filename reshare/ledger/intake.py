@@ -22,12 +22,16 @@ from keys import clock
 from keys.models import KeyShare, PartyIdentity, Statement
 from keys.receipts.receipts import Bundle
 from keys.receipts.signed import ABORTED, Receipt
+from mpc.errors import Malformed
+from mpc.kit.header import certified
+from mpc.kit.recovery import Drill
 from mpc.shares import chain_code_hash
 from mpc.statements import ReshareStatement
 from reshare.engine import holdings
 from reshare.engine.executor import advance
 from reshare.evidence import preimages
 from reshare.ledger.entries import Account, Entry, accounts_of
+from reshare.ledger.kits import checked_drill, take_drills, take_kits
 from reshare.models import Reshare
 from reshare.services.receive_receipts import check_receipt, parse_receipt, receive
 from vertex.errors import ApiError
@@ -40,10 +44,11 @@ class _Verified(NamedTuple):
     attempt: ReshareStatement | None
     declared: dict[bytes, Declaration]
     key_ids: set[UUID]
+    drills: list[Drill]
 
 
 def take(entries: Sequence[Entry], *, actor: str) -> int:
-    """Verify and store entries. Return the number of new receipts and declarations.
+    """Verify and store entries. Return the number of new receipts, declarations, kits and drills.
 
     Raise ApiError `bad_receipt` with the cause. If a signature is wrong or a key is unknown, nothing is stored.
     """
@@ -55,11 +60,14 @@ def take(entries: Sequence[Entry], *, actor: str) -> int:
             is_unknown = number == len(entries) and not any(each.key_ids for each in verified)
             if is_unknown or (found.attempt is not None and not found.key_ids):
                 raise ApiError("bad_receipt", _OTHER_KEY)
-        except (ApiError, declarations.BadDeclaration) as error:
+        except (ApiError, declarations.BadDeclaration, Malformed) as error:
             text = f"entry {number}: {error}" if len(entries) > 1 else str(error)
             audit.record_refusal(action="receipts.refused", actor=actor, subject="ledger", data={"error": text})
             raise ApiError("bad_receipt", text) from error
-    return sum(_store(each, actor) for each in _merged(verified))
+    named = {kit for each in verified if each.attempt is not None for kit in each.attempt.kits.values()}
+    new = take_kits(named.union(*(each.kits for each in entries)))
+    new += take_drills([drill for each in verified for drill in each.drills], actor=actor)
+    return new + sum(_store(each, actor) for each in _merged(verified))
 
 
 def _verify(entry: Entry, earlier: Sequence[_Verified]) -> _Verified:
@@ -68,7 +76,7 @@ def _verify(entry: Entry, earlier: Sequence[_Verified]) -> _Verified:
         if entry.receipts:
             raise ApiError("bad_receipt", "the description of the reshare (preimage) is missing")
         attempt, key_ids = None, {account.key_id for account in accounts_of(entry.gid)}
-        key_ids.update(*(each.key_ids for each in earlier if each.entry.gid == entry.gid))
+        key_ids.update(*(each.key_ids for each in earlier if each.entry.gid == entry.gid and not each.entry.kits))
     else:
         attempt = preimages.verified_statement(entry.preimage)
         if attempt.old.gid != entry.gid:
@@ -79,7 +87,14 @@ def _verify(entry: Entry, earlier: Sequence[_Verified]) -> _Verified:
             check_receipt(receipt, row)
         _check_agreed(attempt, signed)
         key_ids = _keys_of(attempt)
-    return _Verified(entry, attempt, declared, key_ids)
+    headers = {header.id: header for header in map(certified, set(entry.kits))}
+    if headers and (attempt is not None or declared):
+        raise ApiError("bad_receipt", "a recovery kit is not in an entry of its own")
+    for header in headers.values():
+        key_ids = set(KeyShare.objects.filter(public_key=header.public_key).values_list("identity", flat=True))
+        if not key_ids:
+            raise ApiError("bad_receipt", _OTHER_KEY)
+    return _Verified(entry, attempt, declared, key_ids, [checked_drill(each, headers) for each in entry.drills])
 
 
 def _check_agreed(attempt: ReshareStatement, signed: Sequence[Receipt]) -> None:

@@ -1,4 +1,4 @@
-"""Warnings for approvers: how many old shares could remain after the change that they decide on.
+"""Warnings for approvers: which kits and how many old shares could remain after the change that they decide on.
 
 They are no part of a statement, because another party's backup must not cancel an operator's answer.
 """
@@ -13,12 +13,20 @@ from audit.models import Deletion, Holding
 from audit.names import uuids_in
 from keys.models import Receipt
 from keys.names import verified_names
+from keys.selectors import keygen_id
+from keys.shares.kits import certificates_of
 from mpc.identity import encode_keygen_id
+from reshare.ledger.kits import shares_with_kits
 from reshare.models import MovedKey
+from reshare.orders.kits import outlooks
 from reshare.services.move_keys import UNSIGNED
 
 Statements = Mapping[str, Mapping[str, Any]]  # by the subjects of their decisions
 _UNNAMED = "another holder"
+_RESTORED = (
+    "A share of this key was restored from a backup, which records no recovery kit. Unless a dealer still knows all "
+    "kits, one may be missing here: ask the old parties."
+)
 
 
 class _Change(NamedTuple):
@@ -28,6 +36,7 @@ class _Change(NamedTuple):
     gid: str
     threshold: int
     absent: frozenset[str]
+    about_kits: list[str]
 
 
 def of_deletions(statements: Statements) -> dict[str, list[str]]:
@@ -37,6 +46,7 @@ def of_deletions(statements: Statements) -> dict[str, list[str]]:
     signed = {(bytes(rid).hex(), encode_keygen_id(bytes(party))) for rid, party in rows.values_list("subject", "party")}
     own = Deletion.objects.filter(id__in=uuids_in(known)).values_list("attempt", "keygen_id")
     present = signed | set(own)
+    kits = certificates_of({each["key"]["public_key"] for each in known.values()})
     return _warnings(
         [
             _Change(
@@ -44,6 +54,7 @@ def of_deletions(statements: Statements) -> dict[str, list[str]]:
                 each["key"]["gid"],
                 each["old"]["threshold"],
                 frozenset(party for party in each["old"]["parties"] if (each["rid"], party) not in present),
+                [kit.warning() for kit in outlooks(kits[each["key"]["public_key"]], each["new"])],
             )
             for subject, each in known.items()
         ]
@@ -54,11 +65,28 @@ def of_moves(statements: Statements) -> dict[str, list[str]]:
     """Return the warnings for each move. A vertex that joins knows the absent parties, but no backups yet."""
     changes = []
     keys = MovedKey.objects.filter(move__in=list(map(UUID, uuids_in(statements))), refused="")
-    for move_id, gid, old in keys.values_list("move", "facts__gid", "facts__old"):
+    columns = (f"facts__{name}" for name in ("gid", "old", "new", "kits", "restored"))
+    for move_id, gid, old, new, kits, restored in keys.values_list("move", *columns):
+        about_kits = [kit.warning() for kit in outlooks(kits or {}, new)] + [_RESTORED] * bool(restored)
         named = {UNSIGNED, *statements[str(move_id)].get("plan", {}).get("absent", ())}
         absent = frozenset(party for party, name in old["parties"].items() if name in named)
-        changes.append(_Change(str(move_id), gid or "", old["threshold"], absent))
+        changes.append(_Change(str(move_id), gid or "", old["threshold"], absent, about_kits))
     return _warnings(changes)
+
+
+def of_calls(statements: Statements) -> dict[str, list[str]]:
+    """Return the kits' warnings for each call that reshares a key in a room, or deletes a share."""
+    shares = shares_with_kits().filter(id__in=uuids_in([each.get("key_id", "") for each in statements.values()]))
+    by_id = {str(share.id): share for share in shares.select_related("identity").defer("sealed_share")}
+    public_keys = {key_id: bytes(share.public_key or b"").hex() for key_id, share in by_id.items()}
+    kits, found = certificates_of(set(public_keys.values())), {}
+    for subject, each in statements.items():
+        if (share := by_id.get(each.get("key_id", ""))) is not None:
+            others = {encode_keygen_id(bytes.fromhex(party)) for party in share.parties} - {keygen_id(share)}
+            asked = {"keygen_ids": others, "new_threshold": share.threshold} | each["request"]
+            quorum = {"parties": asked["keygen_ids"], "threshold": asked["new_threshold"]}
+            found[subject] = [kit.warning() for kit in outlooks(kits[public_keys[each["key_id"]]], quorum)]
+    return found
 
 
 def _warnings(changes: list[_Change]) -> dict[str, list[str]]:
@@ -72,6 +100,8 @@ def _warnings(changes: list[_Change]) -> dict[str, list[str]]:
     texts = defaultdict[str, Counter[str]](Counter)
     for each in changes:
         texts[each.subject].update(_sentences(each, backups[each.gid], names))
+        for text, number in Counter(each.about_kits).items():
+            texts[each.subject][text if number == 1 else f"{text} There are {number} such kits."] += 1
         if each.gid in whole:
             texts[each.subject]["A copy of the whole key exists, and no reshare revokes it."] += 1
     sizes = Counter(each.subject for each in changes)

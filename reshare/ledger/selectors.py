@@ -1,19 +1,37 @@
 """The ledger by key, with the names that people and programs need."""
 
 import re
-from collections.abc import Collection, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db.models import OuterRef, Q, Subquery
 
 from audit.holdings import Exposure, Remains, exposures
-from audit.models import Holding
+from audit.models import Holding, Kit
 from audit.names import uuids_in
+from keys.kits.custodians import fingerprint
 from keys.models import KeyShare
 from keys.names import verified_names
 from keys.selectors import fields_of, public_key_hex
 from keys.shares.generations import present_share
+from mpc.identity import encode_keygen_id
+from mpc.kit.header import OUTSIDE
+from reshare.ledger.kits import StandingKit, with_drills
+
+
+class Survival(NamedTuple):
+    """The number of vertices that a key may lose, whichever they are: `by_shares` alone, and `lost_vertices` in all.
+
+    `backups` counts the parties whose present share has a backup. Fewer than t of them help only their own vertices.
+    """
+
+    parties: int
+    by_shares: int
+    backups: int
+    by_kit: bool
+    lost_vertices: int
 
 
 class KeyLedger(NamedTuple):
@@ -23,16 +41,36 @@ class KeyLedger(NamedTuple):
     exposure: Exposure
     numbers: dict[str, int]
     names: dict[str, str]  # the verified name of each party's vertex, by keygen id
+    kits: list[StandingKit]
+
+    @property
+    def survival(self) -> Survival | None:
+        """None unless this vertex has a present share."""
+        share = self.share
+        if share.state not in KeyShare.SIGNING or share.threshold is None:
+            return None
+        present = (each for each in self.exposure.holdings if bytes(each.gid) == bytes(share.gid or b""))
+        backups = sum(each.kind == Holding.Kind.BACKUP and each.stated_at is None for each in present)
+        size, by_kit = len(share.parties), any(each.protects for each in self.kits)
+        spare = size - share.threshold
+        return Survival(size, spare, backups, by_kit, size if by_kit or backups >= share.threshold else spare)
 
 
 def ledgers_of(shares: Sequence[KeyShare]) -> list[KeyLedger]:
     """Return the ledger of each share's key."""
     found = exposures([share.identity_id for share in shares])
     rows = [row for each in found.values() for row in each.holdings]
-    names = {row.keygen_id: row.holder for row in rows if row.holder} | verified_names({x.keygen_id for x in rows})
+    kits, parties = defaultdict(list), {row.keygen_id for row in rows}
+    for each in with_drills(Kit.objects.filter(public_key__in=[share.public_key for share in shares])):
+        kits[bytes(each.kit.public_key)].append(each)
+        parties.update(map(encode_keygen_id, each.kit.header.parties))
+    names = {row.keygen_id: row.holder for row in rows if row.holder} | verified_names(parties)
     known = KeyShare.objects.filter(identity__in=list(found), gid__in={bytes(row.gid) for row in rows})
     numbers = {bytes(gid or b"").hex(): number for gid, number in known.values_list("gid", "generation")}
-    return [KeyLedger(share, found[share.identity_id], numbers, names) for share in shares]
+    return [
+        KeyLedger(share, found[share.identity_id], numbers, names, kits[bytes(share.public_key or b"")])
+        for share in shares
+    ]
 
 
 def ledgers_of_keys(key_ids: Collection[UUID]) -> list[KeyLedger]:
@@ -47,12 +85,42 @@ def to_data(ledger: KeyLedger) -> dict[str, Any]:
         "key_id": str(share.id),
         "name": share.title,
         "public_key": public_key_hex(share.scheme, share.public_key),
-        "could_sign": exposure.could_sign,
+        "could_sign": exposure.could_sign or bool(ledger.kits),
         "old_quorum": exposure.has_old_quorum,
         "whole_key": exposure.has_whole_key,
-        "since": exposure.since,
+        "since": min(filter(None, (exposure.since, *(each.kit.since for each in ledger.kits))), default=None),
         "generations": [_generation(each, ledger) for each in exposure.generations],
+        "kits": kits_of(ledger),
+        "survives": survival._asdict() if (survival := ledger.survival) else None,
     }
+
+
+def kits_of(ledger: KeyLedger) -> list[dict[str, Any]]:
+    """Return a key's kits, for the API and for pages."""
+    return [
+        {
+            "kit_id": each.kit.id,
+            "since": each.kit.since,
+            "threshold": each.kit.header.threshold,
+            "protects": each.protects,
+            "custodians": list(_custodians(each, ledger)),
+        }
+        for each in ledger.kits
+    ]
+
+
+def _custodians(standing: StandingKit, ledger: KeyLedger) -> Iterator[dict[str, Any]]:
+    share = ledger.share
+    present = set(share.parties) - ({bytes(share.identity.public).hex()} if share.state in KeyShare.ENDED else set())
+    for number, each in enumerate(standing.kit.header.custodians, 1):
+        owner = None if each.owner == OUTSIDE else encode_keygen_id(each.owner)
+        yield {
+            "fingerprint": fingerprint(each.key),
+            "keygen_id": owner,
+            "holder": ledger.names.get(owner or ""),
+            "has_left": owner is not None and each.owner.hex() not in present,
+            "drilled": number in standing.drilled,
+        }
 
 
 def _generation(remains: Remains, ledger: KeyLedger) -> dict[str, Any]:
@@ -76,9 +144,12 @@ def _holding(row: Holding, ledger: KeyLedger) -> dict[str, Any]:
 
 
 def names(ids: Collection[str]) -> dict[str, str]:
-    """Return the key's name for the id of each holding, and for each generation (hex) that has had holdings."""
+    """Return the key's name for the id of each holding and kit, and for each generation (hex) with holdings."""
     gids = [bytes.fromhex(each) for each in ids if re.fullmatch("[0-9a-f]{64}", each)]
     first = KeyShare.objects.filter(identity=OuterRef("key_id")).order_by("-created_at").values("name")[:1]
     rows = Holding.objects.filter(Q(id__in=uuids_in(ids)) | Q(origin__in=gids)).annotate(name=Subquery(first))
     found = rows.values_list("id", "origin", "name")
-    return {each: name or "a key" for pk, gid, name in found for each in (str(pk), bytes(gid).hex())}
+    newest = KeyShare.objects.filter(public_key=OuterRef("public_key")).order_by("-created_at").values("name")[:1]
+    kits = Kit.objects.filter(id__in=[each.hex() for each in gids]).values_list("id", Subquery(newest))
+    of_kits = {kit_id: name or "a key" for kit_id, name in kits}
+    return of_kits | {each: name or "a key" for pk, gid, name in found for each in (str(pk), bytes(gid).hex())}

@@ -31,15 +31,45 @@ class RemainsAnswer(serializers.Serializer[Any]):
     holdings = HoldingAnswer(many=True)
 
 
+class LedgerCustodianAnswer(serializers.Serializer[Any]):
+    fingerprint = serializers.CharField()
+    keygen_id = KeygenId(allow_null=True, help_text="The party that is declared as its owner. Null for one outside.")
+    holder = serializers.CharField(allow_null=True, help_text="The name of that party's vertex, if it is verified.")
+    has_left = serializers.BooleanField()
+    drilled = serializers.BooleanField(help_text="This is only a claim until the kit `protects`.")
+
+
+class LedgerKitAnswer(serializers.Serializer[Any]):
+    kit_id = Hex(32)
+    since = serializers.DateTimeField()
+    threshold = serializers.IntegerField()
+    protects = serializers.BooleanField(help_text="Whether `threshold` custodians have drilled.")
+    custodians = LedgerCustodianAnswer(many=True)
+
+
+class SurvivalAnswer(serializers.Serializer[Any]):
+    parties = serializers.IntegerField()
+    by_shares = serializers.IntegerField(help_text="The parties minus the threshold.")
+    backups = serializers.IntegerField(help_text="The parties whose present share has a backup.")
+    by_kit = serializers.BooleanField(help_text="Whether a kit protects the key.")
+    lost_vertices = serializers.IntegerField(help_text="The key survives the loss of any so many vertices.")
+
+
+class DrillsSerializer(RequestSerializer):
+    drills = StrictCharField(help_text="The text of the custodians' drills.")
+
+
 class KeyLedgerAnswer(serializers.Serializer[Any]):
     key_id = serializers.UUIDField(help_text="This vertex's present or last share.")
     name = serializers.CharField()
     public_key = Hex(allow_null=True)
-    could_sign = serializers.BooleanField(help_text="Whether the listed holdings alone give the private key.")
+    could_sign = serializers.BooleanField(help_text="Whether the listed holdings or kits give the private key.")
     old_quorum = serializers.BooleanField(help_text="Whether those of an old or parked generation do.")
     whole_key = serializers.BooleanField(help_text="Whether an exported or imported key still counts.")
     since = serializers.DateTimeField(allow_null=True)
     generations = RemainsAnswer(many=True)
+    kits = LedgerKitAnswer(many=True)
+    survives = SurvivalAnswer(allow_null=True)
 
 
 class LedgerAnswer(serializers.Serializer[Any]):

@@ -21,7 +21,14 @@ from keys.views.decisions import decision_answer
 from reshare.ledger import files, selectors
 from reshare.ledger.decisions import DESTROYED, LOST
 from reshare.ledger.intake import take
-from reshare.ledger.serializers import KeyLedgerAnswer, LedgerAnswer, ReceiptsFileAnswer, ReceiptsFileSerializer
+from reshare.ledger.kits import add_drills, shares_with_kits
+from reshare.ledger.serializers import (
+    DrillsSerializer,
+    KeyLedgerAnswer,
+    LedgerAnswer,
+    ReceiptsFileAnswer,
+    ReceiptsFileSerializer,
+)
 from vertex.openapi import refuses
 
 
@@ -30,15 +37,16 @@ class Ledger(ApiView):
 
     @extend_schema(parameters=[PageSerializer], responses=LedgerAnswer)
     def get(self, request: Request) -> Response:
-        """List the keys of which old shares or copies remain. Users see their own, admins see all."""
+        """List the keys of which old shares, copies or kits remain. Users see their own, admins see all."""
         seen = seen_by(principal_in(request), KeyShare.objects.filter(identity=OuterRef("pk")))
         # The last key of the previous page may have no holdings any more.
         after = valid(PageSerializer, request.query_params.dict()).get("after")
         listed = Q(id__in=standing().values("key_id")) | Q(id__in=[after] if after else [])
+        listed |= Q(id__in=shares_with_kits().values("identity"))
         page = paged(request, Key.objects.filter(listed, Exists(seen)), lambda key: {"id": key.id})
         ledgers = selectors.ledgers_of_keys([each["id"] for each in page.data["results"]])
         # A key's last holding may have ended between the two queries.
-        page.data["results"] = [selectors.to_data(each) for each in ledgers if each.exposure.generations]
+        page.data["results"] = [selectors.to_data(each) for each in ledgers if each.exposure.generations or each.kits]
         return page
 
 
@@ -73,6 +81,17 @@ class ReceiptsFile(ApiView):
         """Add another vertex's receipts and declarations. The parties have signed them, so anybody may send them."""
         entries = files.entries_in(valid(ReceiptsFileSerializer, request.data))
         return Response({"new": take(entries, actor=principal_in(request).actor)})
+
+
+class Drills(OperatorDecision):
+    """POST /ledger/drills"""
+
+    @refuses("policy_validation_failed")
+    @extend_schema(request=DrillsSerializer, responses={200: ReceivedAnswer})
+    def post(self, request: Request) -> Response:
+        """Add the custodians' proofs that they can open their recovery kits. One operator suffices."""
+        text = valid(DrillsSerializer, request.data)["drills"]
+        return Response({"new": add_drills(text, actor=principal_in(request).actor)})
 
 
 def _decide(request: Request, kind: str, holding_id: str) -> Response:

@@ -15,9 +15,11 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
+from audit.services.decisions import KIT_RISK
 from keys.models import Rule
 from keys.policies.received_rules import rules_attach_before_joining
 from reshare.models import Move, MovedKey, Reshare
+from reshare.orders.kits import kit_lines, risks_in
 from reshare.orders.moves import confirm_deletions, leave_out_changed
 from vertex.errors import ApiError, get_or_refuse
 from vertex_input.repeated_rules import RepeatedRules
@@ -138,6 +140,7 @@ def statement_of(move: Move, keys: list[MovedKey]) -> dict[str, Any]:
     """
     facts = [key.facts for key in keys if not key.refused]
     unusual = {
+        KIT_RISK: [each for each in facts if risks_in(each)],
         "keys_with_exported_copies": [each for each in facts if each["exports"]],
         "keys_that_a_policy_refuses_to_move": [each for each in facts if each["refused_by"]],
         "keys_whose_quorum_changes_its_size": [each for each in facts if _size(each["old"]) != _size(each["new"])],
@@ -147,8 +150,10 @@ def statement_of(move: Move, keys: list[MovedKey]) -> dict[str, Any]:
     rules = RepeatedRules(policy for key in keys for policy in _policies(key.facts))
     policies = {_encode(rules.brief(policy)): policy for each in facts for policy in _policies(each)}
     quorums = Counter(f"{_quorum(each['old'])} → {_quorum(each['new'])}" for each in facts)
+    kits = [line for each in facts for line in kit_lines(each)]
     return {
         **{name: _names(found) for name, found in unusual.items() if found},
+        **({"recovery_kits": kits} if kits else {}),
         "user": move.user.name if move.user else ", ".join(sorted({each["user"] for each in facts if "user" in each})),
         "keys": len(facts),
         "quorums": [f"{number} × {quorum}" for quorum, number in quorums.most_common()],

@@ -18,6 +18,7 @@ from keys.models import KeyShare, Policy, Rule
 from keys.policies.content import policies_with_rules
 from reshare.models import Move, MovedKey
 from reshare.orders import queries
+from reshare.orders.kits import kit_facts
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach
 
@@ -82,12 +83,12 @@ def _checked(move: Move, key: MovedKey) -> MovedKey:
 def own_facts(shares: Iterable[UUID | None]) -> dict[UUID | None, dict[str, Any]]:
     """Return the facts about this vertex's shares that can change after a request, by the id of the share."""
     rows = queries.shares_with_owner_and_exports(share for share in shares if share is not None)
-    ids = {policy for share, owner, _ in rows for policy in (share.policy_id, owner.default_policy_id) if policy}
+    ids = {policy for share, owner, *_ in rows for policy in (share.policy_id, owner.default_policy_id) if policy}
     policies = (
         Policy.objects.prefetch_related(Prefetch("rules", Rule.objects.order_by("name"))).in_bulk(ids) if ids else {}
     )
     facts: dict[UUID | None, dict[str, Any]] = {}
-    for share, owner, copies in rows:
+    for share, owner, copies, kits, restored in rows:
         attach(share, user=owner, policy=policies.get(share.policy_id))
         attach(owner, default_policy=policies.get(owner.default_policy_id))
         facts[share.id] = {
@@ -95,6 +96,7 @@ def own_facts(shares: Iterable[UUID | None]) -> dict[UUID | None, dict[str, Any]
             "in_use": share.state in _USABLE and not share.suspended,
             "exports": copies,
             "policies": policies_with_rules(share),
+            **kit_facts(kits or {}, restored=restored),
         }
     return facts
 
@@ -109,12 +111,14 @@ def leave_out_changed(keys: Sequence[MovedKey]) -> list[int]:
 
 
 def _has_changed(shown: Mapping[str, Any], now: Mapping[str, Any] | None) -> bool:
-    """Return whether a key can't move any more, or whether its share, its policies or its exports have changed.
+    """Return whether a key can't move any more, or whether its share, policies, exports or kits have changed.
 
     If this vertex joins the quorum, the decision itself changes the key's policies. They don't matter then, because
     this vertex has no old share to delete.
     """
     if now is None or not now["in_use"] or now["gid"] != shown["gid"]:
+        return True
+    if now.get("kits", {}).keys() - shown.get("kits", {}).keys():
         return True
     return bool(shown["gid"]) and any(now[name] != shown[name] for name in ("exports", "policies"))
 

@@ -1,6 +1,7 @@
 """The verified content of a proof. Several proofs add up, so those of all companies can be read together."""
 
 from collections import Counter, defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -8,6 +9,8 @@ from audit import declarations
 from audit.declarations import Declaration
 from keys.receipts import signed as receipts
 from keys.receipts.signed import Receipt
+from mpc.errors import Malformed
+from mpc.kit.header import Header, certified
 from mpc.reshare import ReshareStatement, verify_preimage
 from mpc.schemes import scheme_of
 from reshare.proofs import outcomes
@@ -70,7 +73,7 @@ class Attempt:
 
 @dataclass
 class Key:
-    """The evidence about one public key. Only `attempts` and `declarations` are verified."""
+    """The evidence about one public key. Only `attempts`, `declarations` and `kits` are verified."""
 
     public_key: str
     name: str
@@ -81,6 +84,18 @@ class Key:
     undealt: dict[str, ReshareLine] = field(default_factory=dict)  # attempts without a description, by rid
     unsigned_decisions: dict[Record, str] = field(default_factory=dict)  # each with its attempt's rid
     has_unmoved_shares: bool = False
+    kits: dict[bytes, Header] = field(default_factory=dict)  # by id
+
+    def add_kits(self, certificates: Iterable[bytes]) -> None:
+        """Verify and add recovery kits. Raise BadProof."""
+        try:
+            headers = list(map(certified, certificates))
+        except Malformed as error:
+            raise BadProof(f"the certificate of a recovery kit was changed ({error})") from error
+        for header in headers:
+            if self.public_key not in (header.public_key.hex(), header.public_key[-32:].hex()):
+                raise BadProof("a recovery kit belongs to another key")
+            self.kits[header.id] = header
 
     @property
     def completed(self) -> list[Attempt]:
@@ -110,6 +125,7 @@ class Evidence:
         key.names = {bytes.fromhex(party): name for party, name in line.names.items()} | key.names
         key.declarations.update(declarations.parse(bytes.fromhex(each)) for each in line.declarations)
         key.held += line.held
+        key.add_kits(map(bytes.fromhex, line.kits))
 
     def add_move(self, line: MoveLine) -> None:
         """Add a move's line. Raise Mismatch if it names an unknown key."""
@@ -127,6 +143,7 @@ class Evidence:
             key.undealt[line.rid] = line
             return
         about = _statement_in(line)
+        key.add_kits(each for kit_id, each in about.kits.items() if kit_id not in key.kits)
         parties = {party: Conduct() for party in (*about.old.identities, *about.new_identities)}
         attempt = key.attempts.setdefault(about.digest, Attempt(about, line.time, parties))
         for receipt in (receipts.parse(bytes.fromhex(each)) for each in line.receipts):

@@ -4,6 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 
 from audit.declarations import WHOLE_KEY
+from keys.kits.custodians import fingerprint
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
 from reshare.proofs import outcomes
 from reshare.proofs.evidence import Attempt, Key
@@ -71,6 +72,19 @@ class KeyReport:
             for each in self.standing
         ]
         return Block(f"Key {self.title}", (), ("Holder", "What", "Generation", "Since", "Basis"), rows)
+
+    def kit_blocks(self) -> Iterator[Block]:
+        """Yield a table of custodians for each recovery kit."""
+        moves = [each.statement for each in self.key.completed]
+        left = {party for each in moves for party in each.old.identities if party not in each.new_identities}
+        for kit_id, header in sorted(self.key.kits.items()):
+            owners = {party: self.names.of(party) + ", which has left" * (party in left) for party in header.parties}
+            rows = [(fingerprint(each.key), owners.get(each.owner, "outside")) for each in header.custodians]
+            text = f"Any {header.threshold} of these custodians can recover the key, and bypass all policies."
+            signed = f"All parties of generation {short(header.gid)} have signed that."
+            yield Block(
+                f"Key {self.title}: recovery kit {short(kit_id)}", (text, signed), ("Custodian", "Declared owner"), rows
+            )
 
     def proven(self) -> Section:
         """Return what signatures prove about the key."""

@@ -1,7 +1,7 @@
 """The lines of a proof in the format `vertex-moves/2`. Each is a JSON object, whose field `line` names its kind.
 
 A proof begins with a `Start` and ends with an `End`. A key comes before its reshares. Bytes are in hex.
-Only the fields `preimage`, `receipts`, `decisions` and `declarations` are signed. All others are the writer's claims.
+Only `preimage`, `receipts`, `decisions`, `declarations` and `kits` are signed. All other fields are claims.
 """
 
 from collections.abc import Sequence
@@ -58,7 +58,7 @@ class Held(Struct, frozen=True):
     lost_at: Time | None
 
 
-class KeyLine(_Line, frozen=True, tag="key"):
+class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
     """A key, the names of its parties, and its ledger."""
 
     public_key: Hex
@@ -66,6 +66,7 @@ class KeyLine(_Line, frozen=True, tag="key"):
     names: dict[Id, str]
     declarations: list[Hex]
     held: list[Held]
+    kits: list[Hex] = []  # certificates
 
 
 class ReshareLine(_Line, frozen=True, tag="reshare"):

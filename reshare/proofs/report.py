@@ -22,7 +22,8 @@ _LIMITS = (
 class Report:
     """A proof in words.
 
-    `is_settled`: each key has new shares, and no old share, parked share, old backup or whole key is left.
+    `is_settled`: each key has new shares, and no old share, parked share, old backup, whole key or kit is left.
+    `only_kits_stand`: the keys would be settled without their recovery kits.
     `unproven`: the claimed names of the parties that no card names.
     """
 
@@ -32,6 +33,7 @@ class Report:
     warnings: Sequence[str]
     sentences: Sequence[str]
     sections: Sequence[Section]
+    only_kits_stand: bool = False
 
 
 def report_of(evidence: Evidence, cards: Cards) -> Report:
@@ -41,6 +43,8 @@ def report_of(evidence: Evidence, cards: Cards) -> Report:
     unsettled = [f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.problems()))]
     unproven = sorted({name for key in keys for name in key.unproven()})
     warnings = list(unsettled)
+    if kits := [block for key in keys for block in key.kit_blocks()]:
+        warnings.append(f"Recovery kits stand: {len(kits)}. No reshare revokes them.")
     if backups := sum(each.count for key in keys for each in key.standing if each.is_current):
         warnings.append(f"Backups of the current shares exist: {backups}.")
     if unproven:
@@ -52,14 +56,16 @@ def report_of(evidence: Evidence, cards: Cards) -> Report:
         f"About {claimed(each.scope)}, written by {claimed(each.vertex)} at {claimed(when(each.time))}."
         for each in dict.fromkeys(evidence.starts)
     ]
-    standing = [key.standing_block() for key in keys if key.standing]
+    standing = [key.standing_block() for key in keys if key.standing] + kits
     sections = [
         *([Section("What may still exist", (), standing)] if standing else []),
         *_vertices(keys, cards),
         *(key.proven() for key in keys),
         Section("What the file only claims", _LIMITS, list(dict.fromkeys(_claims(evidence, keys)))),
     ]
-    return Report(_verdict(evidence, len(unsettled)), not unsettled, unproven, warnings, [*written, _LEGEND], sections)
+    only_kits = bool(kits) and not unsettled
+    verdict = _verdict(evidence, len(unsettled)) + ", but a recovery kit stands" * only_kits
+    return Report(verdict, not (unsettled or kits), unproven, warnings, [*written, _LEGEND], sections, only_kits)
 
 
 def _verdict(evidence: Evidence, unsettled: int) -> str:

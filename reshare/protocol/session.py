@@ -37,7 +37,7 @@ from reshare.evidence import other_attempts, preimages
 from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
-from reshare.protocol import queries
+from reshare.protocol import kits, queries
 from reshare.protocol.hello import completion_receipts, highest_k
 from reshare.protocol.old_quorum import old_quorum_of
 from vertex.errors import ApiError
@@ -78,6 +78,7 @@ class ReshareHandler(SessionHandler):
             old_threshold=session.params.get("old_threshold"),
             old_quorum=known,
             rules=session.params["rules"].encode(),
+            kits=kits.named_by(session),
         )
         return reshare(identity_open(identity), config, share_open(old) if old is not None and may_deal else None, rng)
 
@@ -93,6 +94,7 @@ class ReshareHandler(SessionHandler):
             "store_by": settings.VERTEX_STORE_BY,
             "vote_by": settings.VERTEX_VOTE_BY,
             "rules": encode_rules(row.old_share).decode() if row.old_share is not None else "",
+            **kits.kit_params(row),
         }
         return True
 
@@ -158,6 +160,7 @@ class ReshareHandler(SessionHandler):
             if receipt.party != party or receipt.kind != receipts.PROMISED or promised != ballot:
                 raise Blame({party}, "round 1: a dealer's PROMISED receipt is about another attempt")
         together(commit_all, partial(receipts.store_all, verified))
+        kits.accept_kits(session, promises.kits)
         _check_may_deal(session)
 
     def finish(self, session: ProtocolSession, lease: Lease, result: ReshareResult) -> None:

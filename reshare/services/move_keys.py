@@ -20,11 +20,13 @@ from keys.policies.check import refusal_now
 from keys.policies.content import LIMIT, rules_size
 from keys.selectors import keygen_id, public_key_hex
 from keys.services.party_lists import PartyList, own_list, read_list
+from keys.shares.kits import certificates_of
 from keys.shares.permissions import require
 from mpc.identity import decode_keygen_id, encode_keygen_id
 from mpc.schemes import scheme_of
 from mpc.wire import MAX_RULES_BYTES
 from reshare.models import Move, MovedKey, Reshare
+from reshare.orders.kits import kit_facts, verified_kits
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
 from reshare.services import queries
@@ -61,6 +63,8 @@ class WantedKey(TypedDict):
     old_threshold: NotRequired[int]
     public_key: NotRequired[bytes]
     policies: NotRequired[list[dict[str, Any]]]
+    kits: NotRequired[list[bytes]]
+    restored: NotRequired[bool]
 
 
 def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Sequence[str]) -> Move:
@@ -86,7 +90,10 @@ def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Seque
         label = each.vertex if each.user == user.name else f"{each.vertex} (user {each.user})"
         names |= dict.fromkeys(each.parties, label)
     own = own_facts(shares)
-    rules = _received_rules([key for key in keys if shares[key["key_id"]].gid is None])
+    joining = [key for key in keys if shares[key["key_id"]].gid is None]
+    for key, facts in zip(joining, _received_kits(joining), strict=True):
+        own[key["key_id"]] |= facts
+    rules = _received_rules(joining)
     rows = [_moved_key(shares[key["key_id"]], key, names, own[key["key_id"]], rules) for key in keys]
     refused = all(row.refused for row in rows)
     with transaction.atomic():
@@ -98,6 +105,16 @@ def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Seque
         if not refused:
             audit.request_decision(kind=MoveKeys.name, subject=str(move.id), arguments={}, asked_by=f"user:{user.id}")
     return move
+
+
+def _received_kits(joining: Sequence[WantedKey]) -> list[dict[str, Any]]:
+    """Return each joining key's facts about kits: those of the request, and those that this vertex knows."""
+    public_keys = [key.get("public_key", b"").hex() for key in joining]
+    known = certificates_of(public_keys)
+    return [
+        kit_facts(verified_kits(key.get("kits", ()), each) | known[each], restored=key.get("restored", False))
+        for key, each in zip(joining, public_keys, strict=True)
+    ]
 
 
 def _received_rules(joining: Sequence[WantedKey]) -> RepeatedRules:

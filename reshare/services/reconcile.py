@@ -27,6 +27,7 @@ from keys.services import keygen_receipts
 from keys.services.key_export import restore_export_marks
 from keys.shares.bans import destroy_banned_pairs
 from keys.shares.erasure import share_key_exists
+from keys.shares.kits import reconcile_kits
 from keys.shares.session_keys import destroy_orphaned_keys
 from keys.shares.storage import ShareUnusable, share_row_from_journal
 from keys.vertex_identity import ensure_node
@@ -91,6 +92,7 @@ def reconcile() -> None:
     _restore_rows()
     restore_export_marks()
     repair.restore_copies()
+    reconcile_kits()
     over = _Over()
     for identity, gid, certificate in certificates.all_certificates(without=over.reshared):
         _restore_attempt(identity, gid, certificate)

@@ -1,5 +1,6 @@
 """Requests of API users to take part in a reshare, or to refresh the shares of a key."""
 
+from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
 
@@ -20,7 +21,9 @@ from mpc.quorums import deletions_range
 from mpc.schemes import scheme_of
 from reshare.models import Reshare
 from reshare.orders.attempt_orders import has_open_attempt, may_supersede, policy_confirms
+from reshare.orders.kits import refuse_risks
 from reshare.orders.moves import approved_key
+from reshare.orders.queries import kits_of
 from reshare.services import queries
 from vertex.errors import ApiError
 
@@ -71,13 +74,15 @@ def joining_request(
     deletions_required: int | None = None,
     old_threshold: int | None = None,
     expected_pubkey: bytes | None = None,
+    kits: Sequence[bytes] = (),
     room: Room,
     actor: str = "",
     move_id: UUID | None = None,
 ) -> Reshare:
     """Start the session of a party that joins the quorum. Its key was made by `create` and has no share yet.
 
-    The session later compares the old quorum with `old_threshold` and `expected_pubkey`.
+    The session later compares the old quorum with `old_threshold` and `expected_pubkey`. Without a move, it
+    fails if the key has a recovery kit whose id is not in `kits`.
     """
     key = key_of(user=user, key_id=key_id, scheme=scheme)
     require(key, "join")
@@ -88,6 +93,7 @@ def joining_request(
     extra = {
         "old_threshold": old_threshold,
         "expected_pubkey": expected_pubkey.hex() if expected_pubkey is not None else None,
+        "accepted_kits": [each.hex() for each in kits],
     }
     return _open(
         operation, key, Role.JOINING, parties, new_threshold, deletions_required, room, actor, move_id, **extra
@@ -197,6 +203,8 @@ def _open(
     moved = approved_key(key, new, threshold, refresh=refresh)
     if move_id is not None and (moved is None or moved.move_id != move_id):
         raise ApiError("reshare_conflict", "the operators' decision about this move does not cover this reshare")
+    if old and moved is None and not refresh:
+        refuse_risks(key, kits_of(key).values(), new, threshold)
     permit = None
     if old:
         token = operation.token if operation is not None else ""

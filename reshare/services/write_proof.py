@@ -16,10 +16,12 @@ from keys.models import KeyShare, Receipt, Scheme, Statement
 from keys.names import verified_names
 from keys.receipts.signed import parse_unverified
 from keys.selectors import public_key_hex
+from keys.shares.kits import certificates_of
 from mpc.identity import encode_keygen_id
 from reshare.engine.queries import decisions_about_each
 from reshare.evidence.preimages import verified_statement
 from reshare.models import Move, MovedKey, Reshare
+from reshare.orders.kits import header_in
 from reshare.proofs import lines
 from reshare.proofs.evidence import Conduct
 from reshare.proofs.lines import MAX_RESHARES, Held, KeyLine, MovedLine, MoveLine, ReshareLine
@@ -78,11 +80,15 @@ def _keys(scope: Scope, rows: Sequence[Reshare], moved: Sequence[MovedKey]) -> I
         parties[public_keys[each.key_id]].add(bytes(each.party).hex())
     for row in rows:
         parties[_public_key(row)].update(row.old_parties, row.new_parties)
+    kits = certificates_of(titles)
+    for public_key, found in kits.items():
+        parties[public_key].update(party.hex() for kit in found.values() for party in header_in(kit).parties)
     names = _names(set().union(*parties.values()), moved, [each for found in holdings.values() for each in found])
     for public_key, title in titles.items():
         named = {party: names[party] for party in sorted(parties[public_key]) if names[party]}
         declared = [bytes(each.declaration).hex() for each in holdings[public_key] if each.declaration]
-        yield KeyLine(public_key, title, named, declared, [_held(x) for x in holdings[public_key] if not x.ended_at])
+        held = [_held(each) for each in holdings[public_key] if not each.ended_at]
+        yield KeyLine(public_key, title, named, declared, held, list(kits[public_key].values()))
 
 
 def _names(parties: set[str], moved: Sequence[MovedKey], holdings: Sequence[Holding]) -> dict[str, str]:

@@ -313,6 +313,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
         {"format": "f", "entries": []},
     ),
     "state_destroyed": (Vertex.state_destroyed("I", reason="r"), "POST /ledger/I/destroyed", {"reason": "r"}),
+    "add_drills": (Vertex.add_drills("text"), "POST /ledger/drills", {"drills": "text"}),
     "record_lost": (Vertex.record_lost("I", reason="r"), "POST /ledger/I/lost", {"reason": "r"}),
     "payments": (Vertex.payments(state="stuck"), "GET /wallets/payments?state=stuck", None),
     "payment": (Vertex.payment("I"), "GET /wallets/payments/I", None),

@@ -47,6 +47,7 @@ from keys.sessions.attendance import missing_parties_error
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.shares.copies import declare_copy, declare_destroyed
+from keys.shares.kits import record_kit
 from keys.shares.storage import journal_entry
 from keystore import keystore
 from mpc.errors import Abort, Blame
@@ -55,6 +56,7 @@ from mpc.protocol import Release
 from mpc.shares import UncheckedShare
 from mpc.sign import Signature
 from mpc.wire import decode
+from reshare.ledger.kits import add_drills
 from reshare.models import Move, Reshare
 from reshare.orders import moves
 from reshare.protocol.session import ReshareHandler
@@ -66,12 +68,14 @@ from reshare.services.restore_backup import restore
 from tests.audit.shown import ready_deletion
 from tests.decided import PERMIT, SIGNING
 from tests.keys.accounts.authenticator import Authenticator
+from tests.mpc.kits import kit
 from tests.mpc.simulator import identity, key
 from tests.peers.acts import PEER_CHANGES
 from tests.peers.plans.acts import PLAN_CHANGES
 from tests.reshare.acts_of_policies import POLICY_CALLS
 from tests.reshare.attempts import OLD, Attempt, new_share, old_quorum, old_share, public
 from tests.reshare.full_disk import PASSWORD, WORKER_EVENTS, Act, FullDisk, new_operator, new_user
+from tests.reshare.ledger.kits import certificate, drills
 
 pytestmark = pytest.mark.check
 
@@ -253,6 +257,11 @@ def share_exported() -> Act:
 def copy_destroyed() -> Act:
     declare_copy(share := new_share(), "backup")
     return lambda: declare_destroyed(share.identity, Holding.objects.get(), at=share.created_at)
+
+
+def kit_drilled() -> Act:
+    record_kit(certificate(kit()))
+    return lambda: add_drills(drills(kit(), 1), actor="admin")
 
 
 def share_restored() -> Act:
@@ -479,6 +488,8 @@ CALLS: dict[str, Callable[[], Act]] = {
     "sign.done": sign_done,
     "holding.declared": share_exported,
     "holding.destroyed": copy_destroyed,
+    "kit.recorded": lambda: lambda: record_kit(certificate(kit())),
+    "kit.drilled": kit_drilled,
     "key.exported": key_exported,
     "export.done": export_done,
     "share.exported": share_exported,

@@ -46,7 +46,14 @@ from vertex.liveness import set_reconciled
 from vertex.postgres.pool import Pool
 
 NAMES = "abcd"
-TASKS = ("reshare.advance", "reshare.agreed", "reshare.declare", "reshare.delete", "peers.ledger")
+TASKS = (
+    "reshare.advance",
+    "reshare.agreed",
+    "reshare.declare",
+    "reshare.delete",
+    "reshare.journal_kit",
+    "peers.ledger",
+)
 
 
 @pytest.fixture(scope="session")
@@ -141,16 +148,17 @@ class Sites:
         self.holders, self.threshold = names, threshold
         self.run()
 
-    def deal(self, names, threshold=2):
-        """Let the holders that are up deal to this quorum. Return the id of each one's row."""
+    def deal(self, names, threshold=2, *, kits=(), before=lambda parties: None):
+        """Let the holders that are up deal to this quorum, after `before`. Return the id of each one's row."""
         dealers = [name for name in self.holders if name not in self.down]
         parties = {x: self.at(x) if x in dealers else self.new_party(x) for x in sorted({*dealers, *names})}
         room, quorum = self.vertex.room(len(parties)), new_quorum([parties[name] for name in names], threshold)
         rows, public_key = {}, self.at(dealers[0]).share.public_key
+        before(parties)
         for name, party in parties.items():
             self.become(name)
             ask = joining_request if name not in dealers else existing_request if name in names else departing_request
-            expected = {} if name in dealers else {"expected_pubkey": public_key}
+            expected = {} if name in dealers else {"expected_pubkey": public_key, "kits": kits}
             rows[name] = ask(**request_fields(self.vertex, party, room), **quorum, **expected).id
         self.run()
         return rows

@@ -45,7 +45,7 @@ from vertex_client.answers.keys import (
     Signature,
     SignedPsbt,
 )
-from vertex_client.answers.ledger import Holding, KeyLedger, Remains
+from vertex_client.answers.ledger import Holding, KeyLedger, LedgerCustodian, LedgerKit, Remains, Survival
 from vertex_client.answers.payments import Payment, PaymentVersion
 from vertex_client.answers.peers import Card, Counts, Peer, PeerChange, Peers, StandingApproval, StandingApprovals
 from vertex_client.answers.policies import (
@@ -112,6 +112,8 @@ __all__ = [
     "KeysByUser",
     "KitFile",
     "MadeKits",
+    "LedgerCustodian",
+    "LedgerKit",
     "Move",
     "MoveLine",
     "MovedKey",
@@ -159,6 +161,7 @@ __all__ = [
     "StandingApproval",
     "StandingApprovals",
     "StopState",
+    "Survival",
     "User",
     "UserKeys",
     "Verdict",

@@ -33,6 +33,39 @@ class Remains:
 
 
 @dataclass(frozen=True)
+class LedgerCustodian:
+    """A custodian of a kit. `keygen_id` is the party that is declared as its owner, or None for one outside."""
+
+    fingerprint: str
+    keygen_id: str | None
+    holder: str | None
+    has_left: bool
+    drilled: bool
+
+
+@dataclass(frozen=True)
+class LedgerKit:
+    """A recovery kit that may exist. It `protects` the key once `threshold` custodians have drilled."""
+
+    kit_id: str
+    since: datetime
+    threshold: int
+    protects: bool
+    custodians: tuple[LedgerCustodian, ...]
+
+
+@dataclass(frozen=True)
+class Survival:
+    """The number of `lost_vertices` that a key survives. `backups` counts the present shares that have a backup."""
+
+    parties: int
+    by_shares: int
+    backups: int
+    by_kit: bool
+    lost_vertices: int
+
+
+@dataclass(frozen=True)
 class KeyLedger:
     """All that remains of a key besides its present shares. `could_sign` is True if that gives the private key."""
 
@@ -44,3 +77,5 @@ class KeyLedger:
     whole_key: bool
     since: datetime | None
     generations: tuple[Remains, ...]
+    kits: tuple[LedgerKit, ...] = ()
+    survives: Survival | None = None

@@ -201,7 +201,8 @@ class Replacement:
 class Report:
     """A report for auditors, as `text` and as an HTML `page`, and the file that proves it.
 
-    `settled`: each key has new shares, and no old share, parked share, old backup or whole key is left.
+    `settled`: each key has new shares, and no old share, parked share, old backup, whole key or kit is left.
+    `only_kits_stand`: the keys would be settled without their recovery kits.
     """
 
     verdict: str
@@ -209,3 +210,4 @@ class Report:
     text: str = field(repr=False)
     page: str = field(repr=False)
     proof: str = field(repr=False)
+    only_kits_stand: bool = False

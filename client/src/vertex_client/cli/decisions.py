@@ -84,6 +84,9 @@ def approve(
     exports_destroyed: Annotated[
         bool, typer.Option("--exports-destroyed", help="State that all backups of the old shares are destroyed")
     ] = False,
+    accept_kit_risk: Annotated[
+        bool, typer.Option("--accept-kit-risk", help="Accept that a recovery kit needs less than the new quorum")
+    ] = False,
     statement_hash: Annotated[
         str | None, typer.Option(help="Approve only the statement with this hash, which `decisions show` prints")
     ] = None,
@@ -107,6 +110,7 @@ def approve(
             callers_sign_anything=callers_sign_anything or None,
             keys_a_day=keys_a_day,
             exports_destroyed=exports_destroyed or None,
+            accept_kit_risk=accept_kit_risk or None,
         )
         if not yes:  # the vertex then approves only the statement that was shown
             shown = _ask(vertex, decision, "Approve it?")

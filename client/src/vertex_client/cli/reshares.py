@@ -23,6 +23,7 @@ from vertex_client.cli.session import (
     Yes,
     refuse_without_through,
     split_names,
+    typed_id,
 )
 from vertex_client.cli.show import as_json, follow_progress, move_text, progress_data, progress_table
 from vertex_client.cli.through import chosen_key, chosen_keys
@@ -64,6 +65,9 @@ def reshare(
     deletions: Annotated[
         int | None, typer.Option(help="How many old shares must be erased, by default n − t + 1")
     ] = None,
+    kit: Annotated[
+        list[str] | None, typer.Option(help="Let vertices join although this recovery kit stands; once for each kit")
+    ] = None,
     callers: ProposedCallers = None,
     through: Through = None,
     idempotency_key: IdempotencyKey = None,
@@ -76,6 +80,8 @@ def reshare(
         if one is not None:
             if deletions is not None:
                 raise ValueError("--deletions needs a room, but this reshare goes through one vertex: leave it out")
+            if kit:
+                raise ValueError("--kit needs a room, but here operators accept the kits: leave it out")
             plans.reshare(
                 plans.Request(session, one, idempotency_key, watch, timeout, callers), one, to, threshold, absent
             )
@@ -88,6 +94,7 @@ def reshare(
             threshold,
             absent=split_names(quorum, absent) if absent else (),
             deletions_required=deletions,
+            kits=[typed_id("a kit", each) for each in kit or ()],
         )
         if not set(key.unanswered) <= set(split_names(quorum, absent) if absent else ()):
             session.warn_of_missing_parties(key)

@@ -46,10 +46,12 @@ class Changing(Members):
         *,
         absent: Collection[str] = (),
         deletions_required: int | None = None,
+        kits: Sequence[str] = (),
     ) -> Reshared:
         """Start to move a key to the vertices `to`. Returns once the new shares are stored.
 
         All other vertices leave the quorum. They must take part in the reshare too, except those in `absent`.
+        A vertex joins only if `kits` has the id of each recovery kit of the key.
 
         Raises QuorumError if operators must approve the reshare first. Repeat the call after their approval."""
         to, absent = arguments.names(to, self.vertices), arguments.names(absent, self.vertices)
@@ -57,7 +59,7 @@ class Changing(Members):
             raise ValueError(f"the new quorum names {arguments.shown(twice[0])} twice: name each vertex once")
         if failed := {name: error for name, error in key.failures.items() if name in to}:
             raise Unanswered("finding the shares of the new quorum", failed)
-        shares = await self._store_shares(key, to, threshold, absent, deletions_required)
+        shares = await self._store_shares(key, to, threshold, absent, deletions_required, kits=kits)
         return await self._reshared(key, shares, threshold)
 
     async def _store_shares(
@@ -68,6 +70,7 @@ class Changing(Members):
         absent: Collection[str],
         deletions_required: int | None = None,
         joined: Mapping[str, NewKey] | None = None,
+        kits: Sequence[str] = (),
     ) -> list[Share]:
         """Run a reshare until all new shares are stored, and return them.
 
@@ -93,7 +96,7 @@ class Changing(Members):
         def call(name: str, vertex: AsyncVertex) -> Coroutine[Any, Any, KeyId]:
             if name in joined:
                 expected: dict[str, Any] = {"old_threshold": key.threshold, "expected_pubkey": key.public_key}
-                return vertex.reshare_joining(key.scheme, joined[name].key_id, **common, **expected)
+                return vertex.reshare_joining(key.scheme, joined[name].key_id, kits=kits, **common, **expected)
             if name in staying:
                 return vertex.reshare_existing(key.scheme, key.at(name).key_id, **common)
             return vertex.reshare_departing(key.scheme, key.at(name).key_id, **common)

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -64,8 +64,8 @@ class _Plan:
     def new_parties(self) -> tuple[str, ...]:
         return tuple(sorted(self.keygen_ids[name] for name in self.to))
 
-    def wanted(self, at: str, policies: Sequence[dict[str, object]]) -> WantedKey:
-        """Return the request to the vertex `at`. `policies` are those of the old quorum."""
+    def wanted(self, at: str, policies: Sequence[dict[str, object]], facts: Sequence[Mapping[str, Any]]) -> WantedKey:
+        """Return the request to the vertex `at`. `policies` and `facts` are those of the old quorum."""
         key: WantedKey = {
             "key_id": self.key_ids[at],
             "keygen_ids": self.new_parties,
@@ -74,6 +74,10 @@ class _Plan:
         if at not in self.key.names:
             key["old_keygen_ids"], key["old_threshold"] = self.key.parties, self.key.threshold
             key["public_key"], key["policies"] = self.key.public_key, policies
+            if kits := {kit_id: kit for each in facts for kit_id, kit in each.get("kits", {}).items()}:
+                key["kits"] = list(kits.values())
+            if any(each.get("restored") for each in facts):
+                key["restored"] = True
         return key
 
 
@@ -226,6 +230,7 @@ class Moving(Changing):
         names.sort(key=joining.__eq__)  # the joining vertex comes last, because it needs the policies of the others
         asked: dict[str, list[str]] = {}
         policies: dict[str, list[dict[str, object]]] = {}
+        facts = defaultdict[str, list[Mapping[str, Any]]](list)
         for name in names:
             mine = [plan for plan in plans if name in plan.key_ids and plan.key.public_key not in failures]
             wanted = {(plan.key_ids[name], plan.new_parties) for plan in mine}
@@ -240,13 +245,19 @@ class Moving(Changing):
             by_id = {plan.key_ids[name]: plan for plan in missing}
             others = [other for other in names if other != name]
             requests = MoveRequests(self.vertex(name), partial(self._party_lists, others, by_id))
-            await requests.send([plan.wanted(name, policies.get(plan.key.public_key, [])) for plan in missing])
+            await requests.send(
+                [
+                    plan.wanted(name, policies.get(plan.key.public_key, []), facts[plan.key.public_key])
+                    for plan in missing
+                ]
+            )
             failures |= {by_id[key_id].key.public_key: f"{name}: {why}" for key_id, why in requests.too_large.items()}
             for move in requests.moves:
                 failures |= _refused(move.keys, missing)
                 known += [move] if move.state != "rejected" else []  # it is rejected if all keys are refused
             asked[name] = [move.move_id for move in known]
             for key in (key for move in known for key in move.keys):
+                facts[key.public_key].append(key.facts)
                 held = policies.setdefault(key.public_key, [])
                 held += [policy for policy in key.facts["policies"] if policy not in held]
         return asked

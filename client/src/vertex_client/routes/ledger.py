@@ -33,6 +33,11 @@ class LedgerRoutes:
         return Call("POST", "/ledger/receipts", read(Received), dict(receipts), idempotent=True)
 
     @Route
+    def add_drills(self, drills: str) -> Call[Received]:
+        """Add the text of custodians' drills of recovery kits (admin)."""
+        return Call("POST", "/ledger/drills", read(Received), {"drills": drills}, as_admin=True, idempotent=True)
+
+    @Route
     def state_destroyed(self, holding_id: str, *, reason: str | None = None) -> Call[Decision]:
         """State that this vertex's copies are destroyed (admin, two operators)."""
         body = without_none(reason=reason)

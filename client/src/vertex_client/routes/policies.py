@@ -226,6 +226,7 @@ class PolicyRoutes:
         statement_hash: str | None = None,
         approval_id: str | None = None,
         exports_destroyed: bool | None = None,
+        accept_kit_risk: bool | None = None,
         **terms: Unpack[Terms],
     ) -> Call[Decision]:
         """Approve a decision (admin). If the vertex requires two people, another operator must approve it too.
@@ -234,7 +235,7 @@ class PolicyRoutes:
         With `approval_id` instead of `decision_id`, approve a call from `approvals`. The answer is then a plain dict.
         """
         body = without_none(reason=reason, statement_hash=statement_hash, exports_destroyed=exports_destroyed)
-        body |= _terms(terms)
+        body |= _terms(terms) | without_none(accept_kit_risk=accept_kit_risk)
         if decision_id is not None and approval_id is None:
             return Call("POST", path("decisions", decision_id, "approve"), read_approved, body, as_admin=True)
         if approval_id is not None and decision_id is None:

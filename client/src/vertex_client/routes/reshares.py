@@ -44,6 +44,8 @@ class WantedKey(TypedDict):
     old_threshold: NotRequired[int]
     public_key: NotRequired[str]
     policies: NotRequired[Sequence[dict[str, Any]]]
+    kits: NotRequired[Sequence[str]]
+    restored: NotRequired[bool]
 
 
 def _take_part(scheme: Scheme, role: str, key_id: str, keygen_ids: Sequence[str], **fields: Any) -> Call[KeyId]:
@@ -78,13 +80,22 @@ class ReshareRoutes:
         *,
         old_threshold: int | None = None,
         expected_pubkey: str | None = None,
+        kits: Sequence[str] = (),
         **part: Unpack[Participation],
     ) -> Call[KeyId]:
         """Take part in a reshare as a party that joins the quorum. Call `create` first to get a `key_id`.
 
-        The call fails if the key's threshold is not `old_threshold`, or its public key is not `expected_pubkey`."""
+        The call fails if the key's threshold is not `old_threshold`, or its public key is not `expected_pubkey`.
+        Outside of a move, it also fails if the key has a recovery kit whose id is not in `kits`."""
+        named = arguments.listed("kits", kits) or None
         return _take_part(
-            scheme, "new-party", key_id, old_threshold=old_threshold, expected_pubkey=expected_pubkey, **part
+            scheme,
+            "new-party",
+            key_id,
+            old_threshold=old_threshold,
+            expected_pubkey=expected_pubkey,
+            kits=named,
+            **part,
         )
 
     @Route
@@ -206,9 +217,11 @@ class ReshareRoutes:
         reason: str | None = None,
         exports_destroyed: bool | None = None,
         statement_hash: str | None = None,
+        accept_kit_risk: bool | None = None,
     ) -> Call[Move]:
         """Let the keys of a move go, or continue a paused move (admin)."""
         body = without_none(reason=reason, exports_destroyed=exports_destroyed, statement_hash=statement_hash)
+        body |= without_none(accept_kit_risk=accept_kit_risk)
         return Call("POST", path("moves", move_id, "approve"), read(Move), body, as_admin=True)
 
     @Route

@@ -1,0 +1,115 @@
+"""The recovery kits in the facts about a move, and the risks that they have for a new quorum.
+
+A key's facts have `kits` only if it has some: the certificates (hex), by their kits' ids.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from keys.kits.custodians import fingerprint
+from keys.models import KeyShare
+from keys.shares.kits import encodings_of
+from mpc.errors import Malformed
+from mpc.identity import decode_keygen_id, encode_keygen_id
+from mpc.kit.header import OUTSIDE, Certificate, Header, certified, fewest_owners
+from mpc.wire import decode
+from reshare.models import Move, MovedKey
+from vertex.errors import ApiError
+
+Facts = Mapping[str, Any]
+
+
+class Outlook(NamedTuple):
+    """A kit under a new quorum. `parties` may lack those that join, because they own no custodian's key."""
+
+    header: Header
+    parties: Collection[bytes]
+    threshold: int
+
+    def risks(self) -> Iterator[str]:
+        """Yield the ways in which the kit needs less than the new quorum."""
+        header = self.header
+        if header.owned_by_leavers(self.parties) >= header.threshold:
+            yield "Former and departing parties can recover the key alone."
+        if (fewest := fewest_owners(header.threshold, [each.owner for each in header.custodians])) < self.threshold:
+            owners = "One company" if fewest == 1 else f"{fewest} companies"
+            yield f"{owners} can recover the key, although signing takes {self.threshold}."
+
+    def warning(self) -> str:
+        """Return sentences for approvers. They name no kit, so that those of many keys can be counted."""
+        header = self.header
+        stands = f"A recovery kit stands: {header.threshold} of {len(header.custodians)} custodians can recover the key"
+        owned = f"Former and departing parties own {header.owned_by_leavers(self.parties)} of the custodians' keys."
+        return " ".join((f"{stands}, and no reshare revokes that.", owned, *self.risks()))
+
+
+def header_in(certificate: str) -> Header:
+    """Return the header of a verified certificate (hex)."""
+    return decode(Certificate, bytes.fromhex(certificate)).header
+
+
+def verified_kits(certificates: Iterable[bytes], public_key: str) -> dict[str, str]:
+    """Return the `kits` of a key's facts. Raise ApiError unless each certificate is valid, and of this key."""
+    try:
+        headers = {each: certified(each) for each in certificates}
+    except Malformed as error:
+        raise ApiError("bad_request_params", f"kits: a certificate is invalid ({error})") from error
+    if any(each.public_key not in encodings_of(public_key) for each in headers.values()):
+        raise ApiError("bad_request_params", "kits: a certificate belongs to another key")
+    return {header.id.hex(): each.hex() for each, header in headers.items()}
+
+
+def kit_facts(kits: Mapping[str, str], *, restored: bool) -> dict[str, Any]:
+    """Return a key's facts about kits. `restored`: an old party's share is from a backup, which records no kit."""
+    return {name: value for name, value in (("kits", dict(kits)), ("restored", restored)) if value}
+
+
+def outlooks(kits: Mapping[str, str], quorum: Facts) -> list[Outlook]:
+    """Return these kits under a new quorum, which has `threshold`, and keygen ids as `parties`."""
+    return [
+        Outlook(header_in(each), set(map(decode_keygen_id, quorum["parties"])), quorum["threshold"])
+        for _, each in sorted(kits.items())
+    ]
+
+
+def risks_in(facts: Facts) -> set[tuple[bytes, str]]:
+    """Return each risk that the approval of a key's move accepts, with its kit's id."""
+    return _risks(outlooks(facts.get("kits", {}), facts["new"]))
+
+
+def _risks(kits: Iterable[Outlook]) -> set[tuple[bytes, str]]:
+    return {(each.header.id, risk) for each in kits for risk in each.risks()}
+
+
+def kit_lines(facts: Facts) -> Iterator[str]:
+    """Yield each kit of a key in words, with its custodians and their declared owners."""
+    for kit_id, certificate in sorted(facts.get("kits", {}).items()):
+        header, names = header_in(certificate), facts["old"]["parties"]
+        owners = {party: names.get(encode_keygen_id(party), "a former party") for party in header.parties}
+        owners[OUTSIDE] = "outside"
+        custodians = ", ".join(f"{fingerprint(each.key)} ({owners[each.owner]})" for each in header.custodians)
+        yield f"{facts['name']}, kit {kit_id[:12]}: {header.threshold} of {custodians}"
+
+
+def refuse_risks(share: KeyShare, certificates: Iterable[str], parties: Sequence[str], threshold: int) -> None:
+    """Raise ApiError if a reshare that belongs to no move has a risk. `parties` are the new identities (hex).
+
+    No move can be asked for while a reshare hangs. So its repair may have the risks that its own move has accepted.
+    """
+    if keeps_quorum(share, parties, threshold):
+        return
+    risks = _risks(Outlook(header_in(each), set(map(bytes.fromhex, parties)), threshold) for each in certificates)
+    if risks:
+        hanging = MovedKey.objects.filter(
+            move__state=Move.State.APPROVED, attempts__old_share=share, attempts__ended_at=None
+        )
+        risks = risks.difference(*map(risks_in, hanging.values_list("facts", flat=True)))
+    if risks:
+        kit_id, risk = min(risks)
+        advice = "Ask for a move (POST /moves), in which operators can accept that, or move the funds to a new key"
+        raise ApiError("reshare_conflict", f"this key has the recovery kit {kit_id.hex()[:12]}. {risk} {advice}")
+
+
+def keeps_quorum(share: KeyShare, parties: Sequence[str], threshold: int) -> bool:
+    """Return whether a reshare to these identities (hex) is a refresh."""
+    return (sorted(parties), threshold) == (sorted(share.parties), share.threshold)

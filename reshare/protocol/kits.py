@@ -1,0 +1,60 @@
+"""The recovery kits in a reshare's first round: those that this party names, and those that it learns of."""
+
+from collections.abc import Mapping
+
+from keys.models import ProtocolSession
+from keys.shares.kits import record_kit
+from reshare.models import MovedKey, Reshare
+from reshare.orders import queries
+from reshare.orders.kits import keeps_quorum, refuse_risks
+from vertex.errors import ApiError
+
+
+def kit_params(row: Reshare) -> dict[str, object]:
+    """Return a session's `kits` that this party names and, in a move, the `accepted_kits` that operators saw.
+
+    No kit is missed, because the reshare was opened under the share's lock. A party releases its part of a kit only
+    under that lock, and only while no reshare is open.
+    """
+    params: dict[str, object] = {}
+    if row.moved_id is not None:
+        shown = queries.move_and_key(row.moved_id)[1].facts.get("kits", {})
+        for certificate in shown.values():
+            record_kit(bytes.fromhex(certificate))
+        params["accepted_kits"] = sorted(shown)
+    return params | {"kits": queries.kits_of(row.old_share) if row.old_share is not None else {}}
+
+
+def named_by(session: ProtocolSession) -> tuple[bytes, ...]:
+    """Return the certificates that this party sends. A replayed session sends the same ones."""
+    return tuple(bytes.fromhex(each) for _, each in sorted(session.params.get("kits", {}).items()))
+
+
+def accept_kits(session: ProtocolSession, certificates: Mapping[bytes, bytes]) -> None:
+    """Record the kits that the participants name. Raise ApiError if the quorum changes, and one was not accepted."""
+    row, named = session.reshare, {record_kit(each).id: each.hex() for each in certificates.values()}
+    old = row.old_share
+    if row.run == Reshare.Run.THROUGH or (old is not None and keeps_quorum(old, row.new_parties, row.new_threshold)):
+        return
+    accepted = session.params.get("accepted_kits", session.params.get("kits", ()))
+    # A peer's letter may have brought a kit since this party's message.
+    unnamed = queries.kits_of(old).keys() - named.keys() if old is not None else set()
+    if unseen := sorted(named.keys() - set(accepted) | unnamed):
+        raise _refusal(row, unseen)
+    if row.moved_id is None:
+        refuse_risks(session.share, named.values(), row.new_parties, row.new_threshold)
+
+
+def _refusal(row: Reshare, unseen: list[str]) -> ApiError:
+    """Return the error, and leave the key out of its move, because each further attempt would fail too."""
+    if row.moved_id is not None:
+        text = f"the key has the recovery kit {unseen[0]}, which operators were not shown: ask again"
+        MovedKey.objects.filter(id=row.moved_id).update(refused=text)
+    elif row.old_share is not None:
+        text = f"the key has the recovery kit {unseen[0]}, which is new here: read the ledger, and repeat the call"
+    else:
+        text = (
+            f"custodians can recover this key from the recovery kits {', '.join(unseen)}. Read its ledger at an old "
+            "party. To join anyway, repeat the call with the ids of all its kits in `kits` (--kit), or ask for a move"
+        )
+    return ApiError("reshare_conflict", text)

@@ -1,0 +1,153 @@
+"""Tests that crashes, restores and lying dealers hide no recovery kit, on vertices with databases of their own."""
+
+import json
+
+import pytest
+from django.db.models.functions import Now
+
+from audit.models import Kit
+from keys.models import ProtocolSession, Receipt
+from keys.shares.kits import record_kit
+from reshare import verify_moves
+from reshare.ledger import files
+from reshare.ledger.intake import take
+from reshare.ledger.kits import add_drills
+from reshare.models import MovedKey, Reshare
+from reshare.protocol import kits as round_one
+from reshare.services import move_keys
+from reshare.services.proof_scopes import scope_of
+from reshare.services.reconcile import reconcile
+from reshare.services.write_proof import proof_of
+from tests.decided import decide
+from tests.mpc.kits import kit as other_kit
+from tests.reshare.ledger.kits import certificate, drills, kits_at, new_kit
+from tests.reshare.moves import ask
+from vertex.errors import ApiError
+
+pytestmark = pytest.mark.check
+
+
+def knowing(sites):
+    """Return the vertices that have recorded a kit."""
+    return "".join(name for name in "abcd" if sites.become(name) or Kit.objects.exists())
+
+
+def refusal(sites, rows, name):
+    """Return the error of a vertex's attempt, in which it must have seen no STORED receipt."""
+    sites.become(name)
+    row = Reshare.objects.get(id=rows[name])
+    assert not Receipt.objects.filter(subject=row.rid, kind="STORED").exists()
+    return row.session.error["err_msg"]
+
+
+def approved_moves(sites, monkeypatch, new, told):
+    """Return a function by which all vertices approve a move, in which the joining one is `told` these certificates."""
+    monkeypatch.setattr(move_keys, "_problem", lambda *_: "")  # there are no party lists
+
+    def approve(parties):
+        old = {"old_keygen_ids": [parties[x].keygen_id for x in sites.holders], "old_threshold": 2, "kits": told}
+        old["public_key"] = bytes(sites.at("a").share.public_key)
+        for name, party in parties.items():
+            sites.become(name)
+            key = {"key_id": party.key_id, "keygen_ids": [parties[x].keygen_id for x in new], "new_threshold": 2}
+            assert decide("move", ask(party, key | old).id, "admin", accepts_kit_risk=True)
+
+    return approve
+
+
+def test_one_honest_dealer_shows_a_kit_to_a_joiner_that_has_not_accepted_it(sites):
+    sites.generate("abc")
+    kit = new_kit(sites, known_at="c")
+    rows = sites.deal("abd")
+    assert f"from the recovery kits {kit.header.id.hex()}" in refusal(sites, rows, "d")
+    assert "has failed" in refusal(sites, rows, "a")
+    assert "d" in knowing(sites)
+
+
+def test_joiner_that_names_the_kit_joins_and_its_proof_cannot_leave_the_kit_out(sites, tmp_path, capsys):
+    sites.generate("abc")
+    kit = new_kit(sites, known_at="abc", owners="ac")
+    rows = sites.deal("abd", kits=[kit.header.id])
+    sites.vote(rows, "abc")
+    proof, own = proof_of(scope_of(user=None, move=None, key=sites.at("d").share, start="", end="")), certificate(kit)
+    cases = [
+        ([own], 3, "are erased, but a recovery kit stands"),
+        ([], 3, "which has left"),
+        ([own[:-1] + bytes([own[-1] ^ 1])], 1, "the certificate of a recovery kit was changed"),
+        ([certificate(other_kit())], 1, "a recovery kit belongs to another key"),
+    ]
+    for listed, status, text in cases:
+        (file := tmp_path / "proof").write_text(
+            proof.replace(f'["{own.hex()}"]', json.dumps([x.hex() for x in listed]))
+        )
+        assert verify_moves.main([str(file)]) == status
+        assert text in "".join(capsys.readouterr())
+
+
+@pytest.mark.long
+def test_kit_that_a_move_has_concealed_fails_it_and_is_shown_in_the_next_one(sites, monkeypatch):
+    sites.generate("ab")
+    kit = new_kit(sites, known_at="ab")
+    rows = sites.deal("ad", before=approved_moves(sites, monkeypatch, "ad", told=[]))
+    assert refusal(sites, rows, "d").endswith("which operators were not shown: ask again")
+    assert kit.header.id.hex() in MovedKey.objects.get().refused
+    sites.deal("ad", before=approved_moves(sites, monkeypatch, "ad", told=[]))
+    assert sites.at("d").state == "active"
+    assert list(MovedKey.objects.get(refused="").facts["kits"]) == [kit.header.id.hex()]
+
+
+def test_leaver_with_enough_custodians_leaves_only_by_a_move(sites, monkeypatch):
+    sites.generate("ab")
+    kit = new_kit(sites, known_at="ab", owners="bb")
+    with pytest.raises(ApiError, match=r"departing parties can recover the key alone\. Ask for a move"):
+        sites.deal("ad", kits=[kit.header.id])
+    sites.deal("ad", before=approved_moves(sites, monkeypatch, "ad", told=[certificate(kit)]))
+    assert (sites.at("d").state, len(kits_at(sites, "d"))) == ("active", 1)
+
+
+def test_refresh_after_a_restored_database_names_the_kit_and_only_records_it(sites):
+    sites.generate("ab")
+    copy = sites.copy_database("a")
+    new_kit(sites, known_at="a", owners="--")
+    sites.restore_database("a", copy)
+    sites.reshare("ab", confirming="ab")
+    assert knowing(sites) == "ab"
+
+
+def test_kit_that_arrives_during_a_reshare_fails_it_and_changes_no_replayed_message(sites, monkeypatch):
+    sites.generate("abc")
+    kit, read = new_kit(sites, known_at=""), round_one.kit_params
+    monkeypatch.setattr(round_one, "kit_params", lambda row: (read(row), record_kit(certificate(kit)))[0])
+    assert "which is new here" in refusal(sites, sites.deal("ab"), "c")
+    assert round_one.named_by(ProtocolSession.objects.get(kind="reshare")) == ()
+
+
+def test_letters_join_the_drills_and_bring_all_to_a_party_restored_from_a_backup(sites):
+    sites.generate("ab")
+    kit = new_kit(sites, known_at="a")
+    Kit.objects.update(due_at=Now())
+    sites.write_letters(1)
+    for number, name in enumerate("ab", 1):
+        assert [each.protects for each in kits_at(sites, name)] == [False]
+        add_drills(drills(kit, number), actor="admin")
+    sites.write_letters(1)
+    sites.restore_share("b", sites.back_up("b"))
+    assert knowing(sites) == "a"
+    sites.write_letters(1)
+    assert ([each.protects for each in kits_at(sites, "b")], knowing(sites)) == ([True], "ab")
+
+
+@pytest.mark.long
+def test_file_brings_a_kit_into_the_journal_even_if_its_task_is_lost(sites):
+    sites.generate("abc")
+    add_drills(drills(new_kit(sites, known_at="a"), 1, 2), actor="admin")
+    entries = files.entries_in(files.write(files.accounts_to_carry([sites.key_ids["a"]])))
+    for name, then in (("b", sites.run_tasks), ("c", reconcile)):
+        copy = sites.copy_database(name)
+        assert (take(entries, actor="admin"), take(entries, actor="admin")) == (3, 0)
+        then()
+        sites.restore_database(name, copy)
+    sites.become("d")
+    with pytest.raises(ApiError, match="never had a share"):
+        take(entries, actor="admin")
+    assert knowing(sites) == "abc"
