@@ -55,7 +55,9 @@ class WholeKey(Confidential):
 def read_whole_key(path: Path, scheme: str | None) -> WholeKey:
     """Return the key in a `key.json`, or in the answer of an export, which names no scheme. Raises InputError."""
     text = read_text(path)
-    fields = parse_json(text, str(path)) if text.lstrip().startswith("{") else {}
+    if not text.lstrip().startswith("{"):
+        raise InputError(f"{path} does not begin with a JSON object: give a recovered key.json, or an export's answer")
+    fields = parse_json(text, str(path))
     for name in ("private_key", "chain_code"):
         if not isinstance(fields.get(name), str) or not re.fullmatch("[0-9a-fA-F]{64}", fields[name]):
             raise InputError(f"{path} has no {name} of 64 hex digits: give a recovered key.json, or an export's answer")
@@ -65,7 +67,7 @@ def read_whole_key(path: Path, scheme: str | None) -> WholeKey:
     if scheme not in (None, stated):
         raise InputError(f"{path} has a key of the scheme {stated}, but one of {scheme} is needed")
     if fields.get("key_format", "scalar") != "scalar":
-        raise InputError(f"{path} has another key_format than scalar: a wallet can use a seed itself")
+        raise InputError(f'the key_format in {path} must be exactly "scalar". For a seed, use a wallet')
     with faults_of(f"{path} is damaged, or has no key of {stated}"):
         secret = scalar_of(stated, bytes.fromhex(fields["private_key"]), "scalar")
     key = WholeKey(stated, secret, bytes.fromhex(fields["chain_code"]))
