@@ -290,6 +290,7 @@ SPECTACULAR_SETTINGS = {
         {"name": "reshares", "description": "Changes of a quorum: progress, votes, decisions and receipts."},
         {"name": "wallets", "description": "The languages of wallets and their libraries."},
         {"name": "peers", "description": "This vertex's card, and the vertices whose cards it has accepted."},
+        {"name": "kits", "description": "Recovery kits and their custodians."},
         {"name": "rooms", "description": "Rooms, in which the parties of a protocol exchange messages."},
         {"name": "operations", "description": "Asynchronous calls."},
         {"name": "admin", "description": "API users and their keys, for admins."},

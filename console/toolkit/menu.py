@@ -10,7 +10,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "audit.Decision": "Decisions",
         "keys.KeyShare": "Keys",
         "peers.Peer": "Peers",
-        "peers.Plan": "New keys and refreshes",
+        "peers.Plan": "Requests",
         "reshare.Reshare": "Reshares",
         "reshare.Move": "Moves",
         "audit.Deletion": "Old shares",

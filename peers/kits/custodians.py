@@ -25,7 +25,7 @@ from vertex_input.errors import InputError
 
 SUBJECT = "custodian:"  # then the name
 CHALLENGE_LIFE = timedelta(days=30)
-COMPARED = "confirm that the custodian has read this fingerprint to you, and that no other company has the private key"
+COMPARED = "confirm that the custodian has read this fingerprint to you, and that its owner is stated correctly"
 _BAD = "bad_request_params"
 
 

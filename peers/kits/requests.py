@@ -81,9 +81,9 @@ def _named(names: Sequence[str]) -> list[Custodian]:
 def _only_one_of(vertex: str, enrolled: Sequence[Custodian], members: Members) -> Custodian:
     owned, owner = [each for each in enrolled if each.owner == vertex], members.name(vertex)
     if not owned:
-        raise ApiError(_BAD, f"custodians: none of {owner} is enrolled here. Enrol one, or name the kit's custodians")
+        raise ApiError(_BAD, f"custodians: no custodian of {owner} is enrolled here. Enrol one, or name others")
     if len(owned) > 1:
-        raise ApiError(_BAD, f"custodians: several of {owner} are enrolled here. Name the kit's custodians")
+        raise ApiError(_BAD, f"custodians: {owner} has several custodians here. Name those of the kit")
     return owned[0]
 
 

@@ -39,7 +39,7 @@ class Challenges(OperatorDecision):
     @refuses("policy_validation_failed")
     @extend_schema(request=kits.ChallengeSerializer, responses={200: Text("challenge")})
     def post(self, request: Request) -> Response:
-        """Get the test that a custodian must decrypt before the enrolment. Its code is valid for 30 days."""
+        """Get the test that a new custodian must decrypt. Its code is valid for 30 days."""
         fields = valid(kits.ChallengeSerializer, request.data)
         return Response({"challenge": custodians.challenge_for(**fields, actor=principal_in(request).actor)})
 
@@ -71,7 +71,7 @@ class CustodianView(OperatorDecision):
     @refuses("not_found", "policy_validation_failed")
     @extend_schema(responses={200: Empty})
     def delete(self, request: Request, name: str) -> Response:
-        """Remove a custodian, and stop the open requests that name it. Its key still opens the kits that exist."""
+        """Remove a custodian. Open requests that name it end. Its key still opens the kits that exist."""
         custodians.custodian_remove(name=name, actor=principal_in(request).actor)
         return Response({})
 
@@ -122,7 +122,7 @@ class KitFiles(ApiView):
     @refuses("key_id_not_exists", "you_have_to_be_admin")
     @extend_schema(parameters=[kits.KitPageSerializer], responses=kits.KitFileListAnswer)
     def get(self, request: Request) -> Response:
-        """List the kits that you can download here, in order of creation. Users see those of their keys."""
+        """List the kits that you can download here. Users see those of their keys."""
         rows, given = _chosen(request)
         return paged(request, rows, _line, serializer=kits.KitPageSerializer, **given)
 

@@ -14,6 +14,7 @@ from vertex_client.calls import Call, Route
 from vertex_client.compat.names import RENAMED
 from vertex_client.routes import Routes
 
+from keys.kits.files import KIT, block
 from tests.client.vertices import ADMIN_TOKEN, API_KEY, URL, Memory, key_share, ok
 
 DOCUMENT = Path(__file__).resolve().parent.parent.parent / "docs" / "api.md"
@@ -388,7 +389,7 @@ def test_documented_answers_can_be_read(name: str) -> None:
             schema = content["schema"]
             if (name, status) == ("move_keys", "200"):  # the first alternative is the answer to `ask_move`
                 schema = OPENAPI["components"]["schemas"]["MoveOrMoved"]["oneOf"][1]
-            answer = example(schema)
+            answer = block(KIT, b"kit") if name == "download_kits" else example(schema)
             # Most 202 answers have no result to read.
             if "operation_id" not in answer or name in ("change_quorum", "move_keys"):
                 call.read(answer)

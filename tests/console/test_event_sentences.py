@@ -33,7 +33,7 @@ WITHOUT_NAME = {
     "operation.cancelled",
     "share.not_restored",
 }
-SESSIONS = ("keygen", "import", "sign", "export", "reshare")
+SESSIONS = ("keygen", "import", "sign", "export", "reshare", "kit")
 
 
 def test_every_event_has_a_sentence() -> None:

@@ -19,6 +19,8 @@ ANY = "any"
 
 # Changes at the console that need only one operator.
 ONE_AT_THE_CONSOLE = {
+    "peers.Custodian change_view",
+    "peers.Custodian download_view",
     "keys.ApiKey revoke",
     "keys.ApiUser add_view",
     "keys.ApiUser delete_users",
@@ -40,6 +42,8 @@ ONE_AT_THE_CONSOLE = {
     "reshare.Move change_view",
 }
 DECIDED_AT_THE_CONSOLE = {
+    "keys.KeyShare kit_view",
+    "peers.Custodian add_view",
     "audit.Decision about_view",
     "audit.Decision change_view",
     "audit.Deletion change_view",
@@ -68,7 +72,7 @@ AT_THE_CONSOLE = {
     "speed_up_payment",
     "cancel_payment",
 }
-READ_AT_THE_CONSOLE = {"audit.Event changelist_view"}
+READ_AT_THE_CONSOLE = {"peers.Custodian changelist_view", "audit.Event changelist_view"}
 # Commands that change data. They need no second person, because only people with full access to the host can run them.
 COMMANDS = {
     "audit_seal",

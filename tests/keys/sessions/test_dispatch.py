@@ -31,7 +31,7 @@ def keygens(vertex):
     return ProtocolSession.objects.order_by("created_at")
 
 
-@pytest.mark.parametrize("kind", ["keygen", "import", "export", "reshare"])
+@pytest.mark.parametrize("kind", ["keygen", "import", "export", "reshare", "kit"])
 def test_protocol_is_a_registered_task_on_the_queue_protocol(kind, monkeypatch):
     sent, session = [], uuid4()
     monkeypatch.setattr(app, "send_task", lambda name, **options: sent.append((name, options)))

@@ -40,8 +40,8 @@ def test_request_that_cannot_work_is_refused_at_once(scene, alice):
     enrol(scene, "abcb--d")
     named = {"key_ids": [scene.key(user=alice.user).stated.public_key]}
     for error, change in [
-        ("several of b are enrolled", {}),
-        ("none of e is enrolled", {"key_ids": [scene.key("ace", user=alice.user).stated.public_key]}),
+        ("b has several custodians", {}),
+        ("no custodian of e is enrolled", {"key_ids": [scene.key("ace", user=alice.user).stated.public_key]}),
         ("belongs to no peer", {"key_ids": [scene.key("ac?", user=alice.user).stated.public_key]}),
         ("no such key", {"key_ids": [scene.key().stated.public_key]}),
         ("Either name the keys", {"all_keys": True}),
