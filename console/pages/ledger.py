@@ -143,8 +143,8 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
     """Return the totals by company, and one page of keys. The most urgent keys come first."""
     only_kits = shares_with_kits().exclude(identity__in=holdings.standing().values("key_id")).values("identity")
     last: Any = only_kits.annotate(rank=Value(4), oldest=Min("created_at")).order_by()
-    keys = holdings.keys_by_urgency().order_by().union(last).order_by("rank", "oldest", "key_id")
-    page = Paginator(keys, _SHOWN).get_page(number)
+    keys: Any = holdings.keys_by_urgency().order_by().union(last)
+    page = Paginator(keys.order_by("rank", "oldest", "key_id"), _SHOWN).get_page(number)
     return {
         "page": page,
         "kits": Kit.objects.count(),
