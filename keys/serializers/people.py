@@ -18,7 +18,7 @@ from keys.request_fields import (
 from keys.request_names import OFF, RequestSerializer, Unsupported
 
 MAX_LIFE = 10 * 366 * 86_400  # the longest life of an API key with an expiry date, in seconds
-ACCEPT_KIT_RISK = "Approve a move although a recovery kit needs only former parties, or too few companies."
+ACCEPT_KIT_RISK = "Approve a move or a kit although that kit needs only former parties, or too few companies."
 NO_SCOPE = Unsupported("A user's API key has no scope. Restrict the user with a default policy instead.", OFF)
 
 

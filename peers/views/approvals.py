@@ -8,6 +8,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit import services as audit
+from keys.serializers.people import ConfirmationSerializer
 from keys.views import decisions
 from keys.views.authentication import principal_in
 from keys.views.base import OperatorDecision, ReaderView, valid
@@ -16,7 +17,6 @@ from peers.plans import standing
 from peers.plans.decisions import NewKey, PlannedMove, terms_set
 from peers.plans.members import Members
 from peers.plans.terms import Terms
-from peers.views.kit_serializers import ApproveKitSerializer
 from peers.views.plan_serializers import ApproveSerializer, StandingApprovalListAnswer
 from vertex.errors import ApiError
 from vertex.openapi import Empty, refuses
@@ -32,7 +32,7 @@ class Approve(decisions.Approve):
         terms make a new decision, whose id the answer has. `statement_hash` is that of the facts before."""
         decision = decisions.open_decision(request, decision_id)
         if decision.kind == MakeKit.name:
-            fields = valid(ApproveKitSerializer, request.data)
+            fields = valid(ConfirmationSerializer, request.data)
             if decision.statement["few_owners"] and not fields["accept_kit_risk"]:
                 raise ApiError("bad_request_params", f"{FEW_OWNERS}: send accept_kit_risk")
             return self.approve(request, decision, fields)

@@ -18,7 +18,6 @@ from keys.request_fields import (
 from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers.answer_fields import Hex
 from keys.serializers.decisions import ReasonSerializer
-from keys.serializers.people import ConfirmationSerializer
 from mpc.kit.header import MAX_CUSTODIANS
 from peers.views.plan_serializers import MAX_NAMED_KEYS
 from vertex.openapi import AcceptedAnswer
@@ -78,10 +77,6 @@ class MakeKitsSerializer(RequestSerializer):
         if attrs.pop("all_keys") == ("key_ids" in attrs):
             raise serializers.ValidationError({"key_ids": "Either name the keys, or set `all_keys`."})
         return attrs
-
-
-class ApproveKitSerializer(ConfirmationSerializer):
-    accept_kit_risk = StrictBooleanField(required=False, default=False)
 
 
 class KitsAcceptedAnswer(AcceptedAnswer):

@@ -47,6 +47,7 @@ class Owner(Caller):
 
     def ask(self, approving: str) -> None:
         begun = self.call("POST /kits", {"all_keys": True}).body
+        assert "plan_ids" in begun, begun
         self.operation, [self.plan] = begun["operation_id"], begun["plan_ids"]
         self.approve(approving)
 
