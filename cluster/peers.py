@@ -139,16 +139,19 @@ def allow(
     return str(policy["policy_id"])
 
 
-def move_key(share: Share, scheme: str, deciding: Sequence[Vertex], **quorum: Any) -> None:
+def move_key(
+    share: Share, scheme: str, deciding: Sequence[Vertex], *, accept_kit_risk: bool = False, **quorum: Any
+) -> None:
     """Ask a share's vertex for a quorum, approve it with default terms at these vertices, and wait for its end.
 
     `quorum` has the fields of `POST /{scheme}/reshare`. Raise RuntimeError if the move fails.
     """
+    terms = {"accept_kit_risk": True} if accept_kit_risk else {}
     with closing(Caller(share.vertex.url, share.api_key)) as user:
         operation = user.start(f"/{scheme}/reshare", {"key_id": share.public_key, **quorum})
         for move_id in user.get(operation).get("move_ids", ()):
             for vertex in deciding:
-                wait_until(partial(approve_plan, vertex, move_id), f"the decision at {vertex.name}")
+                wait_until(partial(approve_plan, vertex, move_id, **terms), f"the decision at {vertex.name}")
         wait_until(lambda: user.get(operation)["state"] != "pending", "the end of a move", every=0.5)
         if error := user.get(operation).get("error"):
             raise RuntimeError(f"the move has failed: {error}")

@@ -61,7 +61,7 @@ def test_funds_survive_two_reshares_and_the_loss_of_all_vertices(doomed, project
 
     def reshare_twice(scheme):
         move_key(shares[scheme], scheme, vertices, parties=["a", "b"], new_threshold=2)
-        move_key(shares[scheme], scheme, vertices, parties=["a", "c"], new_threshold=2)
+        move_key(shares[scheme], scheme, vertices, parties=["a", "c"], new_threshold=2, accept_kit_risk=True)
         return call(vertices[0], f"GET /keys/{keys[scheme]}", token=tokens[0])["generation"]
 
     with ThreadPoolExecutor() as pool:
