@@ -26,7 +26,7 @@ def on_callers_changed(*, shares: QuerySet[KeyShare], **_: Any) -> None:
     CallersChange.objects.bulk_create((CallersChange(share_id=each) for each in held), batch_size=1_000)
 
 
-def ask_again_about(parties: Iterable[bytes], shares: QuerySet[KeyShare]) -> None:
+def ask_again_about(parties: Iterable[bytes | memoryview], shares: QuerySet[KeyShare]) -> None:
     """Repeat the letters about those of these shares whose key has one of these parties."""
     if listed := [bytes(party).hex() for party in parties]:
         on_callers_changed(shares=shares.filter(parties__has_any_keys=listed))
