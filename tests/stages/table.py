@@ -41,7 +41,7 @@ STAGES = (
     Stage("upgrade", "check", "upgrade", f"{STORED} {SESSIONS} cluster/demo/console", real=True),
     Stage("console", "test", "console audit node vertex keystore", f"{APPS} server/ docs/op docs/keystore"),
     Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),
-    Stage("keys", "test", "keys wallets", f"{APPS} docs/policies"),
+    Stage("keys", "test", "keys wallets", f"{APPS} docs/policies docs/recovery"),
     Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
     Stage("reshare", "test", "reshare peers", APPS),
     Stage("ethereum", "check", "ethereum", f"{PAYMENTS} README docs/ethereum", real=True),
