@@ -89,7 +89,7 @@ class Drills(OperatorDecision):
     @refuses("policy_validation_failed")
     @extend_schema(request=DrillsSerializer, responses={200: ReceivedAnswer})
     def post(self, request: Request) -> Response:
-        """Add the custodians' proofs that they can open their recovery kits. One operator suffices."""
+        """Add the custodians' drills of recovery kits. One operator suffices."""
         text = valid(DrillsSerializer, request.data)["drills"]
         return Response({"new": add_drills(text, actor=principal_in(request).actor)})
 
