@@ -18,6 +18,7 @@ from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.summaries.reshares import signed_names
+from console.toolkit.kit_links import download_urls
 from console.toolkit.parties import vertex_label
 from keys.models import KeyShare
 from reshare.ledger.decisions import DESTROYED, HOLDER, LOST
@@ -85,12 +86,14 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
     names = {party: name for each in claimed for party, name in each.items()}
     names |= names_of(row.keygen_id for row in unnamed) if unnamed else {}
     names |= ledgers[0].names if ledgers else {}
+    kit_ids = [each.kit.id for ledger in ledgers for each in ledger.kits]
+    urls = download_urls(kit_ids) if kit_ids and request.user.has_perm(PROPOSE) else {}
     return [
         {
             "share": ledger.share,
             "verdict": verdict_of(ledger),
             "survival": survival_of(ledger),
-            "kits": kits_of(ledger),
+            "kits": [kit | {"url": urls.get(kit["kit_id"])} for kit in kits_of(ledger)],
             "generations": [
                 (_title(each, ledger), each, [(row, _holder(row, names), actions.get(row.id)) for row in each.holdings])
                 for each in ledger.exposure.generations

@@ -59,6 +59,8 @@ def test_decision_shows_the_cost_and_earlier_kits_and_operators_download_the_fil
     run = Run(scene, plan).release()
     assert download_urls([run.header.id.hex()]) == {}
     data, [url] = run.finish(), download_urls([run.header.id.hex()]).values()
+    page = reverse("admin:keys_keyshare_change", args=[made.share.id])
+    assert [url in each.get(page).content.decode() for each in (operator, client_of("viewer"))] == [True, False]
     for each in (url, reverse("admin:kits_download", args=[plan.id])):
         assert list(blocks_in(operator.get(each).getvalue().decode(), KIT, "it")) == [data]
         assert client_of("viewer").get(each).status_code == 403
