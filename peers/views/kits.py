@@ -100,16 +100,17 @@ class Kits(UserView):
         return accepted(request, "kit", start)
 
 
-def _chosen(request: Request) -> tuple[QuerySet[KitFile], dict[str, str]]:
+def _chosen(request: Request, serializer: type[kits.KitChoiceSerializer]) -> tuple[QuerySet[KitFile], dict[str, str]]:
     """Return the caller's kits that match the query, and its filters."""
     check_user_or_operator(request)
-    given = {name: value for name, value in request.query_params.dict().items() if name in _FILTERS}
-    principal, fields = principal_in(request), valid(kits.KitChoiceSerializer, given)
+    principal, query = principal_in(request), request.query_params.dict()
+    fields = {name: value for name, value in valid(serializer, query).items() if name in _FILTERS}
+    given = {name: str(query[name]) for name in fields}
     if "key_id" in fields:
         fields["key_id"] = key_seen_by(principal, key_id=fields["key_id"]).identity_id
     if "kit_id" in fields:
         fields["id"] = fields.pop("kit_id").lower()
-    return files.stored_kits(principal.user).filter(**fields), {name: str(value) for name, value in given.items()}
+    return files.stored_kits(principal.user).filter(**fields), given
 
 
 def _line(kit: KitFile) -> dict[str, Any]:
@@ -123,7 +124,7 @@ class KitFiles(ApiView):
     @extend_schema(parameters=[kits.KitPageSerializer], responses=kits.KitFileListAnswer)
     def get(self, request: Request) -> Response:
         """List the kits that you can download here. Users see those of their keys."""
-        rows, given = _chosen(request)
+        rows, given = _chosen(request, kits.KitPageSerializer)
         return paged(request, rows, _line, serializer=kits.KitPageSerializer, **given)
 
 
@@ -135,7 +136,7 @@ class KitDownload(ApiView):
     def get(self, request: Request) -> FileResponse:
         """Download one kit, the newest of a key, or all of a plan. Guard the file like an xpub. It protects the funds
         only outside the vertices, so give it to the custodians, and let them drill it."""
-        rows, given = _chosen(request)
+        rows, given = _chosen(request, kits.KitChoiceSerializer)
         if not given:
             raise ApiError("bad_request_params", "name the kits by key_id, plan_id or kit_id")
         chosen = rows.order_by("-created_at")[:1] if "key_id" in given else rows
