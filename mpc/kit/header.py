@@ -22,6 +22,7 @@ from mpc.wire import MAX_PARTIES, Count, Hash, Identities, Message, Points, Proo
 
 FORMAT: Final = "vertex-kit/1"
 MAX_CUSTODIANS: Final = 7
+MAX_NAMED_BYTES: Final = 32_000  # of the certificates that one party names in a reshare, so that its record can be read
 OUTSIDE: Final = b""  # the owner of a custodian's key that belongs to no party
 
 
@@ -55,6 +56,15 @@ class Header(Message):
     def id(self) -> bytes:
         """The kit's id, 32 B."""
         return TH("kit/header", encode(self))
+
+    @property
+    def terms(self) -> tuple[int, frozenset[tuple[bytes, bytes]]]:
+        """The threshold, and each custodian's key and owner. Kits of one key with equal terms are the same risk.
+
+        A party that withholds its consent can complete a certificate alone, in each session that it makes fail. So
+        decisions and reshares go by the terms, which operators have approved, and not by the number of certificates.
+        """
+        return self.threshold, frozenset((each.key, each.owner) for each in self.custodians)
 
     @property
     def public_key(self) -> bytes:
@@ -145,6 +155,8 @@ def certified(encoded: bytes) -> Header:
 
 def certificates_by_id(encoded: Sequence[bytes], public_key: bytes) -> dict[bytes, bytes]:
     """Return one party's list of certificates by their kits' ids. Raises Malformed unless all are for this key."""
+    if sum(map(len, encoded)) > MAX_NAMED_BYTES:
+        raise Malformed("the certificates of the recovery kits are too long")
     headers = list(map(certified, encoded))
     found = {header.id: each for header, each in zip(headers, encoded, strict=True) if header.public_key == public_key}
     if len(found) != len(encoded):

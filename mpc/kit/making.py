@@ -48,7 +48,11 @@ class KitRequest:
 
 @dataclass(frozen=True)
 class AskConsent(Checkpoint):
-    """The checkpoint before this party signs the header. The driver throws an exception unless its operators agree."""
+    """The checkpoint before this party signs the header.
+
+    The driver throws an exception unless its operators agree. It records the header durably, because another party can
+    then complete the certificate.
+    """
 
     header: Header
 

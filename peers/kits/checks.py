@@ -1,20 +1,24 @@
 """The checks of a plan of kits at each step: its custodians, and the shares that refreshes replace meanwhile."""
 
-from collections.abc import Collection
+from collections import defaultdict
+from collections.abc import Hashable
 
-from django.db.models import Sum
-from django.db.models.functions import Length
+import msgspec
 
 from audit.models import Kit
 from keys.models import KeyShare
 from keys.shares.generations import present_share
+from keystore import keystore
+from mpc.hashing import TH
+from mpc.kit.header import MAX_NAMED_BYTES, Header
+from mpc.wire import encode
 from peers.models import Custodian
 from peers.plans.causes import Refusal
 from peers.plans.state import KeyState, PlanState
 from peers.plans.storing import conflicts_of, open_moves_of
 
-MAX_CERTIFICATE_BYTES = 32_000  # of all kits of one key, because each reshare carries them in one message
-MAX_IN_RECORD = 256_000  # the same for all parties together, because a reshare's record must fit into a letter
+MAX_IN_RECORD = 256_000  # bytes of the certificates of all parties, because a reshare's record must fit into a letter
+_CONSENTS = "kit-consent/"  # in the journal; then a hash of the public key
 State = KeyShare.State
 
 
@@ -33,13 +37,32 @@ def custodian_refusal(state: PlanState) -> Refusal | None:
     return None
 
 
-def full_keys(state: PlanState, shares: Collection[KeyShare]) -> set[bytes]:
-    """Return the public keys of those shares whose certificates leave no room for one of this plan."""
-    kits = Kit.objects.filter(public_key__in=[share.public_key for share in shares]).values("public_key")
-    longest = 400 + 240 * len(state.content.old) + 90 * len(state.content.custodians)
-    most = min(MAX_CERTIFICATE_BYTES, MAX_IN_RECORD // len(state.content.old))
-    full = kits.annotate(size=Sum(Length("certificate"))).filter(size__gt=most - longest)
-    return {bytes(each["public_key"]) for each in full}
+def record_consent(header: Header) -> None:
+    """Journal a header before this party signs it, unless one with the same terms is there. Hold the share's lock."""
+    signed = _consents(header.public_key)
+    if all(each.terms != header.terms for each in signed):
+        keystore().journal.replace(_consents_name(header.public_key), msgspec.msgpack.encode([*signed, header]))
+
+
+def _consents(public_key: bytes) -> list[Header]:
+    stored = keystore().journal.read(_consents_name(public_key))
+    return msgspec.msgpack.decode(stored, type=list[Header]) if stored else []
+
+
+def _consents_name(public_key: bytes) -> str:
+    return _CONSENTS + TH("kit consents", public_key).hex()
+
+
+def has_room(header: Header) -> bool:
+    """Return whether reshares could still name all kits of a key with this one. Only workers can call this.
+
+    Each header that this party has signed counts, because another party may have completed its certificate.
+    """
+    known = [each.header for each in Kit.objects.filter(public_key=header.public_key)]
+    sizes = defaultdict[Hashable, int](int)
+    for each in (*known, *_consents(header.public_key), header):
+        sizes[each.terms] = max(sizes[each.terms], len(encode(each)) + 140 * len(each.parties))
+    return sum(sizes.values()) <= min(MAX_NAMED_BYTES, MAX_IN_RECORD // len(header.parties))
 
 
 def check_keys(state: PlanState) -> None:
@@ -52,12 +75,10 @@ def check_keys(state: PlanState) -> None:
     idle = state.in_stage("idle")
     shares = KeyShare.objects.defer("sealed_share").in_bulk([key.share_id for key in idle])
     listed = list(shares.values())
-    full, held = full_keys(state, listed), {*conflicts_of(listed), *open_moves_of(listed, every=False)}
+    held = {*conflicts_of(listed), *open_moves_of(listed, every=False)}
     for key in idle:
         if shares[key.share_id].exported_at is not None:
             state.leave_out(key, state.own_refusal("changed", "the key was exported whole since the request"))
-        elif bytes(shares[key.share_id].public_key or b"") in full:
-            state.leave_out(key, state.own_refusal("many_kits"))
     state.waiting = {key.index for key in state.in_stage("idle") if key.share_id in held}
 
 

@@ -31,7 +31,7 @@ from mpc.kit.making import AskConsent, KitRequest, ReleasePart, make_kit
 from mpc.kit.parts import Kit
 from mpc.protocol import Checkpoint, Protocol, Rng
 from mpc.wire import encode
-from peers.kits.checks import custodian_refusal, full_keys
+from peers.kits.checks import custodian_refusal, has_room, record_consent
 from peers.models import KitFile, Plan
 from peers.plans.causes import Refusal
 from peers.plans.members import Members
@@ -83,6 +83,7 @@ class KitHandler(SessionHandler):
     def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
         if isinstance(checkpoint, AskConsent):
             with _approved(session, checkpoint.header):
+                record_consent(checkpoint.header)
                 return lease.extend(round=1)
         if isinstance(checkpoint, ReleasePart):
             return _release(session, lease, checkpoint)
@@ -151,7 +152,7 @@ def _refusal(state: PlanState, session: ProtocolSession, header: Header) -> Refu
         return state.own_refusal("invalid", "the kit's header differs from what the operators have approved")
     if len(released := releases_of(state.plan.id, key.index)) >= MAX_RELEASES or header.sid in released:
         return state.own_refusal("released")
-    return state.own_refusal("many_kits") if full_keys(state, [session.share]) else None
+    return None if has_room(header) else state.own_refusal("many_kits")
 
 
 def _is_as_planned(header: Header, state: PlanState, index: int) -> bool:

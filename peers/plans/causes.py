@@ -30,7 +30,7 @@ _CODES = {
     "custodian": (_BAD, "{vertex} has not enrolled the custodian {custodian}, or has removed it: enrol it there"),
     "custodian_owner": (_BAD, "{vertex} has enrolled the custodian {custodian} with another owner: agree on one"),
     "old_release": (_BAD, "{vertex} runs release 0.2.0, which can't make recovery kits: upgrade it, and ask again"),
-    "many_kits": (_BAD, "this key has as many kits as a reshare can carry: use one, or move the funds to a new key"),
+    "many_kits": (_BAD, "this key has as many kits as a reshare can carry: repeat the custodians of one of them"),
     "released": (_FAILED, "{vertex} has sent its part as often as one approval allows: find the fault, and ask again"),
     "stored_there": (_FAILED, "the session has failed at {vertex}, but {about} reports a kit: download it there"),
     "busy": ("too_many_requests", "{vertex} has too many requests: try again later"),

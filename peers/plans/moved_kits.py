@@ -14,20 +14,20 @@ from keys.shares.kits import certificates_of, encodings_of
 from mpc.errors import Malformed
 from mpc.kit.header import certified
 from peers.plans.content import Content, Key
-from reshare.orders.kits import kit_facts
+from reshare.orders.kits import distinct, kit_facts
 
 KITS_IN_PLAN = 250_000  # bytes of certificates, so that the plan fits into a letter
 
 
 def keys_that_fit(keys: Sequence[Key]) -> int:
     """Return how many of these keys one plan can have, by the size of their kits' certificates."""
-    kits = certificates_of([key.public_key for key in keys]).values()
+    kits = map(distinct, certificates_of([key.public_key for key in keys]).values())
     return max(1, KITS_IN_PLAN // max(1, *(sum(map(len, each.values())) // 2 for each in kits)))
 
 
 def with_kits(plan: Content) -> Content:
     """Return a move with what this vertex's ledger has about its keys."""
-    kits = certificates_of([key.public_key for key in plan.keys]).values()
+    kits = map(distinct, certificates_of([key.public_key for key in plan.keys]).values())
     certificates = [bytes.fromhex(each) for found in kits for each in found.values()]
     return replace(plan, certificates=certificates, restored=sorted(_restored(plan)))
 

@@ -199,7 +199,9 @@ def ask_policies(plan_id: UUID, asked_by: str) -> bool:
 
     Call this outside of transactions.
     """
-    waiting = Plan.objects.filter(id=plan_id, approved_at=None, stop__isnull=True).exclude(opened_at=None)
+    waiting = Plan.objects.filter(id=plan_id, kind="refresh", approved_at=None, stop__isnull=True).exclude(
+        opened_at=None
+    )
     share = KeyShare.objects.filter(planned__plan__in=waiting).select_related("user").defer("sealed_share").first()
     held = Decision.objects.filter(id__in=waiting.values("decision"), state=Decision.State.PROPOSED)
     if share is None or held.exists():

@@ -1,6 +1,6 @@
 """The ledger's recovery kits with their drills, and their intake from operators and other vertices."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
@@ -100,8 +100,17 @@ def add_drills(text: str, *, actor: str) -> int:
 
 
 def take_drills(drills: Sequence[Drill], *, actor: str) -> int:
-    """Store checked drills from another vertex, up to a limit. Return the number of new ones."""
-    fitting = (x for x in drills if KitDrill.objects.filter(kit_id=x.kit.hex()).count() < MAX_RECEIVED_DRILLS)
+    """Store checked drills from another vertex, and return the number of new ones.
+
+    A limit applies, except to a kit's m drills with equal points, which nobody can invent.
+    """
+    agreeing = Counter((kit, points) for kit, points, _ in {(x.kit, x.points, x.number) for x in drills})
+    fitting = (
+        x
+        for x in drills
+        if agreeing[x.kit, x.points] >= len(x.points)
+        or KitDrill.objects.filter(kit_id=x.kit.hex()).count() < MAX_RECEIVED_DRILLS
+    )
     return sum(_store_drill(each, actor) for each in fitting)
 
 

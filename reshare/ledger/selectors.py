@@ -1,8 +1,9 @@
 """The ledger by key, with the names that people and programs need."""
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from itertools import accumulate
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -18,6 +19,7 @@ from keys.selectors import fields_of, public_key_hex
 from keys.shares.generations import present_share
 from mpc.identity import encode_keygen_id
 from mpc.kit.header import OUTSIDE
+from mpc.shares import chain_code_hash
 from reshare.ledger.kits import StandingKit, with_drills
 
 
@@ -25,6 +27,7 @@ class Survival(NamedTuple):
     """The number of vertices that a key may lose, whichever they are: `by_shares` alone, and `lost_vertices` in all.
 
     `backups` counts the parties whose present share has a backup. Fewer than t of them help only their own vertices.
+    In `parties`, those that are known to be at one vertex count once.
     """
 
     parties: int
@@ -51,16 +54,23 @@ class KeyLedger(NamedTuple):
             return None
         present = (each for each in self.exposure.holdings if bytes(each.gid) == bytes(share.gid or b""))
         backups = sum(each.kind == Holding.Kind.BACKUP and each.stated_at is None for each in present)
-        size, by_kit = len(share.parties), any(each.protects for each in self.kits)
-        spare = size - share.threshold
-        return Survival(size, spare, backups, by_kit, size if by_kit or backups >= share.threshold else spare)
+        code = chain_code_hash(bytes(share.chain_code or b""))  # another one gives other derived addresses
+        by_kit = any(each.protects and each.kit.header.chain_code_hash == code for each in self.kits)
+        held = Counter(self.names.get(party, party) for party in _keygen_ids(share))
+        lost = accumulate(sorted(held.values(), reverse=True))
+        spare = sum(each <= len(share.parties) - share.threshold for each in lost)
+        return Survival(len(held), spare, backups, by_kit, len(held) if by_kit or backups >= share.threshold else spare)
+
+
+def _keygen_ids(share: KeyShare) -> list[str]:
+    return [encode_keygen_id(bytes.fromhex(party)) for party in share.parties]
 
 
 def ledgers_of(shares: Sequence[KeyShare]) -> list[KeyLedger]:
     """Return the ledger of each share's key."""
     found = exposures([share.identity_id for share in shares])
     rows = [row for each in found.values() for row in each.holdings]
-    kits, parties = defaultdict(list), {row.keygen_id for row in rows}
+    kits, parties = defaultdict(list), {row.keygen_id for row in rows}.union(*map(_keygen_ids, shares))
     for each in with_drills(Kit.objects.filter(public_key__in=[share.public_key for share in shares])):
         kits[bytes(each.kit.public_key)].append(each)
         parties.update(map(encode_keygen_id, each.kit.header.parties))

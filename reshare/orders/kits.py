@@ -1,9 +1,10 @@
 """The recovery kits in the facts about a move, and the risks that they have for a new quorum.
 
-A key's facts have `kits` only if it has some: the certificates (hex), by their kits' ids.
+A key's facts have `kits` only if it has some: the certificates (hex), by their kits' ids. One kit stands for all
+with the same terms.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from keys.kits.custodians import fingerprint
@@ -29,8 +30,11 @@ class Outlook(NamedTuple):
     def risks(self) -> Iterator[str]:
         """Yield the ways in which the kit needs less than the new quorum."""
         header = self.header
-        if header.owned_by_leavers(self.parties) >= header.threshold:
+        left, outside = header.owned_by_leavers(self.parties), sum(x.owner == OUTSIDE for x in header.custodians)
+        if left >= header.threshold:
             yield "Former and departing parties can recover the key alone."
+        elif left and left + outside >= header.threshold:
+            yield "Former and departing parties can recover the key together with custodians outside."
         if (fewest := fewest_owners(header.threshold, [each.owner for each in header.custodians])) < self.threshold:
             owners = "One company" if fewest == 1 else f"{fewest} companies"
             yield f"{owners} can recover the key, although signing takes {self.threshold}."
@@ -48,6 +52,16 @@ def header_in(certificate: str) -> Header:
     return decode(Certificate, bytes.fromhex(certificate)).header
 
 
+def distinct(kits: Mapping[str, str], known: Iterable[str] = ()) -> dict[str, str]:
+    """Return one of a key's kits for each of their terms. Leave out the terms of the `known` certificates."""
+    seen, found = {header_in(each).terms for each in known}, {}
+    for kit_id, certificate in sorted(kits.items()):
+        if (terms := header_in(certificate).terms) not in seen:
+            seen.add(terms)
+            found[kit_id] = certificate
+    return found
+
+
 def verified_kits(certificates: Iterable[bytes], public_key: str) -> dict[str, str]:
     """Return the `kits` of a key's facts. Raise ApiError unless each certificate is valid, and of this key."""
     try:
@@ -61,7 +75,7 @@ def verified_kits(certificates: Iterable[bytes], public_key: str) -> dict[str, s
 
 def kit_facts(kits: Mapping[str, str], *, restored: bool) -> dict[str, Any]:
     """Return a key's facts about kits. `restored`: an old party's share is from a backup, which records no kit."""
-    return {name: value for name, value in (("kits", dict(kits)), ("restored", restored)) if value}
+    return {name: value for name, value in (("kits", distinct(kits)), ("restored", restored)) if value}
 
 
 def outlooks(kits: Mapping[str, str], quorum: Facts) -> list[Outlook]:
@@ -72,13 +86,13 @@ def outlooks(kits: Mapping[str, str], quorum: Facts) -> list[Outlook]:
     ]
 
 
-def risks_in(facts: Facts) -> set[tuple[bytes, str]]:
-    """Return each risk that the approval of a key's move accepts, with its kit's id."""
+def risks_in(facts: Facts) -> set[tuple[Hashable, str]]:
+    """Return each risk that the approval of a key's move accepts, with its kit's terms."""
     return _risks(outlooks(facts.get("kits", {}), facts["new"]))
 
 
-def _risks(kits: Iterable[Outlook]) -> set[tuple[bytes, str]]:
-    return {(each.header.id, risk) for each in kits for risk in each.risks()}
+def _risks(kits: Iterable[Outlook]) -> set[tuple[Hashable, str]]:
+    return {(each.header.terms, risk) for each in kits for risk in each.risks()}
 
 
 def kit_lines(facts: Facts) -> Iterator[str]:
@@ -105,9 +119,9 @@ def refuse_risks(share: KeyShare, certificates: Iterable[str], parties: Sequence
         )
         risks = risks.difference(*map(risks_in, hanging.values_list("facts", flat=True)))
     if risks:
-        kit_id, risk = min(risks)
+        risk = min(text for _, text in risks)
         advice = "Ask for a move (POST /moves), in which operators can accept that, or move the funds to a new key"
-        raise ApiError("reshare_conflict", f"this key has the recovery kit {kit_id.hex()[:12]}. {risk} {advice}")
+        raise ApiError("reshare_conflict", f"this key has a recovery kit. {risk} {advice}")
 
 
 def keeps_quorum(share: KeyShare, parties: Sequence[str], threshold: int) -> bool:

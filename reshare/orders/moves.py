@@ -18,7 +18,7 @@ from keys.models import KeyShare, Policy, Rule
 from keys.policies.content import policies_with_rules
 from reshare.models import Move, MovedKey
 from reshare.orders import queries
-from reshare.orders.kits import kit_facts
+from reshare.orders.kits import distinct, kit_facts
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach
 
@@ -118,7 +118,7 @@ def _has_changed(shown: Mapping[str, Any], now: Mapping[str, Any] | None) -> boo
     """
     if now is None or not now["in_use"] or now["gid"] != shown["gid"]:
         return True
-    if now.get("kits", {}).keys() - shown.get("kits", {}).keys():
+    if distinct(now.get("kits", {}), shown.get("kits", {}).values()):
         return True
     return bool(shown["gid"]) and any(now[name] != shown[name] for name in ("exports", "policies"))
 

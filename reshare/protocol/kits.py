@@ -2,11 +2,12 @@
 
 from collections.abc import Mapping
 
+from audit.models import Kit
 from keys.models import ProtocolSession
 from keys.shares.kits import record_kit
 from reshare.models import MovedKey, Reshare
 from reshare.orders import queries
-from reshare.orders.kits import keeps_quorum, refuse_risks
+from reshare.orders.kits import distinct, header_in, keeps_quorum, refuse_risks
 from vertex.errors import ApiError
 
 
@@ -22,7 +23,7 @@ def kit_params(row: Reshare) -> dict[str, object]:
         for certificate in shown.values():
             record_kit(bytes.fromhex(certificate))
         params["accepted_kits"] = sorted(shown)
-    return params | {"kits": queries.kits_of(row.old_share) if row.old_share is not None else {}}
+    return params | {"kits": distinct(queries.kits_of(row.old_share)) if row.old_share is not None else {}}
 
 
 def named_by(session: ProtocolSession) -> tuple[bytes, ...]:
@@ -38,8 +39,10 @@ def accept_kits(session: ProtocolSession, certificates: Mapping[bytes, bytes]) -
         return
     accepted = session.params.get("accepted_kits", session.params.get("kits", ()))
     # A peer's letter may have brought a kit since this party's message.
-    unnamed = queries.kits_of(old).keys() - named.keys() if old is not None else set()
-    if unseen := sorted(named.keys() - set(accepted) | unnamed):
+    unnamed = distinct(queries.kits_of(old), named.values()) if old is not None else {}
+    public_keys = [header_in(each).public_key for each in named.values()]
+    shown = Kit.objects.filter(id__in=accepted, public_key__in=public_keys)
+    if unseen := sorted(distinct(named, (bytes(each.certificate).hex() for each in shown)) | unnamed):
         raise _refusal(row, unseen)
     if row.moved_id is None:
         refuse_risks(session.share, named.values(), row.new_parties, row.new_threshold)

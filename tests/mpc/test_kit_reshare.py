@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from mpc.errors import Malformed
+from mpc.kit.header import certificates_by_id
 from mpc.reshare import Promises, verify_preimage
 from mpc.wire import Promise, decode, encode
 from tests.mpc.kits import kit, small_kit
@@ -37,6 +38,13 @@ def test_wrong_kit_is_blamed_before_anything_is_recorded_or_dealt(named):
     assert blames(reshared(network, A=named(small_kit().certificate))[JOINER]) == ({identity("A").public}, False)
     assert not isinstance(network.checkpoints[JOINER][-1], Promises)
     assert max(frame.round for frame in network.sent) == 1
+
+
+def test_certificates_that_would_not_fit_into_the_record_are_refused():
+    with pytest.raises(Malformed, match="too long"):
+        certificates_by_id([bytes(16_000), bytes(16_001)], b"")
+    with pytest.raises(Malformed, match="not a Certificate"):
+        certificates_by_id([bytes(16_000), bytes(16_000)], b"")
 
 
 def test_promise_without_kits_has_only_the_released_encoding():

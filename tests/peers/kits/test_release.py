@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 from django.db import transaction
 from django.utils import timezone
+from msgspec.structs import replace
 
 from audit.models import Kit
 from keys import stopping
@@ -42,13 +43,18 @@ CHANGES = {
 def test_change_after_the_consent_stops_the_release(scene):
     run = Run(scene, approved(scene))
     run.consent()
+    [consent] = keystore().journal.list("kit")
     for error, change in CHANGES.items():
         with transaction.atomic():
             change(run)
             for checkpoint in (run.consent, run.release):
                 with pytest.raises(ApiError, match=error):
                     checkpoint()
-            assert (keystore().journal.list("kit"), Kit.objects.count(), KitFile.objects.count()) == ([], 0, 0), error
+            assert (keystore().journal.list("kit"), Kit.objects.count(), KitFile.objects.count()) == (
+                [consent],
+                0,
+                0,
+            ), error
             transaction.set_rollback(True)
     run.release()
     assert keystore().journal.list("kit/") == [f"kit/{Kit.objects.get().id}"] == [f"kit/{run.header.id.hex()}"]
@@ -118,13 +124,13 @@ def test_kit_that_a_peer_has_stored_is_not_made_again(scene):
 
 
 def test_key_whose_certificates_would_not_fit_into_a_reshare_gets_no_kit(scene, monkeypatch):
-    (first := Run(scene, plan := approved(scene)).release()).fail()
-    second = Run(scene, plan)
-    monkeypatch.setattr(checks, "MAX_CERTIFICATE_BYTES", 2 * len(encode(first.certificate())) - 1)
+    run = Run(scene, approved(scene))
+    monkeypatch.setattr(checks, "MAX_NAMED_BYTES", 2 * len(encode(run.certificate())) - 1)
+    checks.record_consent(replace(run.header, sid=bytes(32)))
+    run.consent()
+    checks.record_consent(replace(run.header, threshold=3))  # another party may have completed its certificate
     with pytest.raises(ApiError, match="as many kits"):
-        second.release()
-    second.fail()
-    assert scene.state(plan).keys[0].refusal.cause.code == "many_kits"
+        run.consent()
 
 
 def replace_share(**changes):

@@ -7,9 +7,11 @@ from msgspec.structs import replace
 from audit.models import KitDrill
 from keys.kits import files
 from keys.kits.custodians import fingerprint
+from keys.models import KeyShare
 from keys.shares.kits import record_kit
 from mpc.kit.recovery import Drill
 from mpc.wire import decode, encode
+from peers.models import Peer, PeerParty
 from reshare.ledger import kits as intake
 from reshare.ledger.entries import Entry
 from reshare.ledger.intake import take
@@ -34,7 +36,7 @@ pytestmark = pytest.mark.check
 def key(operators, worker):
     """A key that all parties of `kit()` have left. The kit is not recorded yet."""
     learn_peers()
-    return new_key(public_key=kit().header.public_key)
+    return new_key(public_key=kit().header.public_key, chain_code=kit().chain_code)
 
 
 @pytest.mark.parametrize(
@@ -44,7 +46,8 @@ def key(operators, worker):
         ("ABC", "ADE", 2, ["Former"]),
         ("ABC", "ABC", 3, ["2"]),
         ("A--", "ABC", 2, ["One"]),
-        ("AB-", "ADE", 2, []),
+        ("AB-", "ABD", 2, []),
+        ("AB-", "ADE", 2, ["Former"]),
         ("CCA", "ABD", 2, ["Former", "One"]),
     ],
 )
@@ -104,8 +107,8 @@ def test_bad_drills_and_certificates_are_refused_with_the_cause(key, admin, monk
         with pytest.raises(ApiError, match=cause):
             act()
     assert not KitDrill.objects.exists()
-    monkeypatch.setattr(intake, "MAX_RECEIVED_DRILLS", 1)
-    assert take([Entry(GID, kits=[own], drills=blocks)], actor="admin") == intake.add_drills(good, actor="admin") == 1
+    monkeypatch.setattr(intake, "MAX_RECEIVED_DRILLS", 0)
+    assert [take([Entry(GID, kits=[own], drills=each)], actor="admin") for each in (blocks[:1] * 2, blocks)] == [0, 2]
 
 
 @pytest.mark.parametrize("way", ["decisions", "moves", "console"])
@@ -138,3 +141,12 @@ def test_each_decision_about_the_quorum_shows_the_kit(key, admin):
     for asked in (MAKERS["reshare"](key), MAKERS["delete"](key), MAKERS["deletion"](key, public_key=key.public_key)):
         warnings = admin.call(f"GET /decisions/{asked.id}").json()["ledger_warnings"]
         assert "departing parties own 3 of the custodians' keys" in warnings[-1]
+
+
+def test_survival_counts_vertices_and_only_kits_with_the_keys_chain_code(key, admin):
+    record_kit(certificate(kit()))
+    intake.add_drills(drills(kit(), 1, 2), actor="admin")
+    KeyShare.objects.update(chain_code=bytes(32))
+    PeerParty.objects.update(peer=Peer.objects.get(name="beta"))
+    survives = admin.call(f"GET /keys/{key.id}/ledger").json()["survives"]
+    assert (survives["parties"], survives["lost_vertices"]) == (2, 0)

@@ -105,6 +105,22 @@ def test_leaver_with_enough_custodians_leaves_only_by_a_move(sites, monkeypatch)
     assert (sites.at("d").state, len(kits_at(sites, "d"))) == ("active", 1)
 
 
+def test_hoarded_certificate_with_the_approved_terms_does_not_stop_a_move(sites, monkeypatch):
+    sites.generate("ab")
+    hoarded, shown = sorted((new_kit(sites, known_at="") for _ in range(2)), key=lambda kit: kit.header.id)
+
+    def reveal(kit):
+        for name in "ab":
+            sites.become(name)
+            record_kit(certificate(kit))
+
+    reveal(shown)
+    approve = approved_moves(sites, monkeypatch, "ad", told=[certificate(shown)])
+    sites.deal("ad", before=lambda parties: (approve(parties), reveal(hoarded)))
+    assert sites.at("d").state == sites.at("a").state == "active"
+    assert round_one.named_by(ProtocolSession.objects.get(kind="reshare")) == (certificate(hoarded),)
+
+
 def test_refresh_after_a_restored_database_names_the_kit_and_only_records_it(sites):
     sites.generate("ab")
     copy = sites.copy_database("a")
