@@ -134,7 +134,8 @@ def test_kit_that_arrives_during_a_reshare_fails_it_and_changes_no_replayed_mess
     sites.generate("abc")
     kit, read = new_kit(sites, known_at=""), round_one.kit_params
     monkeypatch.setattr(round_one, "kit_params", lambda row: (read(row), record_kit(certificate(kit)))[0])
-    assert "which is new here" in refusal(sites, sites.deal("ab"), "c")
+    rows = sites.deal("ab")
+    assert "which is new here" in " ".join(refusal(sites, rows, name) for name in "abc")  # the first ends the others
     assert round_one.named_by(ProtocolSession.objects.get(kind="reshare")) == ()
 
 
