@@ -23,6 +23,7 @@ SECRET_KEY: Final = "SECRET KEY"  # noqa: S105 - the name of a kind
 MAX_BYTES: Final = {KIT: MAX_KIT_BYTES, DRILL: 1_024, CHALLENGE: 1_024, PIECE: 1_024, SHARE: 4_096, SECRET_KEY: 1_024}
 
 _WIDTH = 76
+_BEGIN, _END = "-----BEGIN VERTEX {}-----", "-----END VERTEX {}-----"
 _MARK = re.compile(r"(-----(?:BEGIN|END) VERTEX [A-Z ]{1,20}-----)")
 
 
@@ -31,7 +32,7 @@ def block(kind: str, data: bytes, **notes: str) -> str:
     text = base64.b64encode(data).decode()
     named = (f"{name.replace('_', ' ').capitalize()}: {_one_line(value)}" for name, value in notes.items())
     rows = (text[start : start + _WIDTH] for start in range(0, len(text), _WIDTH))
-    return "\n".join((_mark("BEGIN", kind), *named, *rows, _mark("END", kind), ""))
+    return "\n".join((_BEGIN.format(kind), *named, *rows, _END.format(kind), ""))
 
 
 def blocks_in(text: str, kind: str, name: str) -> Iterator[bytes]:
@@ -46,7 +47,7 @@ def blocks_at(path: Path, kind: str) -> Iterator[bytes]:
 
 def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[bytes]:
     """Skip text between blocks, such as that of an e-mail. A block with one damaged mark is an error."""
-    noun, begin, end = kind.lower(), _mark("BEGIN", kind), _mark("END", kind)
+    noun, begin, end = kind.lower(), _BEGIN.format(kind), _END.format(kind)
     place, body, found = "", bytearray(), False
     for number, line in _with_marks_apart(lines):
         if place and line == end:
@@ -58,7 +59,7 @@ def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[
             if line == end:
                 raise InputError(f"{name}, line {number}: the {noun} has lost its BEGIN line. Use another copy")
             if line != begin:
-                other = next((each.lower() for each in MAX_BYTES if line == _mark("BEGIN", each)), "different block")
+                other = next((each.lower() for each in MAX_BYTES if line == _BEGIN.format(each)), "different block")
                 raise InputError(f"{name}, line {number} has a {other}, but a {noun} is needed here")
             place = f"{name}: the {noun} from line {number}"
         elif place and ":" not in line:
@@ -83,10 +84,6 @@ def _decoded(body: bytearray, place: str) -> bytes:
         return base64.b64decode(body, validate=True)
     except ValueError:
         raise InputError(f"{place} is damaged: characters are missing, or are not base64. Use another copy") from None
-
-
-def _mark(side: str, kind: str) -> str:
-    return f"-----{side} VERTEX {kind}-----"
 
 
 def _one_line(note: str) -> str:
