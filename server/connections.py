@@ -165,6 +165,12 @@ class Connection(HttpToolsProtocol):
         if self not in self.waits:
             self._wait(ANSWER_TIMEOUT)
 
+    def resume_writing(self) -> None:
+        """Give a streamed answer its time limit for each piece, because computing all pieces may take longer."""
+        super().resume_writing()
+        if self.cycle is not None and self.cycle.chunked_encoding and not self.cycle.response_complete:
+            self._end_wait()
+
     def send_400_response(self, msg: str) -> None:
         """Answer a request that is not valid HTTP. The error is JSON, like the errors of the applications."""
         why = b"a request with a body can't upgrade" if self._upgrades_with_body() else b"this is not a valid request"

@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import Awaitable, Callable, Iterable, MutableMapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, MutableMapping
 from concurrent.futures import ThreadPoolExecutor
 from io import BytesIO
 from typing import Any, cast
@@ -11,6 +11,7 @@ from wsgiref.util import FileWrapper
 
 from django.conf import settings
 from django.db import connection
+from django.http import StreamingHttpResponse
 
 from vertex import metrics
 from vertex.link import LINK, WatchedLink
@@ -55,16 +56,42 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
         if isinstance(pieces, bytes):
             await send({"type": "http.response.body", "body": pieces})
             return
+        if isinstance(pieces, StreamingHttpResponse):
+            await _stream(iter(pieces), receive, send)
+            return
         for piece in pieces:
             await send({"type": "http.response.body", "body": piece, "more_body": True})
         await send({"type": "http.response.body"})
     finally:
         # Close the file in this thread, which has no database connection. Otherwise the garbage collector might close
         # it in another thread. Django would then also close that thread's database connection, even in a transaction.
-        if isinstance(pieces, _File):
+        if isinstance(pieces, _File | StreamingHttpResponse):
             pieces.close()
         if link.work is not None:
             await loop.run_in_executor(_threads, _after_answer, link.work)
+
+
+async def _stream(pieces: Iterator[bytes], receive: Receive, send: Send) -> None:
+    """Have threads compute an answer piece by piece, until it ends or the client leaves.
+
+    After an error the server closes the connection without the last chunk, so no client takes a part for the whole.
+    """
+    loop, left = asyncio.get_running_loop(), asyncio.ensure_future(receive())
+    try:
+        while not left.done():
+            piece = await loop.run_in_executor(_threads, _next_piece, pieces)
+            await send({"type": "http.response.body", "body": piece or b"", "more_body": piece is not None})
+            if piece is None:
+                return
+    finally:
+        left.cancel()
+
+
+def _next_piece(pieces: Iterator[bytes]) -> bytes | None:
+    try:
+        return next(pieces, None)
+    finally:
+        connection.close()  # a slow client must not hold a connection of the pool
 
 
 def _after_answer(work: Callable[[], None]) -> None:
@@ -117,6 +144,9 @@ def _answer(environ: dict[str, Any]) -> tuple[int, list[tuple[bytes, bytes]], by
 
     response = django(environ, cast("Any", start_response))
     if isinstance(response, _File):
+        return *begun[0], response
+    if isinstance(response, StreamingHttpResponse):
+        connection.close()  # other threads compute the pieces
         return *begun[0], response
     body = b"".join(response)
     response.close()
