@@ -6,8 +6,13 @@ letters outside ASCII, and no database compares composed with decomposed accents
 
 import re
 from collections.abc import Callable, Mapping
+from typing import Any
 from unicodedata import category, normalize
 from uuid import UUID
+
+from django.contrib.postgres.search import SearchQuery, SearchVector, SearchVectorExact
+from django.db.models import F, Func, Q, TextField
+from django.db.models.lookups import Regex
 
 from vertex_input.values import items, unquoted
 
@@ -19,6 +24,8 @@ _FINDERS: list[AttemptFinder] = []
 _UUID = re.compile(r"(?:urn:uuid:)?\{?((?:[0-9a-f]{4}-?){7}[0-9a-f]{4})\}?")
 _FORMATS = "[\u180e\u200b-\u200d\U000e0061-\U000e007f]*"  # a name may have these, and `cleaned` removes them
 _HEX = re.compile(r"(?:0x)?([0-9a-f]{16,})")
+_ID_LENGTHS = (36, 40, 64, 66, 76)  # of a UUID, an address, a hash, a public key and a keygen id
+_WORD = re.compile("[A-Za-z0-9]+")
 _OTHER_ID = re.compile(r"vtx1[0-9a-f]+|[0-9a-f-]{36}:[0-9a-f-]{36}")  # a party, or a policy with one of its rules
 
 
@@ -45,9 +52,14 @@ def spellings(text: str) -> list[str]:
 
 
 def terms(text: str) -> list[str]:
-    """Return the ids in a list that commas or white space separate. Any other text is one term."""
+    """Return the ids in a list that commas or white space separate. Any other text is one term.
+
+    An address, hash or public key in hex may be broken by spaces or line ends.
+    """
     listed = [each for each in items(cleaned(text)) if each]
-    return listed if listed and all(stored_id(each) for each in listed) else [cleaned(text)]
+    found = listed if listed and all(stored_id(each) for each in listed) else [cleaned(text)]
+    joined = "".join(cleaned(text).split())
+    return [*found, joined] if joined not in found and len(stored_id(joined) or "") in _ID_LENGTHS else found
 
 
 def bytes_of(text: str) -> bytes | None:
@@ -65,6 +77,30 @@ def pattern(text: str) -> str:
 def whole_pattern(text: str) -> str:
     """Return a regular expression like `pattern` that matches no longer text."""
     return f"^{pattern(text)}$"
+
+
+def words_of(column: Any) -> SearchVector:
+    """Return the expression for an index of a text's words. It has only ASCII, so that no locale changes it."""
+    spaced = "regexp_replace(%(expressions)s, '[^A-Za-z0-9]+', ' ', 'g')"
+    return SearchVector(Func(column, template=spaced, output_field=TextField()), config="simple")
+
+
+def is_plain(text: str) -> bool:
+    """Return whether an index of `words_of` can find this text."""
+    return "".join(text.split()).isascii() and _WORD.search(text) is not None
+
+
+def has_words(column: Any, text: str) -> Q:
+    """Return the condition that a column or expression has all words of `text`.
+
+    In a plain text only the last word's end may be missing, because PostgreSQL would otherwise read each row with the
+    most common word.
+    """
+    if is_plain(text):
+        words = SearchQuery(" & ".join(_WORD.findall(text)) + ":*", search_type="raw", config="simple")
+        return Q(SearchVectorExact(words_of(column), words))
+    value = F(column) if isinstance(column, str) else column
+    return Q(*(Regex(value, pattern(word)) for word in set(text.replace(",", " ").split()) or [text]))
 
 
 def _letter(letter: str) -> str:

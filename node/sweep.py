@@ -7,6 +7,7 @@ from keys.calls import sealed_secrets, worker_calls
 from keys.policies.external import delete_old_questions
 from keys.receipts.audit_heads import compare_heads
 from keys.sessions.sweep import sweep as sweep_sessions
+from keys.shares.address_index import store_addresses
 from keys.webhooks import sending as webhooks
 from node import queries
 from peers.generations import withdraw_futile_decisions
@@ -56,4 +57,4 @@ def clean_once() -> bool:
     delete_old_plans()
     audit.record_counted_refusals()
     has_more = delete_old_payments() | (max(retention.delete_expired().values()) >= retention.BATCH)
-    return clean_up.request_clean_up() | has_more
+    return clean_up.request_clean_up() | store_addresses() | has_more

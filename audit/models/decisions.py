@@ -2,8 +2,26 @@
 
 import uuid
 
+from django.contrib.postgres.indexes import GinIndex
 from django.db import models
-from django.db.models import Q
+from django.db.models import Func, Q
+
+from audit.searching import words_of
+
+# The parts of a statement by which searches find a decision. Each has an index.
+ABOUT_PLAN = Q(statement__has_key="plan")
+KEY_ID = Func("statement", template="(%(expressions)s ->> 'key_id')", output_field=models.TextField())
+PLANNED_NAMES = Func(
+    "statement",
+    template="jsonb_path_query_array(%(expressions)s, '$.plan.keys[*].name')::text",
+    output_field=models.TextField(),
+)
+STATED_IDS = Func(  # all texts that have the form of an id, a hash or an address, in lower case
+    "statement",
+    template="""(lower(jsonb_path_query_array(%(expressions)s - 'key_id' - 'public_key', """
+    """'strict $.** ? (@ like_regex "^[0-9A-Za-z-]{26,100}$")')::text)::jsonb)""",
+    output_field=models.JSONField(),
+)
 
 
 class Decision(models.Model):
@@ -45,6 +63,13 @@ class Decision(models.Model):
             models.Index(fields=["kind", "subject"]),
             models.Index(fields=["created_at"], name="decision_by_age"),
             models.Index(fields=["created_at"], name="decision_open", condition=Q(state="proposed")),
+            *(
+                models.Index(fields=[each, "created_at"], name=f"decision_{each}")
+                for each in ("state", "kind", "user_id", "asked_by", "proposed_by", "decided_by")
+            ),
+            models.Index(KEY_ID, "created_at", name="decision_of_key"),
+            GinIndex(STATED_IDS, name="decision_by_stated_id", fastupdate=False),
+            GinIndex(words_of(PLANNED_NAMES), name="decision_by_key_name", condition=ABOUT_PLAN, fastupdate=False),
         ]
         constraints = [
             models.UniqueConstraint(

@@ -34,6 +34,7 @@ class Event(models.Model):
         constraints = [models.CheckConstraint(name="event_seq_from_one", condition=Q(seq__gte=1))]
         indexes = [
             models.Index(fields=["subject", "seq"], name="event_by_subject"),
+            models.Index(fields=["time", "seq"], name="event_by_time"),
             models.Index(fields=["action", "seq"], name="event_by_action"),
             models.Index(fields=["actor", "seq"], name="event_by_people", condition=BY_PEOPLE),
             models.Index(fields=["actor", "seq"], name="event_by_peers", condition=BY_PEERS),

@@ -54,6 +54,8 @@ class Deletion(models.Model):
         ]
         indexes = [
             models.Index(fields=["own", "created_at"], name="deletion_in_order"),
+            models.Index(fields=["state", "own", "created_at"], name="deletion_by_state"),
+            models.Index(fields=["party"], name="deletion_of_party"),
             models.Index(fields=["key_id"], name="deletion_of_key"),
             models.Index(fields=["own", "created_at"], name="deletion_open", condition=~Q(state="erased")),
         ]

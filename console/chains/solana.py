@@ -4,8 +4,6 @@ import hashlib
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from solders.pubkey import Pubkey
-
 from console.chains.hints import Hints, called
 from console.toolkit.assets import Asset
 from console.toolkit.kind_sentences import Parameters, counted_listing
@@ -13,9 +11,8 @@ from console.toolkit.labels import Fact
 from console.toolkit.phrases import callers_box
 from keys.address_book.book import Book
 from keys.address_book.wording import Wording
-from transactions import solana
 from transactions.chains import SOLANA
-from transactions.effects import ChainId, Unreadable
+from transactions.effects import ChainId
 
 _LEAST_LAMPORTS = 5_000  # for one signature
 
@@ -64,11 +61,3 @@ class SolanaHints(Hints):
     def message_facts(self, statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
         if wording.text:
             yield "the caller's memo", callers_box(wording.text)
-
-
-def solana_key(text: str) -> bytes | None:
-    """Return the public key that a Solana address is, or None for any other text."""
-    try:
-        return bytes(Pubkey.from_string(solana.canonical_address(text)))
-    except Unreadable:
-        return None

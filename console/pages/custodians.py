@@ -32,6 +32,7 @@ class CustodianAdmin(ReadOnlyAdmin):
     who_adds = "Only operators and approvers can enrol or remove custodians, and download kits."
     change_list_template = "console/custodians.html"
     list_after_template = "console/parts/kit_files.html"
+    search_fields = ["name"]
     list_display = ["custodian", "shown_fingerprint"]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Custodian]:

@@ -1,6 +1,6 @@
 """The console page on which operators confirm or reject a change, and the list of all decisions."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, ClassVar
 
@@ -8,7 +8,7 @@ from django.contrib import admin, messages
 from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import ObjectDoesNotExist, PermissionDenied
 from django.db import transaction
-from django.db.models import Model
+from django.db.models import Model, Q
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path, reverse
@@ -29,11 +29,14 @@ from audit.services.decisions import (
     statement_hash,
 )
 from audit.services.people import APPROVE, PROPOSE
-from console.toolkit.admins import KnownValuesFilter, ReadOnlyAdmin, names_on
+from console.toolkit.admins import KnownValuesFilter, names_on
 from console.toolkit.decision_form import DecisionForm, actor_of
 from console.toolkit.decision_notes import KINDS_OF_REQUESTS, notes_when_closed, notes_while_open
+from console.toolkit.decision_search import decisions_for
+from console.toolkit.exporting import ExportingAdmin, plain
 from console.toolkit.labels import badge
 from console.toolkit.missing import missing, next_step
+from console.toolkit.period import CreationFilter
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, readings_of
 from vertex.errors import ApiError
@@ -149,20 +152,30 @@ def decision_url(kind: str, subject: str) -> str:
 
 
 @admin.register(Decision)
-class DecisionAdmin(ReadOnlyAdmin):
+class DecisionAdmin(ExportingAdmin):
     """The console's list of all decisions, the newest first. Each row links to the decision's page."""
 
     empty_text = "Proposals of operators, and calls that need an operator, appear here."
     list_display = ["title", "state_badge", "proposed", "decided", "created_at"]
     list_before_template = "console/parts/waiting_deletions.html"
-    list_filter = ["state", ("kind", KnownValuesFilter)]
+    list_filter = ["state", ("kind", KnownValuesFilter), CreationFilter]
     known_values = {"kind": DECISION_KINDS}
-    search_fields = [
-        *("id", "subject", "asked_by", "proposed_by", "decided_by"),
-        *("statement__key_id", "statement__rid", "statement__transaction__to", "statement__effects", "statement__txid"),
-    ]
-    search_help_text = "Id, operator or recipient"
+    search_fields = ["id"]
+    search_help_text = "Key, id, operator, peer or recipient"
     ordering = ["-created_at"]
+    csv_name = "decisions"
+    csv_columns = ("decision", "id", "created_at", "kind", "state", "proposed_by", "decided_by", "decided_at", "reason")
+
+    def matches(self, text: str) -> Q:
+        return decisions_for(text)
+
+    def csv_rows(self, rows: list[Decision]) -> Iterable[Sequence[object]]:
+        for row, reading in zip(rows, readings_of(list(map(Case.of, rows))), strict=True):
+            yield plain(reading.heading), *(getattr(row, name) for name in self.csv_columns[1:])
+
+    def heading(self, decision: Any) -> str:
+        """Return the sentence about who asks for what."""
+        return str(decision.reading.heading)
 
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         found = super().get_changelist_instance(request)

@@ -1,11 +1,15 @@
 """The console pages about the deletion of key shares that a reshare replaces."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
+from django.conf import settings
 from django.contrib import admin
+from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import PermissionDenied
+from django.db.models import Q
 from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.urls import URLPattern
@@ -16,6 +20,7 @@ from unfold.decorators import display
 
 from audit import selectors
 from audit.models import Deletion
+from audit.names import names_of
 from audit.services import DeleteShare
 from audit.statement import DeletionStatement
 from console.pages import ledger
@@ -23,16 +28,21 @@ from console.pages.decisions import DecisionPage
 from console.pages.receipts import urls as receipt_urls
 from console.summaries.reshares import deletion_change, with_signed
 from console.summaries.words import key_text
-from console.toolkit.admins import GrowingAdmin, names_on
+from console.toolkit.admins import names_on
+from console.toolkit.deletion_filters import REMAINING, CompanyFilter, RemainingFilter, held_by, reasons_of
+from console.toolkit.exporting import ExportingAdmin, plain
 from console.toolkit.labels import badge
-from console.toolkit.parties import quorum_text, vertex_label
+from console.toolkit.parties import is_verified, quorum_text, vertex_label
+from console.toolkit.period import CreationFilter
 from console.toolkit.progress import PartyRow, missing_parties
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, readings_of
+from mpc.identity import decode_keygen_id
 from reshare.models import Reshare
 from reshare.selectors import progress
 
 _ENDED = (Reshare.State.ABORTED, *Reshare.OVER)
+_EXPORTED = ("state", "created_at", "confirmed_at", "erased_at", "decided_by", "keygen_id", "id")
 _HEADINGS = {
     Deletion.State.PENDING: "The old share of {key} at {holder} waits for approval",
     Deletion.State.CONFIRMED: "The old share of {key} at {holder} will be erased",
@@ -64,16 +74,43 @@ def party_rows(deletion: Deletion, reshare: Reshare | None) -> list[PartyRow]:
 
 
 @admin.register(Deletion)
-class DeletionAdmin(GrowingAdmin):
+class DeletionAdmin(ExportingAdmin):
     """The console's list of old shares to delete. Operators decide only about this vertex's shares."""
 
     empty_text = "When a reshare replaces shares, the old ones appear here until they are erased."
-    list_display = ["key", "generation", "state_badge", "whose", "decided", "created_at"]
-    list_filter = ["state", "own"]
+    list_display = ["key", "generation", "state_badge", "whose", "decided", "created_at", "erased_at"]
+    list_filter = [CompanyFilter, "state", RemainingFilter, "own", CreationFilter]
     search_fields = ["id", "attempt", "key_id"]
-    search_help_text = "Id of a key or of a reshare (rid)"
+    search_help_text = "Key, company, or id of a reshare (rid)"
     ordering = ["-own", "-created_at"]
     list_before_template = "console/parts/whole_ledger.html"
+    csv_name = "old-shares"
+    csv_columns = ("key", "public_key", "generation", "company", "remaining", "rid", *_EXPORTED)
+
+    def matches(self, text: str) -> Q:
+        """Return the condition for the old shares with this id, company or party."""
+        with suppress(ValueError):
+            return Q(party=decode_keygen_id(text.lower()))
+        return held_by(text) or super().matches(text)
+
+    def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
+        found = super().get_changelist_instance(request)
+        reasons = reasons_of(found.result_list)
+        for row in found.result_list:
+            row.remaining = reasons.get(row.pk)
+        return found
+
+    def csv_rows(self, rows: list[Any]) -> Iterable[Sequence[object]]:
+        names, reasons = names_of(each for row in rows for each in self.ids_in(row)), reasons_of(rows)
+        for row in rows:
+            row.names, name = names, settings.VERTEX_NAME if row.own else names.get(row.keygen_id)
+            company = name if is_verified(name) else plain(vertex_label(name))
+            key = self.key(row), row.statement["key"]["public_key"], self.generation(row)
+            yield *key, company, reasons.get(row.pk), row.attempt, *(getattr(row, each) for each in _EXPORTED)
+
+    @display(description="state")
+    def state_badge(self, row: Any) -> SafeString:
+        return format_html("{} {}", badge(row.state), badge(*REMAINING[row.remaining]) if row.remaining else "")
 
     def get_urls(self) -> list[URLPattern]:
         return [*receipt_urls(), *super().get_urls()]

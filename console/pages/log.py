@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from django.contrib import admin
@@ -19,7 +19,8 @@ from audit.models import AuditHead, Event, Segment
 from audit.models.events import BY_PEOPLE
 from audit.searching import bytes_of, rows_of_attempt, spellings, whole_pattern
 from audit.services.people import OPERATOR
-from console.toolkit.admins import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmin, names_on
+from console.toolkit.admins import KnownValuesFilter, ReadOnlyAdmin, names_on
+from console.toolkit.exporting import ExportingAdmin, plain
 from console.toolkit.labels import short
 from console.toolkit.period import PeriodFilter
 from console.toolkit.sentences import SENTENCES, ids_of, names_for, sentence, vocabularies_for
@@ -27,16 +28,32 @@ from peers.names import events_of
 
 
 @admin.register(Event)
-class EventAdmin(GrowingAdmin):
+class EventAdmin(ExportingAdmin):
     list_display = ["seq", "what", "time_utc", "hash_short"]
     list_filter = [("action", KnownValuesFilter), PeriodFilter]
     known_values = {"action": sorted(SENTENCES)}
     list_display_links = ["seq"]
     search_fields = ["action", "subject", "actor"]
-    search_help_text = "Id, operator, peer, action or number"
+    search_help_text = "Key, id, operator, peer, action or number"
     ordering = ["-seq"]
     fields = ["seq", "time_utc", "what", "action", "actor", "subject", "data_text", "previous_hex", "hash_hex"]
     list_before_template = "console/parts/chain.html"
+    csv_name = "events"
+    csv_columns = ("seq", "time", "what", "action", "actor", "subject", "data", "hash")
+    who_exports = "Only the group “auditor” can export the event log."
+
+    def may_export(self, request: HttpRequest) -> bool:
+        return super().may_export(request) and request.user.has_perm("audit.export_event")
+
+    def csv_rows(self, rows: list[Event]) -> Iterable[Sequence[object]]:
+        names, known = names_for(rows), vocabularies_for(rows)
+        for row in rows:
+            what, data = plain(sentence(row, names, known)), json.dumps(row.data, ensure_ascii=False)
+            yield row.seq, row.time, what, row.action, row.actor, row.subject, data, row.hash
+
+    def get_ordering(self, request: HttpRequest) -> list[str]:
+        """Order a period by time, so that one index finds and sorts its events."""
+        return ["-time", "-seq"] if any(map(request.GET.get, PeriodFilter.parameters)) else ["-seq"]
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         seq, digest = selectors.chain_head()
@@ -86,9 +103,11 @@ class EventAdmin(GrowingAdmin):
 
     @display(description="what happened")
     def what(self, event: Event) -> SafeString:
-        names = names_on(event) or names_for([event])
-        text = sentence(event, names, getattr(event, "vocabularies", None))
-        return format_html('{} <small class="vx-soft">{}</small>', text, event.action)
+        return format_html('{} <small class="vx-soft">{}</small>', self.heading(event), event.action)
+
+    def heading(self, event: Event) -> SafeString:
+        """Return the event as a sentence."""
+        return sentence(event, names_on(event) or names_for([event]), getattr(event, "vocabularies", None))
 
     @display(description="hash")
     def hash_short(self, event: Event) -> SafeString:

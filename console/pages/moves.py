@@ -8,6 +8,7 @@ from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import PermissionDenied
 from django.db.models import Count, OuterRef, QuerySet, Subquery
 from django.db.models.fields.json import KeyTransform
+from django.db.models.functions import Coalesce
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.utils.html import format_html
@@ -47,7 +48,7 @@ class MoveAdmin(GrowingAdmin):
     list_display = ["title", "user", "state_badge", "created_at"]
     list_filter = ["state"]
     search_fields = ["id"]
-    search_help_text = "Id of a move"
+    search_help_text = "Key, or id of a move"
     list_select_related = ["user"]
     ordering = ["-created_at"]
 
@@ -65,7 +66,8 @@ class MoveAdmin(GrowingAdmin):
         return found
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Move]:
-        return super().get_queryset(request).annotate(number=Count("keys"))
+        keys = MovedKey.objects.filter(move=OuterRef("pk")).values("move").annotate(n=Count("pk")).values("n")
+        return super().get_queryset(request).annotate(number=Coalesce(Subquery(keys), 0))  # a join reads all moves
 
     @display(description="move")
     def title(self, move: Any) -> SafeString:

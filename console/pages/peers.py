@@ -5,7 +5,7 @@ from typing import Any
 
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path, reverse
@@ -14,6 +14,7 @@ from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit.names import uuids_in
+from audit.peer_names import holders_of
 from audit.searching import cleaned
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
@@ -64,6 +65,11 @@ class PeerAdmin(ReadOnlyAdmin):
     empty_text = "Send your card to the operators of another vertex, and accept theirs."
     list_display = ["name", "state_and_contact", "signatures"]  # more columns don't fit on a phone
     list_after_template = "console/parts/cards.html"
+    search_fields = ["name", "id"]
+    search_help_text = "Name, or keygen id of a party"
+
+    def matches(self, text: str) -> Q:
+        return super().matches(text) | Q(name__in=list(holders_of([text.lower()]).values()))
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Peer]:
         return selectors.all_peers()

@@ -133,7 +133,7 @@ class PlanAdmin(GrowingAdmin):
     empty_text = "Requests for a new key, a refresh or a recovery kit appear here, from this vertex and from its peers."
     list_display = ["title", "state_badge", "asker", "created_at"]
     search_fields = ["id"]
-    search_help_text = "Id of a request"
+    search_help_text = "Key, or id of a request"
     ordering = ["-created_at"]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Plan]:

@@ -118,7 +118,7 @@ class ReshareAdmin(GrowingAdmin):
     list_display = ["key", "title", "state_badge", "alarm_badges", "part", "created_at"]
     list_filter = ["state", "role"]
     search_fields = ["id", "old_share", "new_share", "gid", "new_gid"]
-    search_help_text = "Id or rid of a reshare, or id of a key"
+    search_help_text = "Key, or id or rid of a reshare"
     list_select_related = ["old_share", "new_share"]
     ordering = ["-created_at"]
 

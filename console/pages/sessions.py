@@ -37,7 +37,7 @@ class ProtocolSessionAdmin(GrowingAdmin):
     list_filter = [("kind", KnownValuesFilter), OutcomeFilter]
     known_values = {"kind": ["export", "import", "keygen", "kit", "reshare", "sign"]}
     search_fields = ["id", "room", "share"]
-    search_help_text = "Id, room or id of a key"
+    search_help_text = "Key, id or room"
     list_select_related = ["share"]
     ordering = ["-created_at"]
     fields = [

@@ -1,12 +1,10 @@
 """The console's list of keys, with one row for each key, and the forms on a key's page. It loads no sealed secrets."""
 
-import re
 from datetime import datetime
 from typing import Any
 from uuid import UUID
 
 from django.contrib import admin, messages
-from django.contrib.postgres.search import SearchQuery, SearchVectorExact
 from django.core.exceptions import PermissionDenied
 from django.db.models import Q, QuerySet
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
@@ -17,15 +15,13 @@ from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit.names import uuids_in
-from audit.searching import bytes_of, pattern, rows_of_attempt, spellings, stored_id, whole_pattern
+from audit.searching import rows_of_attempt, spellings, whole_pattern
 from audit.services.people import PROPOSE
-from console.chains.solana import solana_key
-from console.pages import key_addresses, key_page, requests
+from console.pages import key_page, requests
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
 from console.toolkit.labels import badge, short
 from keys.models import ApiUser, KeyShare, PartyName
-from keys.models.shares import NAME_WORDS
 from keys.names import party_name
 from keys.policies.received_rules import received_rules_attach
 from keys.selectors import public_key_hex
@@ -45,7 +41,7 @@ class KeyShareAdmin(GrowingAdmin):
     list_display = ["title", "state_badge", "quorum", "user", "policy", "generation", "public", "changed"]
     list_filter = ["state", "scheme"]
     search_fields = ["id", "user", "policy"]
-    search_help_text = "Name, id, public key, Ethereum or Solana address, or user"
+    search_help_text = "Name, id, public key, address or user"
     list_select_related = ["user", "policy"]
     ordering = ["-created_at"]
 
@@ -53,18 +49,13 @@ class KeyShareAdmin(GrowingAdmin):
         return super().get_search_results(request, present_shares(queryset), search_term)
 
     def matches(self, text: str) -> Q:
-        """Return the condition for keys with this id, public key, address, user or policy, or `text` in their name."""
+        """Return the condition for keys with this id, user or policy. `Term` adds names, public keys and addresses."""
         users = ApiUser.objects.filter(name__regex=whole_pattern(text)).values_list("pk", flat=True)
         found = super().matches(text) | Q(user__in=list(users))
         ids: list[Any] = [*uuids_in(list(spellings(text))), *rows_of_attempt(text, self.opts.label)]
         for share in KeyShare.objects.filter(id__in=ids).defer("sealed_share"):
             found |= Q(id=key_page.shown_share(share).id)  # the id of any generation finds the key
-        public = bytes_of(text) or solana_key(text) or b""
-        if len(public) in (32, 33):  # a BIP340 key is shown without its first byte
-            return found | Q(public_key__in=[public, b"\2" + public, b"\3" + public])
-        if len(public) == 20:
-            found |= Q(public_key__in=key_addresses.public_keys_of(public))
-        return found | _named(text)
+        return found
 
     def get_urls(self) -> list[URLPattern]:
         view = self.admin_site.admin_view
@@ -164,19 +155,6 @@ class KeyShareAdmin(GrowingAdmin):
     @display(description="public key")
     def public(self, share: KeyShare) -> SafeString | str:
         return short(shown) if (shown := public_key_hex(share.scheme, share.public_key)) else "–"
-
-
-def _named(text: str) -> Q:
-    """Return the condition for keys whose name has all words of `text`.
-
-    Plain words and ids use the index of names. There only the last word's end may be missing, because PostgreSQL would
-    otherwise read each key with the most common word. The index depends on the database's locale for other characters,
-    so a text with accents or punctuation is compared with every name.
-    """
-    if not (stored_id(text) or re.fullmatch(r"[A-Za-z0-9\s]+", text, re.ASCII)):
-        return Q(*(("name__regex", pattern(word)) for word in set(text.replace(",", " ").split()) or [text]))
-    words = " & ".join(re.findall(r"[A-Za-z0-9]+", text))
-    return Q(SearchVectorExact(NAME_WORDS, SearchQuery(f"{words}:*", search_type="raw", config="simple")))
 
 
 def _printable(name: str) -> str:

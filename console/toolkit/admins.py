@@ -21,8 +21,9 @@ from unfold.admin import ModelAdmin
 from unfold.decorators import display
 
 from audit.names import names_of
-from audit.searching import MAX_SEARCH, bytes_of, cleaned, pattern, rows_of_attempt, spellings, terms
+from audit.searching import MAX_SEARCH, bytes_of, cleaned, pattern, rows_of_attempt, spellings
 from console.toolkit.labels import badge, short
+from console.toolkit.search_terms import TOO_MANY_KEYS, is_incomplete, terms_of
 
 
 class BadList(Exception):
@@ -119,7 +120,7 @@ class ReadOnlyAdmin(ModelAdmin):
     def get_search_results(self, request: HttpRequest, queryset: QuerySet[Any], search_term: str) -> Any:
         if len(search_term) > MAX_SEARCH:
             raise BadList(f"A search can have at most {MAX_SEARCH} characters.")
-        found = [self.matches(term) for term in terms(search_term) if term]
+        found = [self.matches(term.text) | term.rows_of(self.opts.label) for term in terms_of(request, search_term)]
         return (queryset.filter(reduce(or_, found)) if found else queryset), False
 
     def matches(self, text: str) -> Q:
@@ -149,7 +150,13 @@ class ReadOnlyAdmin(ModelAdmin):
         for row in rows:
             row.names = names
         found.result_list = rows
+        warning = TOO_MANY_KEYS if is_incomplete(request, found.query, self.opts.label) else ""
+        vars(found).update(warning=warning, may_export=self.may_export(request))
         return found
+
+    def may_export(self, request: HttpRequest) -> bool:
+        """Return whether the list offers this operator its rows as a CSV file."""
+        return False
 
     @display(description="id")
     def id_short(self, row: Any) -> SafeString:

@@ -15,10 +15,11 @@ _LABELS = {"from": "From", "until": "Until"}
 
 
 class PeriodFilter(admin.ListFilter):
-    """A filter of the column `time`. It includes both ends. If an end is not valid, the list is empty."""
+    """A filter of a column of times. It includes both ends. If an end is not valid, the list is empty."""
 
     title = "time"
     template = "console/parts/period.html"
+    column = "time"
     parameters = tuple(_LABELS)
 
     def __init__(self, request: HttpRequest, params: dict[str, Any], model: Any, model_admin: Any) -> None:
@@ -46,7 +47,7 @@ class PeriodFilter(admin.ListFilter):
     def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
         if self.errors:
             return queryset.none()
-        limits = {"time__gte": self.start, "time__lt": self.end}
+        limits = {f"{self.column}__gte": self.start, f"{self.column}__lt": self.end}
         return queryset.filter(**{lookup: limit for lookup, limit in limits.items() if limit is not None})
 
     def choices(self, changelist: Any) -> Iterator[Any]:
@@ -56,3 +57,9 @@ class PeriodFilter(admin.ListFilter):
         for name, values in changelist.filter_params.items():
             if name not in _LABELS:
                 yield from ({"name": name, "value": value} for value in values)
+
+
+class CreationFilter(PeriodFilter):
+    """A filter by the time at which a row was made."""
+
+    column = "created_at"

@@ -4,6 +4,7 @@ from keys.models.addresses import NamedAddress
 from keys.models.boxes import BoxKey
 from keys.models.heads import PeerHead
 from keys.models.node import Inbox, Node, PartyName, PartyOffer, Stop
+from keys.models.own_addresses import KeyAddress
 from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passkey
 from keys.models.policies import CountedRequest, Policy, Rule, RuleCount, RuleRequest
 from keys.models.receipts import Receipt, Statement
@@ -19,6 +20,7 @@ __all__ = [
     "CountedRequest",
     "Inbox",
     "Key",
+    "KeyAddress",
     "KeyShare",
     "NamedAddress",
     "Node",

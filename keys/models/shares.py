@@ -7,15 +7,15 @@ import uuid
 from datetime import datetime
 
 from django.contrib.postgres.indexes import GinIndex
-from django.contrib.postgres.search import SearchVector
 from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Coalesce
 
+from audit.searching import words_of
 from keys.models.people import ApiUser
 from keys.models.policies import Policy
 
-NAME_WORDS = SearchVector("name", config="simple")  # the words of a key's name, in lower case
+UNUSUAL_NAME = Q(name__regex="[^ -~]|^[^A-Za-z0-9]+$")  # the index of words can't find all of such a name
 _IN_USE = Q(state__in=["active", "retiring"])
 
 
@@ -121,7 +121,8 @@ class KeyShare(models.Model):
             models.Index(Coalesce("activated_at", "quarantined_at"), "id", name="share_by_change"),
             models.Index(fields=["policy", "created_at"], name="share_in_use_by_policy", condition=_IN_USE),
             models.Index(fields=["user", "created_at"], name="share_in_use_by_user", condition=_IN_USE),
-            GinIndex(NAME_WORDS, name="share_by_name"),
+            GinIndex(words_of("name"), name="share_by_words"),
+            models.Index(fields=["created_at"], name="share_with_unusual_name", condition=UNUSUAL_NAME),
             models.Index(
                 fields=["created_at"], name="share_undecided", condition=~Q(suspended="") | ~Q(received_policies=[])
             ),

@@ -5,7 +5,8 @@ from typing import Any
 from rest_framework import serializers
 
 from audit.models import Decision
-from keys.request_fields import StrictCharField
+from audit.services.decisions import DECISION_KINDS
+from keys.request_fields import PageSerializer, StrictCharField, StrictChoiceField
 from keys.request_names import RequestSerializer
 from keys.serializers.answer_fields import Hex, PartyNames
 from keys.serializers.effects import Described
@@ -13,6 +14,16 @@ from keys.serializers.effects import Described
 
 class ReasonSerializer(RequestSerializer):
     reason = StrictCharField(required=False, allow_blank=True, max_length=1000, default="")
+
+
+class DecisionPageSerializer(PageSerializer):
+    state = StrictChoiceField(Decision.State.values, required=False, help_text="Those that wait are `proposed`.")
+    kind = StrictCharField(required=False, help_text="One of the kinds in docs/authority.md.")
+
+    def validate_kind(self, kind: str) -> str:
+        if kind not in DECISION_KINDS:
+            raise serializers.ValidationError(f"Must be one of: {', '.join(sorted(DECISION_KINDS))}.")
+        return kind
 
 
 class DecisionDetailAnswer(Described):

@@ -18,9 +18,14 @@ from keys.effects import effects_to_sign
 from keys.models import KeyShare, Stop
 from keys.names import add_party_names
 from keys.policies.as_approval import approval_of, approvals
-from keys.request_fields import PageSerializer
 from keys.selectors import fields_of, seen_by
-from keys.serializers.decisions import DecisionDetailAnswer, DecisionListAnswer, ReasonSerializer, StopAnswer
+from keys.serializers.decisions import (
+    DecisionDetailAnswer,
+    DecisionListAnswer,
+    DecisionPageSerializer,
+    ReasonSerializer,
+    StopAnswer,
+)
 from keys.serializers.people import ConfirmationSerializer, DecisionSerializer
 from keys.views.approvals import ApprovalAnswer
 from keys.views.authentication import principal_in
@@ -98,12 +103,16 @@ def open_decision(request: Request, decision_id: str) -> Decision:
 class Decisions(ApiView):
     """GET /decisions"""
 
-    @extend_schema(parameters=[PageSerializer], responses=DecisionListAnswer)
+    @extend_schema(parameters=[DecisionPageSerializer], responses=DecisionListAnswer)
     def get(self, request: Request) -> Response:
         """List decisions, in order of creation. Users see those about their keys and calls, admins see all."""
-        page = paged(request, seen_by(principal_in(request), Decision.objects.all()), _without_names)
+        given = valid(DecisionPageSerializer, request.query_params.dict())
+        chosen = {name: given[name] for name in ("state", "kind") if name in given}
+        rows = seen_by(principal_in(request), Decision.objects.filter(**chosen))
+        page = paged(request, rows, _without_names, serializer=DecisionPageSerializer, **chosen)
         _add_words(request, page.data["results"])
-        page.data["waiting_deletions"] = _waiting_deletions(request)
+        has_deletions = chosen.items() <= {("state", Decision.State.PROPOSED.value), ("kind", audit.DeleteShare.name)}
+        page.data["waiting_deletions"] = _waiting_deletions(request) if has_deletions else []
         return page
 
 

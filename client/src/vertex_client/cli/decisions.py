@@ -35,18 +35,21 @@ def list_decisions(
     context: typer.Context,
     at: AtOne = None,
     all: Annotated[bool, typer.Option("--all", help="Also list the decisions that have ended")] = False,
+    state: Annotated[str | None, typer.Option(help="List those in this state instead, such as rejected")] = None,
+    kind: Annotated[str | None, typer.Option(help="List only this kind, such as move or call")] = None,
 ) -> None:
     """List the decisions that wait, the oldest first. Without an admin token, list those about the user's keys."""
     session: Session = context.obj
     with vertex_at(session, at, STEPS) as vertex:
-        listed = vertex.each(replace(Vertex.decisions(limit=1000), as_admin=True))
-        found = [each for each in listed if all or each.state == "proposed"]
+        listed = vertex.each(replace(Vertex.decisions(limit=1000, state=state, kind=kind), as_admin=True))
+        wanted = state or (None if all else "proposed")  # an older vertex has no filters
+        found = [each for each in listed if wanted in (None, each.state) and kind in (None, each.kind)]
         if session.json:
             session.line(as_json(found))
         elif found:
             session.console.print(_decisions_table(found))
         else:
-            session.line("no decisions" if all else "no decision waits")
+            session.line("no decisions" if all or state or kind else "no decision waits")
 
 
 @app.command(cls=NameLists)

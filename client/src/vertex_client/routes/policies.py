@@ -206,11 +206,12 @@ class PolicyRoutes:
         return Call("POST", "/policies/evaluate", read(Evaluation), body, idempotent=True)
 
     @Route
-    def decisions(self, *, limit: int | None = None, after: str | None = None) -> Call[Page[Decision]]:
-        """List the decisions about the caller's keys and calls. Admins see all."""
-        return Call(
-            "GET", "/decisions", read(Page[Decision]), query=without_none(limit=limit, after=after), idempotent=True
-        )
+    def decisions(
+        self, *, limit: int | None = None, after: str | None = None, state: str | None = None, kind: str | None = None
+    ) -> Call[Page[Decision]]:
+        """List the decisions about the caller's keys and calls, or those of one state or kind. Admins see all."""
+        query = without_none(limit=limit, after=after, state=state, kind=kind)
+        return Call("GET", "/decisions", read(Page[Decision]), query=query, idempotent=True)
 
     @Route
     def decision(self, decision_id: str) -> Call[Decision]:

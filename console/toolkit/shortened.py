@@ -1,0 +1,62 @@
+"""The whole ids and addresses for a shortened one, such as `02a1b2c3d4…e5f6a7`. Queries read ranges of indexes."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+from uuid import UUID
+
+from django.apps import apps
+from django.db.models import BinaryField, UUIDField
+
+from keys.models import NamedAddress
+from keys.shares.address_index import keys_by_address
+from mpc.identity import encode_keygen_id
+
+_SHORTENED = re.compile(r"([0-9a-z-]{6,100}) ?(?:…|\.{2,3}) ?([0-9a-z-]*)")
+_READ = 500  # maximum number of values with the same beginning that are read from one column
+_PUBLIC_KEY = "keys.KeyShare.public_key"
+_PARTIES = ("keys.PartyIdentity.public", "peers.PeerParty.party", "audit.Deletion.party")
+_COLUMNS = (
+    *(f"audit.{each}.id" for each in ("Decision", "Deletion", "Holding", "Kit")),
+    *(f"keys.{each}.id" for each in ("ApiUser", "KeyShare", "Policy", "ProtocolSession", "Rule")),
+    *("keys.WebhookDelivery.id", "keys.WebhookEndpoint.id", "keys.KeyShare.gid", "keys.ProtocolSession.room"),
+    *(f"reshare.Reshare.{each}" for each in ("id", "rid", "gid", "new_gid")),
+    *("reshare.Move.id", "peers.Plan.id", "wallets.Payment.id", "audit.Event.hash", "audit.Event.subject"),
+    _PUBLIC_KEY,
+)
+
+
+def whole_forms(text: str) -> list[str]:
+    """Return the known ids and addresses with both ends of a shortened text. Return none for any other text."""
+    if (ends := _SHORTENED.fullmatch(text.lower())) is None:
+        return []
+    return sorted({each for each in _beginning_with(ends[1]) if each.lower().endswith(ends[2])})
+
+
+def _beginning_with(start: str) -> Iterator[str]:
+    yield from keys_by_address(start)
+    yield from NamedAddress.objects.filter(address__istartswith=start).values_list("address", flat=True)
+    if (found := re.fullmatch("(0x|vtx1)?([0-9a-f][0-9a-f-]*)", start)) is None:
+        return
+    if found[1] == "vtx1":
+        yield from (encode_keygen_id(bytes.fromhex(each)) for name in _PARTIES for each in _values(name, found[2]))
+        return
+    for name in _COLUMNS:
+        yield from _values(name, found[2])
+    for parity in ("02", "03"):  # a BIP340 key is shown without its first byte
+        yield from (each[2:] for each in _values(_PUBLIC_KEY, parity + found[2]))
+
+
+def _values(column: str, start: str) -> list[str]:
+    """Return the values of a column whose text begins with these hex digits and dashes."""
+    label, _, name = column.rpartition(".")
+    model, digits = apps.get_model(label), start.replace("-", "")
+    field = model._meta.get_field(name)
+    ends: tuple[Any, Any] = start, f"{start}z"
+    if isinstance(field, UUIDField):
+        ends = UUID(digits.ljust(32, "0")[:32]), UUID(digits.ljust(32, "f")[:32])
+    elif isinstance(field, BinaryField):
+        ends = bytes.fromhex(digits + "0" * (len(digits) % 2)), bytes.fromhex(digits.ljust(128, "f"))
+    rows = model._default_manager.filter(**{f"{name}__range": ends}).order_by(name).values_list(name, flat=True)
+    texts = (bytes(each).hex() if isinstance(field, BinaryField) else str(each) for each in rows[:_READ])
+    return [each for each in texts if each.startswith(start)]

@@ -1,0 +1,126 @@
+"""Tests of the one search, and of the search for a key in each list that shows it."""
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from django.contrib.auth.models import Permission
+from django.test import Client
+from django.urls import reverse
+
+from audit.models import Decision, Deletion, Event
+from console.toolkit import search_terms
+from console.toolkit.key_search import shares_for
+from keys.accounts.operators import GROUPS
+from keys.models import KeyShare, NamedAddress, Operator
+from keys.shares import address_index
+from keys.shares.wallet_facts import wallet_facts
+from reshare.models import Move, Reshare
+from tests.audit.console import client_of
+from tests.console.searched import decision_about, moved_key, named_key
+from tests.console.test_key_pages import share
+from tests.console.test_typed_input import event_about, found, list_of
+
+pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+
+
+def hits(client: Client, text: str) -> set[str]:
+    answer = client.get(reverse("search"), {"q": text})
+    assert answer.status_code == 200
+    return {hit.url for section in answer.context["sections"] for hit in section.hits}
+
+
+def pages(*rows: Any) -> set[str]:
+    return {f"{list_of(type(row))}{row.pk}/change/" for row in rows}
+
+
+def shortened(value: Any) -> str:
+    return f"{str(value)[:10]}…{str(value)[-6:]}"
+
+
+def test_key_finds_its_rows_in_all_lists_however_it_is_pasted() -> None:
+    rows, _, client = moved_key("Treasury-EU 1"), moved_key("Payroll"), client_of("viewer")
+    key = rows[KeyShare]
+    public, addresses = key.public_key.hex(), wallet_facts(key)["addresses"]
+    for model, row in rows.items():
+        assert found(client, model, "treasury") == {row.pk}, model
+    for text in (
+        ' "TREASURY-eu" ',
+        f"0X{public[:30].upper()}\r\n {public[30:]}",
+        addresses["ethereum"][2:],
+        addresses["bitcoin"].upper(),
+        f"{addresses['ethereum'][:6]}...{addresses['ethereum'][-4:]}",
+        *map(shortened, (key.id, public[2:], key.gid.hex())),
+    ):
+        assert hits(client, text) == pages(*rows.values()), text
+    for text in ("", "Cold", f"{public[:10]}…zz", "[(\\ *'%", "vtx1abc…", "------…", "ECDSA key of 9999-12-31 23:59"):
+        assert hits(client, text) == set(), text
+    assert client.get(reverse("search"), {"q": "x" * 1001}).status_code == 400
+
+
+def test_company_recipient_and_shortened_ids_find_their_rows() -> None:
+    rows, client, address = moved_key("Treasury", "Beta"), client_of("viewer"), "0x" + "aB" * 20
+    for model in (Move, Reshare, Decision):
+        assert pages(rows[model]) <= hits(client, shortened(rows[model].pk)), model
+    rows[Move].delete()  # its list would read the card that this peer lacks
+    asked = decision_about("1", asked_by="peer:Beta", statement={"effects": [{"to": address}]})
+    entry = NamedAddress.objects.create(name="Exchange", address=address)
+    assert pages(rows[Deletion], asked) < hits(client, "beta")
+    assert pages(rows[Deletion]) < hits(client, shortened(rows[Deletion].keygen_id))
+    for text in ("exchange", address[2:].upper(), shortened(address)):
+        assert hits(client, text) == pages(entry, asked), text
+
+
+def test_name_finds_the_calls_of_all_generations_and_a_move_that_brings_the_key() -> None:
+    first, move, client = named_key(""), Move.objects.create(), client_of("viewer")
+    assert found(client, KeyShare, first.title) == {first.pk}
+    second = share(first.user, name="Treasury", state="erased", predecessor=first, generation=2)
+    KeyShare.objects.filter(pk=second.pk).update(identity=first.identity)
+    call = decision_about("ab" * 32, statement={"key_id": str(first.id)})
+    joining = decision_about(move.id, statement={"plan": {"keys": [{"name": "Their treasury"}]}})
+    events = {event_about(call.subject), event_about(move.id)}
+    for model, rows in {KeyShare: {second.pk}, Move: {move.pk}, Decision: {call.pk, joining.pk}, Event: events}.items():
+        assert found(client, model, "Treasury") == rows, model
+
+
+def test_sweep_stores_all_addresses_and_again_for_another_network(monkeypatch: Any, settings: Any) -> None:
+    keys = [named_key("") for _ in range(3)]
+    monkeypatch.setattr(address_index, "BATCH", 2)
+    monkeypatch.setattr(address_index, "COMPUTED", 1)
+    assert not address_index.store_addresses(), "an open transaction may still add an earlier share"
+    KeyShare.objects.update(activated_at=keys[0].created_at - timedelta(hours=1))
+    for settings.VERTEX_BITCOIN_NETWORK in (settings.VERTEX_BITCOIN_NETWORK, "regtest"):
+        assert [address_index.store_addresses() for _ in range(2)] == [True, False]
+        for key in keys:
+            for address in wallet_facts(key)["addresses"].values():
+                assert KeyShare.objects.get(shares_for(address)) == key
+
+
+def test_search_that_leaves_keys_out_says_so_and_is_not_exported(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(search_terms, "MOST_KEYS", 1)
+    keys, client = {named_key(f"Wallet {n}").pk for n in range(3)}, client_of("viewer")
+    assert found(client, KeyShare, "wallet") == keys
+    for url, status in ((reverse("search"), 200), (list_of(Deletion), 200), (f"{list_of(Deletion)}csv/", 400)):
+        answer = client.get(url, {"q": "wallet"})
+        assert (answer.status_code, b"only the newest are searched" in answer.content) == (status, True)
+
+
+def test_each_role_finds_only_what_its_lists_show() -> None:
+    rows = moved_key("Treasury")
+    assert Client().get(reverse("search"), {"q": "Treasury"}).status_code == 302
+    for group in GROUPS:
+        assert hits(client_of(group), "Treasury") == pages(*rows.values()), group
+    client, viewer = client_of("viewer"), Operator.objects.get(username="viewer")
+    viewer.groups.clear()
+    assert hits(client, "Treasury") == set()
+    viewer.user_permissions.add(Permission.objects.get(codename="view_move"))
+    assert hits(client, "Treasury") == pages(rows[Move])
+
+
+def test_markup_in_a_name_or_a_search_stays_text() -> None:
+    name = '"><img src=x>\nTreasury'
+    rows, client = moved_key(name), client_of("viewer")
+    assert hits(client, name) == pages(*rows.values())
+    page = client.get(reverse("search"), {"q": name}).content.decode()
+    assert "<img src=x" not in page
+    assert page.count("&lt;img src=x&gt;") > len(rows)
