@@ -17,12 +17,13 @@ from typing import Any
 import httpx
 import psycopg
 
+from cluster.bench.exports import export_figure
 from cluster.bench.figures import Figure, say
-from cluster.bench.queries import Size, examples, fill, journal_names
+from cluster.bench.queries import Size, examples, fill, journal_names, make_auditors
 from cluster.caller import TIMEOUT, User, all_at_once, new_room
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.process import python
-from cluster.vertex import Vertex
+from cluster.vertex import WEB, Vertex
 
 PARTIES = 3  # the vertices with few and with many rows, and the one that signs with both
 SMALL, LARGE = Size(1_000, 1_000, 1_000), Size(100_000, 1_000_000, 10_000_000)
@@ -45,6 +46,8 @@ REQUESTS = {
         "/audit/events?subject={key}",
         "/audit/events?action=share.active",
         "/audit/events?action=share.active&subject={key}",
+        "/decisions?state=void",
+        "/decisions?kind=move",
         "/metrics",
     ),
     "operator": (
@@ -67,8 +70,14 @@ REQUESTS = {
         "/console/audit/event/?q={event}",
         "/console/audit/event/?q=operator",
         "/console/audit/event/?action=share.active",
-        "/console/audit/decision/",
-        "/console/audit/deletion/",
+        "/console/audit/event/?q=Treasury",
+        "/console/audit/event/?until={day}",
+        *(f"/console/audit/decision/{each}" for each in ("", "?q=Treasury", "?state__exact=void", "?kind=move")),
+        *(f"/console/audit/deletion/{each}" for each in ("", "?q=Treasury", "?state__exact=pending")),
+        "/console/audit/deletion/?remaining=overdue",
+        "/console/keys/keyshare/?q=trésor",
+        "/console/keys/keyshare/?q={public_key}",
+        *(f"/console/search/?q={each}" for each in ("Treasury", "{address}", "{txid}", "{short}", "no-such-name")),
         "/console/reshare/reshare/",
         "/console/keys/webhookdelivery/",
     ),
@@ -90,6 +99,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         for caller, paths in REQUESTS.items():
             for path in paths:
                 yield _compared(f"{caller} {path}", [partial(side.get, caller, path) for side in sides], runs=RUNS)
+        yield from sides[1].exports(LARGE.keys)
         # The keystore's journal is listed, so this time grows with the number of keys.
         yield replace(_compared("reconcile", [side.reconcile for side in sides], runs=RECONCILES), bar=None)
 
@@ -124,6 +134,7 @@ class Side:
         fill(self._database_url, self.key_id, size)
         with psycopg.connect(self._database_url) as connection:
             self._examples = examples(connection, self.key_id)
+            make_auditors(connection)
             entries = journal_names(connection)
         # A key has three records and three data keys. These are empty, because `reconcile` only lists their names.
         for entry in entries:
@@ -153,6 +164,11 @@ class Side:
         else:
             self._callers[caller].repeat(path, 1)
         return time.perf_counter() - begun
+
+    def exports(self, rows: int) -> Iterator[Figure]:
+        """Download this many old shares, decisions and events, and yield the growth of the web process's memory."""
+        for path in ("deletion/csv/", "decision/csv/?kind=api_key", f"event/csv/?q={rows}"):
+            yield export_figure(self._operator, f"/console/audit/{path}", pid=self._vertex.pids[WEB], rows=rows)
 
     def sign(self) -> float:
         """Make a signature together with the partner, and return its time."""

@@ -16,6 +16,7 @@ from psycopg import sql
 # The ages of the oldest copies. Signatures must be younger than VERTEX_OPERATION_LIFE, or the vertex deletes them.
 _KEYS, _SIGNATURES = "300 days", "28 days"
 _OTHER_USER = "md5('other user')::uuid"
+_PUBLIC_KEY = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798"  # only one copy has it
 Connection = psycopg.Connection[Any]
 
 
@@ -145,13 +146,24 @@ def multiply(connection: Connection, key_id: str, size: Size) -> None:
     copier.copy_key()
     copier.copy_signature()
     copier.copy_events()
+    copier.add_searched_rows()
+
+
+def make_auditors(connection: Connection) -> None:
+    """Let all operators export the event log."""
+    connection.execute(
+        """INSERT INTO keys_operator_groups (operator_id, group_id)
+           SELECT person.id, role.id FROM keys_operator AS person, auth_group AS role WHERE role.name = 'auditor'"""
+    )
 
 
 def examples(connection: Connection, key_id: str) -> dict[str, Any]:
     """Return ids of rows that `multiply` has made, for requests that name one."""
     row = connection.execute(
         """SELECT user_id AS user, md5('session5')::uuid AS session, md5('room5')::uuid AS room,
-                   (SELECT max(seq) / 2 FROM audit_event) AS event,
+                   (SELECT max(seq) / 2 FROM audit_event) AS event, current_date - 150 AS day,
+                   '0x' || left(encode(sha256('address5'), 'hex'), 40) AS address,
+                   encode(sha256('txid5'), 'hex') AS txid, left(id::text, 10) || '...' || right(id::text, 6) AS short,
                    (SELECT id FROM keys_operation AS mine WHERE mine.user_id = share.user_id ORDER BY created_at
                     OFFSET (SELECT count(*) / 2 FROM keys_operation) LIMIT 1) AS operation,
                    (SELECT id FROM keys_keyshare AS other WHERE other.user_id = share.user_id ORDER BY created_at
@@ -160,7 +172,7 @@ def examples(connection: Connection, key_id: str) -> dict[str, Any]:
         [key_id],
     )
     names = [column.name for column in row.description or ()]
-    return {"key": key_id, **dict(zip(names, row.fetchone() or (), strict=True))}
+    return {"key": key_id, "public_key": _PUBLIC_KEY, **dict(zip(names, row.fetchone() or (), strict=True))}
 
 
 @contextmanager
@@ -255,7 +267,42 @@ class _Copier:
                 "hash": f"sha256(({seq})::text::bytea)",
                 "previous": f"sha256(({seq} - 1)::text::bytea)",
             }
+            chain["time"] = f"old.time - ({self._size.events // 3} - i) * interval '{_KEYS}' / {self._size.events // 3}"
             self._copy("audit_event", self._size.events // 3, {"seq": copied}, subject=self._any_share, **chain)
+
+    def add_searched_rows(self) -> None:
+        """Add an address, an old share and a decision for each key. 100 of the last two belong to "Treasury".
+
+        So a search or filter finds as many rows in each database.
+        """
+        values = {"key": self._key_id, "keys": self._size.keys, "public": bytes.fromhex(_PUBLIC_KEY)}
+        for query in (
+            "UPDATE keys_keyshare SET name = 'Treasury' WHERE id = %(key)s",
+            "UPDATE keys_keyshare SET name = 'Trésor', public_key = %(public)s WHERE id = md5('share10')::uuid",
+            """CREATE TEMPORARY TABLE copy AS
+               SELECT i, rare, now() - i * interval '28 days' / %(keys)s AS at, sha256(('old' || i)::bytea) AS hash,
+                      CASE WHEN rare THEN %(key)s::uuid ELSE md5('share' || i)::uuid END AS share
+                 FROM generate_series(1, %(keys)s::int) AS i,
+                      LATERAL (SELECT mod(i, %(keys)s / 100) = 1 AS rare) AS _""",
+            """INSERT INTO keys_keyaddress (address, network, public_key, share_id, changed_at)
+               SELECT '0x' || left(encode(sha256(('address' || i)::bytea), 'hex'), 40), 'main',
+                      %(public)s, share, now()
+                 FROM copy""",
+            """INSERT INTO audit_deletion (id, attempt, party, keygen_id, own, gid, key_id, state, statement,
+                                           requested_by, reason, exports_destroyed, created_at, erased_at)
+               SELECT gen_random_uuid(), encode(hash, 'hex'), hash, encode(hash, 'hex'), NOT rare, hash, share,
+                      CASE WHEN rare THEN 'pending' ELSE 'erased' END, '{"key": {"public_key": "02", "generation": 1}}',
+                      'admin', '', false, at, CASE WHEN NOT rare THEN at END FROM copy""",
+            """INSERT INTO audit_decision (id, kind, subject, arguments, state, statement, statement_hash, reason,
+                                           asked_by, created_at)
+               SELECT gen_random_uuid(), 'api_key', encode(hash, 'hex'), '{}',
+                      CASE WHEN rare THEN 'void' ELSE 'expired' END,
+                      jsonb_build_object('user', 'other user', 'keys', 1, 'key_id', share,
+                                         'txid', encode(sha256(('txid' || i)::bytea), 'hex')),
+                      hash, '', 'admin', at FROM copy""",
+            "DROP TABLE copy",
+        ):
+            self._connection.execute(query, values)
 
     def _row(self, query: str, *parameters: str) -> tuple[Any, ...]:
         row = self._connection.execute(query, parameters).fetchone()

@@ -26,6 +26,9 @@ ROUTES = {
 COMMANDS = {
     "decisions list": (2, "own move proposed 2026-11-25 12:00 peer:a"),
     "decisions list --all": (3, "own move proposed 2026-11-25 12:00 peer:a"),
+    "decisions list --kind move --state proposed": (2, "own move proposed 2026-11-25 12:00 peer:a"),
+    "decisions list --kind call": (1, "no decisions"),
+    "decisions list --state void": (1, "no decisions"),
     "decisions show own": (5, "statement hash ab12"),
     "decisions approve own --yes": (1, "decision own is approved"),
     "decisions reject own --yes": (1, "decision own is rejected"),

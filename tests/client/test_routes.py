@@ -244,7 +244,11 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
         "POST /policies/evaluate",
         {"key_id": "K", "action": "sign", "request": {"msg": "00"}},
     ),
-    "decisions": (Vertex.decisions(limit=5), "GET /decisions?limit=5", None),
+    "decisions": (
+        Vertex.decisions(limit=5, state="void", kind="move"),
+        "GET /decisions?limit=5&state=void&kind=move",
+        None,
+    ),
     "decision": (Vertex.decision("I"), "GET /decisions/I", None),
     "approve": (Vertex.approve("I", reason="known"), "POST /decisions/I/approve", {"reason": "known"}),
     "approvals": (Vertex.approvals(limit=5), "GET /approvals?limit=5", None),

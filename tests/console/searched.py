@@ -6,6 +6,8 @@ from io import StringIO
 from typing import Any
 from uuid import uuid4
 
+from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from django.test import Client
 from django.utils import timezone
 
@@ -21,7 +23,7 @@ from tests.references import secp256k1
 
 
 def decision_about(subject: Any, **fields: Any) -> Decision:
-    usual = {"kind": "policy_of_key", "state": "expired", "statement": {}, "statement_hash": b""}
+    usual = {"kind": "policy_of_key", "state": "expired", "statement": {}, "statement_hash": bytes(32)}
     return Decision.objects.create(subject=str(subject), **usual | fields)
 
 
@@ -40,7 +42,10 @@ def moved_key(name: str, company: str = "", **fields: Any) -> dict[Any, Any]:
     reshare = Reshare.objects.create(user=key.user, identity=key.identity, old_share=key, **fields)
     holder = {"party": party, "keygen_id": encode_keygen_id(party), "own": False, "gid": key.gid}
     if company:
-        peer, _ = Peer.objects.get_or_create(name=company, identity_key=company, letter_key=company.encode())
+        pem = (
+            generate_private_key(SECP256R1()).public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
+        )
+        peer, _ = Peer.objects.get_or_create(name=company, defaults={"identity_key": pem.decode(), "letter_key": party})
         PeerParty.objects.create(party=party, peer=peer)
     return {
         KeyShare: key,

@@ -73,7 +73,9 @@ def test_old_shares_are_filtered_and_exported_by_company_and_state() -> None:
 
 def test_export_has_all_filtered_rows_with_names_as_text(monkeypatch: pytest.MonkeyPatch) -> None:
     name, client = '=SUM(1), "<b>Treasury</b>"\n&amp;', client_of("auditor")
-    moved_key(name), moved_key("Payroll"), decision_about("1", state="void")
+    moved_key(name)
+    moved_key("Payroll")
+    decision_about("1", state="void")
     monkeypatch.setattr(FirstRows, "MOST", 1)
     assert [each["key"] for each in exported(client, Deletion, q="treasury")] == [f"'{name}"]
     assert [name in each["decision"] for each in exported(client, Decision, state__exact="expired")] == [False, True]

@@ -62,7 +62,6 @@ def test_company_recipient_and_shortened_ids_find_their_rows() -> None:
     rows, client, address = moved_key("Treasury", "Beta"), client_of("viewer"), "0x" + "aB" * 20
     for model in (Move, Reshare, Decision):
         assert pages(rows[model]) <= hits(client, shortened(rows[model].pk)), model
-    rows[Move].delete()  # its list would read the card that this peer lacks
     asked = decision_about("1", asked_by="peer:Beta", statement={"effects": [{"to": address}]})
     entry = NamedAddress.objects.create(name="Exchange", address=address)
     assert pages(rows[Deletion], asked) < hits(client, "beta")
@@ -89,7 +88,8 @@ def test_sweep_stores_all_addresses_and_again_for_another_network(monkeypatch: A
     monkeypatch.setattr(address_index, "COMPUTED", 1)
     assert not address_index.store_addresses(), "an open transaction may still add an earlier share"
     KeyShare.objects.update(activated_at=keys[0].created_at - timedelta(hours=1))
-    for settings.VERTEX_BITCOIN_NETWORK in (settings.VERTEX_BITCOIN_NETWORK, "regtest"):
+    for network in (settings.VERTEX_BITCOIN_NETWORK, "regtest"):
+        settings.VERTEX_BITCOIN_NETWORK = network
         assert [address_index.store_addresses() for _ in range(2)] == [True, False]
         for key in keys:
             for address in wallet_facts(key)["addresses"].values():
