@@ -4,6 +4,7 @@ from django.contrib import admin
 from django.urls import path
 
 from console.pages.account import PasswordPage, account_page
+from console.pages.payment_list import payments_page
 from console.pages.search import search_page
 from console.pages.sign_in import SignInPage, from_provider, passkey_page, to_provider
 from console.pages.wallet_payments import payment_page, unmined_page
@@ -14,6 +15,8 @@ urlpatterns = [
     path("login/provider/", to_provider, name="to_provider"),
     path("login/provider/done/", from_provider, name="from_provider"),
     path("payments/", admin.site.admin_view(unmined_page), name="unmined_payments"),
+    path("payments/all/", admin.site.admin_view(payments_page), name="payments"),
+    path("payments/all/csv/", admin.site.admin_view(payments_page), {"as_csv": True}, name="payments_csv"),
     path("payments/<uuid:payment_id>/", admin.site.admin_view(payment_page), name="payment"),
     path("search/", admin.site.admin_view(search_page), name="search"),
     path("account/", admin.site.admin_view(account_page), name="account"),

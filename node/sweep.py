@@ -20,6 +20,8 @@ from vertex.celery import app
 from vertex.liveness import partly_reconciled, reconciled
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.ethereum.payments.watching import sweep as sweep_payments
+from wallets.history.merging import merge_notes
+from wallets.history.upkeep import maintain_history
 
 
 def sweep_once() -> None:
@@ -42,6 +44,7 @@ def sweep_once() -> None:
         wake.sweep()
     sweep_peers()
     sweep_payments()
+    merge_notes(batches=10)
 
 
 def clean_once() -> bool:
@@ -57,4 +60,4 @@ def clean_once() -> bool:
     delete_old_plans()
     audit.record_counted_refusals()
     has_more = delete_old_payments() | (max(retention.delete_expired().values()) >= retention.BATCH)
-    return clean_up.request_clean_up() | store_addresses() | has_more
+    return clean_up.request_clean_up() | store_addresses() | maintain_history() | has_more

@@ -7,8 +7,11 @@ class WalletsConfig(AppConfig):
 
     def ready(self) -> None:
         from audit import names, services
+        from keys.signing_steps import step_taken
         from wallets.ethereum.payments import orders, states
+        from wallets.history.notes import note_step
 
+        step_taken.connect(note_step)
         names.register(states.names)
         for decision_kind in orders.KINDS:
             services.register(decision_kind)

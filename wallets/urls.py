@@ -2,7 +2,7 @@
 
 from django.urls import URLPattern, path
 
-from wallets.views import accounts, bitcoin, ethereum, payments, transit
+from wallets.views import accounts, bitcoin, ethereum, history, payments, transit
 
 # Most of Vault's clients put `v1` after the path of their address. Rust's vaultrs puts it before.
 _TRANSIT_ROOTS = ("wallets/transit/v1", "v1/wallets/transit")
@@ -14,6 +14,7 @@ _TRANSIT: dict[str, type[transit.TransitView]] = {
 }
 
 urlpatterns: list[URLPattern] = [
+    path("payments", history.PaymentRecords.as_view()),
     path("wallets/payments", payments.Payments.as_view()),
     path("wallets/payments/<str:payment>", payments.OnePayment.as_view()),
     path("wallets/payments/<str:payment>/speed-up", payments.SpeedUp.as_view()),

@@ -29,9 +29,15 @@ PARTIES = 3  # the vertices with few and with many rows, and the one that signs 
 SMALL, LARGE = Size(1_000, 1_000, 1_000), Size(100_000, 1_000_000, 10_000_000)
 BAR = 1.2  # the large database may take at most this many times as long as the small one
 RUNS, SIGNATURES, SWEEPS, RECONCILES = 30, 100, 5, 2
+_PAYMENTS = (
+    *("", "key={key}", "chain=10", "chain=solana", "outcome=refused", "outcome=reverted", "caller=bank"),
+    *("since=2020-01-01", "until=2020-01-01", "key={key}&outcome=failed"),
+    *(f"q=0x{5:040}", f"q=0x{5:064}", "q={key}", "q=wallet 501x", "q=wallet", "q=nothing"),
+)
 # Requests of an API user, of the admin and of an operator. `examples` has the ids.
 REQUESTS = {
     "user": (
+        *(f"/payments?limit=20&{each}" for each in ("", "outcome=refused", "key={key}", f"q=0x{5:040}")),
         "/keys",
         "/keys?after={other_key}",
         "/operations",
@@ -51,6 +57,7 @@ REQUESTS = {
         "/metrics",
     ),
     "operator": (
+        *(f"/console/payments/all/?{each}" for each in _PAYMENTS),
         "/console/keys/keyshare/",
         "/console/keys/keyshare/?q=wallet 5x",
         "/console/keys/keyshare/?q=wallet",
@@ -166,9 +173,11 @@ class Side:
         return time.perf_counter() - begun
 
     def exports(self, rows: int) -> Iterator[Figure]:
-        """Download this many old shares, decisions and events, and yield the growth of the web process's memory."""
+        """Download this many old shares, decisions, events and payments, and yield the growth of `web`'s memory."""
         for path in ("deletion/csv/", "decision/csv/?kind=api_key", f"event/csv/?q={rows}"):
             yield export_figure(self._operator, f"/console/audit/{path}", pid=self._vertex.pids[WEB], rows=rows)
+        payments = "/console/payments/all/csv/?key=Treasury"  # a tenth of all
+        yield export_figure(self._operator, payments, pid=self._vertex.pids[WEB], rows=LARGE.signatures // 10)
 
     def sign(self) -> float:
         """Make a signature together with the partner, and return its time."""

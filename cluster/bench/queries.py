@@ -147,6 +147,7 @@ def multiply(connection: Connection, key_id: str, size: Size) -> None:
     copier.copy_signature()
     copier.copy_events()
     copier.add_searched_rows()
+    copier.add_payments()
 
 
 def make_auditors(connection: Connection) -> None:
@@ -303,6 +304,30 @@ class _Copier:
             "DROP TABLE copy",
         ):
             self._connection.execute(query, values)
+
+    def add_payments(self) -> None:
+        """List a payment for each signature. Each filter of the benchmark fills a page from 1,000 payments on."""
+        times, to = self._size.signatures, "lpad((i % 7)::text, 40, '0')"
+        chain = "CASE WHEN i % 11 = 0 THEN '10' ELSE '1' END"
+        self._connection.execute(
+            f"""INSERT INTO wallets_paymentrecord (id, time, is_payment, user_id, key_id, share_id, caller, chain,
+                    sender, digest, effects, signers, approvers, outcome, reason, transaction_hash, is_final, slots,
+                    terms)
+                SELECT {_uuid("payment")}, now() - i * interval '20 days' / {times}, true, user_id, identity_id, id,
+                    CASE WHEN i % 13 = 0 THEN 'peer:bank' ELSE 'user:' || user_id END, {chain}, '', '',
+                    jsonb_build_array(
+                        jsonb_build_object('kind', 'transfer', 'chain', {chain}, 'amount', '1', 'to', '0x' || {to})),
+                    '["a", "b"]', '[]', CASE WHEN i % 17 = 0 THEN 'refused' ELSE 'signed' END, '',
+                    '0x' || lpad(i::text, 64, '0'), false, '[]',
+                    jsonb_build_array({to}, lpad(i::text, 64, '0'), {_uuid("payment")})
+                FROM generate_series(1, {times}) AS i JOIN keys_keyshare ON id = ({self._any_share})::uuid"""  # noqa: S608
+        )
+        self._connection.execute(
+            """INSERT INTO wallets_paymentterm (record_id, text, time)
+                SELECT id, jsonb_array_elements_text(terms), time FROM wallets_paymentrecord"""
+        )
+        self._connection.execute("DELETE FROM wallets_paymentcursor")
+        self._connection.execute("INSERT INTO wallets_paymentcursor (id, seq) SELECT 1, max(seq) FROM audit_event")
 
     def _row(self, query: str, *parameters: str) -> tuple[Any, ...]:
         row = self._connection.execute(query, parameters).fetchone()

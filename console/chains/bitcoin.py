@@ -44,9 +44,6 @@ class BitcoinHints(Hints):
     def texts(self, allowed: str) -> str:
         return "none"
 
-    def logged_digest(self, statement: Mapping[str, Any]) -> str | None:
-        return statement.get("txid")
-
     def message_facts(self, statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
         yield "transaction id", whole(statement["txid"])
 

@@ -15,7 +15,7 @@ from transactions.addresses import ETHEREUM_FAMILY
 from transactions.amounts import number
 from transactions.chains import chain_name
 from transactions.effects import ChainId
-from transactions.ethereum import Unsigned, keccak256
+from transactions.ethereum import Unsigned
 from vertex_input.amounts import WEI_UNITS
 
 _LEAST_GAS = 21_000  # of a plain transfer
@@ -67,10 +67,6 @@ class EthereumHints(Hints):
 
     def texts(self, allowed: str) -> str:
         return allowed
-
-    def logged_digest(self, statement: Mapping[str, Any]) -> str | None:
-        message = statement["request"].get("msg")  # the approval of a `payment` passes many messages
-        return None if message is None else keccak256(bytes.fromhex(message)).hex()
 
     def message_facts(self, statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
         request = statement["request"]

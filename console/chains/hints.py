@@ -56,10 +56,6 @@ class Hints(ABC):
     def texts(self, allowed: str) -> str:
         """Return the texts that pass under this value of `texts`: "none", "readable" or "any"."""
 
-    def logged_digest(self, statement: Mapping[str, Any]) -> str | None:
-        """Return the `digest` in the events of an approved signature, or None if its statement doesn't determine it."""
-        return None
-
     @abstractmethod
     def message_facts(self, statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
         """Yield all that a decision's signature covers besides its effects."""

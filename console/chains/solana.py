@@ -1,6 +1,5 @@
 """The console's words for Solana."""
 
-import hashlib
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -54,9 +53,6 @@ class SolanaHints(Hints):
 
     def texts(self, allowed: str) -> str:
         return "none" if allowed == "none" else "readable"
-
-    def logged_digest(self, statement: Mapping[str, Any]) -> str | None:
-        return hashlib.sha256(bytes.fromhex(statement["request"]["msg"])).hexdigest()
 
     def message_facts(self, statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
         if wording.text:

@@ -29,7 +29,7 @@ from keys.names import verified_names
 from keys.selectors import public_key_hex
 from keys.services import reactivation
 from keys.shares import bans
-from keys.shares.generations import OTHER_GENERATION, generations_of, precedence, present_share, present_shares
+from keys.shares.generations import generations_of, precedence, present_share, present_shares
 from mpc.identity import encode_keygen_id
 from peers.models import Plan
 from peers.schedule.status import status_of
@@ -94,8 +94,6 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
     newest = list(dict.fromkeys(each.pk for each in (share, *shares)))[:_NEWEST]
     reshares = Reshare.objects.filter(Q(old_share__in=newest) | Q(new_share__in=newest)).values_list("id", flat=True)
     events = last_events(subjects=list(map(str, (*newest, *reshares))), limit=_HISTORY)
-    ended = (event for event in events if event.action in ("sign.done", "sign.failed"))
-    signed = [event for event in ended if event.data.get("error") not in OTHER_GENERATION][:8]
     history = [event for event in events if not event.action.startswith("sign.")][:20]
     banned = bans.describe_bans(share)
     parties = parties_of(share, {each["keygen_id"] for each in banned["parties"] if each["lifted_by"] is None})
@@ -127,7 +125,7 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "ledger": card_of(request, share),
         "daily_limits": spending.daily_limits(share),
         **key_addresses.address_context(share),
-        "signed": signatures.with_payments(share, signed),
+        "signed": signatures.last_calls(share, events),
         "history": [(event.time, sentence(event, names, known)) for event in history],
         "may_propose": request.user.has_perm(PROPOSE),
         "requests": lines_of(

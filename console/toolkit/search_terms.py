@@ -16,11 +16,11 @@ from audit.models.decisions import ABOUT_PLAN, KEY_ID, PLANNED_NAMES
 from audit.names import uuids_in
 from audit.searching import has_words, stored_id, terms
 from audit.services.decisions import DECISION_KINDS
-from console.toolkit.key_search import shares_for
 from console.toolkit.shortened import whole_forms
 from keys.models import KeyShare
 from peers.models import PlannedKey
 from reshare.models import MovedKey, Reshare
+from wallets.key_search import shares_for
 
 MOST_KEYS = 100  # keys whose rows one term finds in other lists
 MOST_FORMS = 20  # whole ids for which a shortened one can stand

@@ -1,7 +1,7 @@
 """Bitcoin, whose networks are one chain, because a signature names none of them."""
 
 from base64 import b64decode
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from django.conf import settings
@@ -23,7 +23,7 @@ class Bitcoin(Family):
 
     name, title, schemes = BITCOIN, "Bitcoin", ("ecdsa", "bip340")
     unit = CHAINS[BITCOIN].unit
-    has_sender, has_exact_fee = False, True
+    has_sender, has_exact_fee, logs_hash = False, True, True
     own_account = "marked as the key's change"
 
     def recognises(self, scheme: str, request: Request) -> bool:
@@ -46,6 +46,9 @@ class Bitcoin(Family):
 
     def inputs(self, reading: Reading) -> tuple[bytes, ...]:
         return tuple(f"{reading.chain} {coin}".encode() for coin in reading.coins)
+
+    def transaction_hash(self, request: Request, sender: str, signature: Mapping[str, Any]) -> str:
+        return str(signature["txid"])
 
     def recipient_mistakes(self, address: str) -> Iterator[str]:
         if of_other_networks([address]):

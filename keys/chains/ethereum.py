@@ -1,7 +1,8 @@
 """Ethereum, and all other chains that have a number."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
+from typing import Any
 
 from coincurve import PublicKey
 
@@ -14,7 +15,7 @@ from mpc.derive import child
 from transactions.addresses import ETHEREUM_FAMILY
 from transactions.chains import BITCOIN, CHAINS, ETHEREUM
 from transactions.effects import ChainId, Effect, Reading, Unreadable
-from transactions.ethereum import checksum_address, keccak256, read
+from transactions.ethereum import NotATransaction, Unsigned, checksum_address, keccak256, read
 
 # The beginnings of Ethereum's messages, in hex. A transaction is an RLP list, with or without a type before it.
 _LISTS, _TYPES = {f"{first:x}" for first in range(0xC0, 0x100)}, ("01", "02", "03")
@@ -92,6 +93,17 @@ class Ethereum(Family):
 
     def selector_fault(self, selector: bytes) -> str | None:
         return None if len(selector) == 4 else "It must have 4 bytes, which are 8 hex digits."
+
+    def call_data(self, request: Request) -> bytes:
+        return Unsigned.decode(message_of(request)).data
+
+    def transaction_hash(self, request: Request, sender: str, signature: Mapping[str, Any]) -> str:
+        try:
+            unsigned = Unsigned.decode(message_of(request))
+        except NotATransaction:
+            return ""
+        signed = unsigned.signed(int(signature["r"], 16), int(signature["s"], 16), signature["v"])
+        return f"0x{keccak256(signed).hex()}"
 
     def recipient_mistakes(self, address: str) -> Iterator[str]:
         yield from ()

@@ -55,6 +55,7 @@ class Family(ABC):
     has_calls = False
     has_sender = True  # False if each input has an address of its own
     has_exact_fee = False  # False if a message only bounds its fee
+    logs_hash = False  # True if the `digest` in events is the transaction's hash
     own_account = "the key's account at `recipient_path`"  # what `own_accounts` allows, for a refusal
 
     # Reading
@@ -130,6 +131,16 @@ class Family(ABC):
     def inputs(self, reading: Reading) -> tuple[bytes, ...]:
         """Return a slot for each thing that a message uses up, if it can have several. They replace `slot`."""
         return ()
+
+    # The list of payments
+
+    def call_data(self, request: Request) -> bytes:
+        """Return what a message with a slot does beyond its effects. A speed-up keeps these bytes."""
+        return b""
+
+    def transaction_hash(self, request: Request, sender: str, signature: Mapping[str, Any]) -> str:
+        """Return the chain's name for a readable request with the API's answer to it, or empty text if it has none."""
+        return ""
 
     # Checking new rules
 

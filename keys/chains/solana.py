@@ -1,7 +1,8 @@
 """Solana, whose networks are one chain, because a signature names none of them."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
+from typing import Any
 
 from keys.chains.allowed import Allowed
 from keys.chains.family import Family, Judged, Key, Party, Request, Tokens, message_of
@@ -13,6 +14,7 @@ from transactions import solana
 from transactions.chains import CHAINS, SOLANA
 from transactions.effects import Effect, Reading, Unreadable
 from transactions.solana import upkeep
+from transactions.solana.messages import transaction_id
 from transactions.solana.programs import WRAPPED_SOL
 
 # A Solana transaction begins with its number of signatures, or with its version.
@@ -80,6 +82,9 @@ class Solana(Family):
     def selector_fault(self, selector: bytes) -> str | None:
         fits = 1 <= len(selector) <= _MAX_SELECTOR
         return None if fits else f"It must be the first 1 to {_MAX_SELECTOR} bytes of the instruction's data."
+
+    def transaction_hash(self, request: Request, sender: str, signature: Mapping[str, Any]) -> str:
+        return transaction_id(message_of(request), sender, bytes.fromhex(signature["signature"]))
 
     def recipient_mistakes(self, address: str) -> Iterator[str]:
         yield from ()

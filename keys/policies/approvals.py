@@ -125,13 +125,14 @@ def _check_open(call: GuardedCall, *, at_most: int) -> None:
         raise NotApproved(f"{MAX_OPEN} calls of {caller} await approval; repeat this one later")
 
 
-def use_approval(call: GuardedCall, rule: Rule | None = None) -> None:
+def use_approval(call: GuardedCall, rule: Rule | None = None) -> Decision:
     """Mark the approval of this call as used, so that it is valid only once. Raise NotApproved if there is none.
 
     Call this in the transaction in which the call takes effect.
     """
-    if not audit.use_decision(find_approval(call, rule), actor=call.actor):
+    if not audit.use_decision(decision := find_approval(call, rule), actor=call.actor):
         raise NotApproved("another call has used the approval: repeat this call to request a new one")
+    return decision
 
 
 def arguments_of(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule] = ()) -> dict[str, Any]:

@@ -15,6 +15,7 @@ from uuid import UUID
 from django.db import transaction
 
 from audit import services as audit
+from audit.models import Decision
 from keys.effects import refused_effects
 from keys.models import KeyShare, Policy, Rule
 from keys.policies import approvals, callers, counts, queries
@@ -189,11 +190,11 @@ def ask_rule_servers(permit: Permit, *, by_worker: bool = False) -> Permit:
     return replace(permit, approved_until=approved_until)
 
 
-def use_permits(permits: Sequence[Permit]) -> None:
+def use_permits(permits: Sequence[Permit]) -> list[tuple[GuardedCall, Decision]]:
     """Check calls about one key for the last time, and use up the counts and approvals that they need.
 
     Call this in the transaction in which the calls take effect. If this raises Denied, roll the transaction back.
-    `check_dealing` counts the calls that have an `asker`.
+    `check_dealing` counts the calls that have an `asker`. Return the used approvals with their calls.
     """
     bindings = _bindings(permits[0].call.key, lock=True)
     _check_peers((permit.call for permit in permits), bindings)
@@ -212,14 +213,18 @@ def use_permits(permits: Sequence[Permit]) -> None:
     with _limits_deny():
         new = counts.use_up([each for each in usages if not _counts_when_dealing(each)])
     # Use up approvals last, because this locks the event log until the commit.
+    used = []
     for usage in usages:
         if isinstance(usage.claim, Approval):
             with _operators_deny(usage.call, usage.rule):
-                check = approvals.use_approval if usage in new else approvals.check_not_rejected
-                check(usage.call, usage.rule)
+                if usage in new:
+                    used.append((usage.call, approvals.use_approval(usage.call, usage.rule)))
+                else:
+                    approvals.check_not_rejected(usage.call, usage.rule)
     for call in for_two:
         with _operators_deny(call, None):
-            approvals.use_approval(call)
+            used.append((call, approvals.use_approval(call)))
+    return used
 
 
 def check_dealing(permit: Permit, session_id: UUID) -> None:

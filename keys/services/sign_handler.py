@@ -42,6 +42,7 @@ from keys.shares.bans import ban, is_banned
 from keys.shares.identities import identity_open
 from keys.shares.permissions import require
 from keys.shares.storage import pairs_open, share_open
+from keys.signing_steps import SigningStep
 from keys.stopping import check_running
 from mpc.batch import NOT_AGREED, batch_sign
 from mpc.errors import Abort, Blame, CheckFailed
@@ -119,6 +120,11 @@ class SignHandler(SessionHandler):
         missed = [index for index, each in enumerate(results) if isinstance(each, Abort)]
         signed = [index for index in range(len(results)) if index not in missed]
         with transaction.atomic():
+            for item, each in zip(items_of(session), results, strict=True):
+                if isinstance(each, Abort):
+                    self.report_unsigned(session, item, each)
+                elif "effects" in item:
+                    SigningStep(session.share, item, "done", signature=signature_answer(each)).report()
             lease.update(
                 later=session.operation_id is not None or bool(self.variant),
                 state=ProtocolSession.State.DONE,
@@ -152,8 +158,15 @@ class SignHandler(SessionHandler):
 
     def fail_calls(self, session: ProtocolSession, error: ApiError) -> None:
         super().fail_calls(session, error)
+        for item in items_of(session):
+            self.report_unsigned(session, item, error)
         ends = [end_of(item, error) for item in items_of(session) if "digest" in item]
         count(*(Ending("room", *end, session.share_id, session.request_id) for end in ends))
+
+    def report_unsigned(self, session: ProtocolSession, item: Item, cause: Abort | ApiError) -> None:
+        """Report to the list of payments that the session has not signed a request."""
+        if "digest" in item:
+            SigningStep(session.share, item, *end_of(item, cause)).report()
 
     def guard_callers(self, session: ProtocolSession, checkpoint: Release) -> None:
         """Raise ApiError if a caller may no longer ask. Called in the release, whose next statement may raise it."""
@@ -236,7 +249,13 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
         cast("SignHandler", handler_of(session)).guard_callers(session, checkpoint)
         asked = items_of(session)
         with audit.recorded_last():  # a used approval is an event, and the session is locked before the log
-            use_permits([Permit.from_data(key, asked[index]["permit"]) for index in checkpoint.items])
+            permits = [Permit.from_data(key, asked[index]["permit"]) for index in checkpoint.items]
+            used = use_permits(permits)
+            for index, permit in zip(checkpoint.items, permits, strict=True):
+                if "effects" in asked[index]:
+                    signers = (bytes(session.share.identity.public), *checkpoint.peers)
+                    approvals = [decision for call, decision in used if call is permit.call]
+                    SigningStep(key, asked[index], "released", signers=signers, approvals=approvals).report()
             if checkpoint.peers and any(map(is_banned, queries.find_pairs(key.id, list(checkpoint.peers)))):
                 raise Abort("a signer was banned by another session meanwhile")
             if session.sid != checkpoint.sid:  # only ECDSA has recorded it before

@@ -9,13 +9,13 @@ from keys.calls import abandoned
 from keys.effects import effect_params
 from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
-from keys.policies.check import policy_check
+from keys.policies.check import Permit, policy_check
 from keys.policies.counts import Planned
-from keys.policies.request import plain
+from keys.policies.request import GuardedCall, plain
 from keys.selectors import key_of
 from keys.serializers.ethereum import check_ethereum_fields
 from keys.services.sign_handler import RELEASED
-from keys.services.signature_counts import counting_errors
+from keys.services.signature_counts import counting_errors, outcome_of
 from keys.sessions.psbts import psbt_params
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import session_cancel, session_open
@@ -23,6 +23,7 @@ from keys.sessions.signing_requests import (
     may_be_signed_error,
 )
 from keys.shares.permissions import require
+from keys.signing_steps import SigningStep
 from mpc.schemes import scheme_of
 from vertex.errors import ApiError
 
@@ -52,8 +53,13 @@ def check_request(
     `require` describes `or_soon`, and `policy_check` the three arguments before it.
     """
     signed = signed_data(key, fields)
-    require(key, "sign", or_soon=or_soon)
-    permit = policy_check(key=key, action="sign", fields=fields, planned=planned, peer=peer, not_after=not_after)
+    try:
+        require(key, "sign", or_soon=or_soon)
+        permit = policy_check(key=key, action="sign", fields=fields, planned=planned, peer=peer, not_after=not_after)
+    except ApiError as error:
+        unchecked = Permit(GuardedCall.from_fields(key, "sign", fields, peer=peer))
+        SigningStep(key, signed | {"permit": unchecked.to_data()}, outcome_of(error), error).report()
+        raise
     return Checked(signed | {"permit": permit.to_data()})
 
 

@@ -97,6 +97,9 @@ class InitiatorHandler(SignHandler):
         """Return no `may_be_signed`, because each request remembers whether a signature share has left."""
         return with_generation(session, error)
 
+    def report_unsigned(self, session: ProtocolSession, item: Item, cause: Abort | ApiError) -> None:
+        """Report nothing, because another attempt may follow. `Changes` reports the request's end."""
+
     def answer_calls(self, session: ProtocolSession, results: list[Any]) -> None:
         with requests.changing(session.share_id) as changes:
             asked = requests.in_attempt(UUID(session.room))

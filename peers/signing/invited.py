@@ -78,6 +78,8 @@ class InvitedHandler(SignHandler):
         if isinstance(error, OtherGeneration) and is_possible:
             count_unsigned(session.peer, len(outcomes), is_abandoned=False)
             return
+        for item in items_of(session):
+            self.report_unsigned(session, item, error)
         _count(session, [error] * len(items_of(session)), ended)
         refused = len(outcomes) if error.err_type in _REFUSALS or isinstance(error, OldFormRefused) else 0
         queries.count_asked_later(session.peer, refused=refused, failed=len(outcomes) - refused)

@@ -15,6 +15,7 @@ from audit import services as audit
 from keys.calls import operations
 from keys.services.signature_counts import count
 from keys.sessions.signing_requests import may_be_signed
+from keys.signing_steps import SigningStep
 from peers.models import SigningRequest
 from peers.signing import queries
 from peers.signing.counting import initiator_ending
@@ -83,6 +84,8 @@ class Changes:
             if request.id not in self._ended:
                 request.row.history = msgspec.to_builtins(request.history)
                 queries.store_request_later(request.row, _CHANGING)
+                if request.history.decisions and request.row.decision is None and not request.is_in_session:
+                    SigningStep(request.row.share, request.row.item, None).report()
         for request_id in self._ended:
             queries.delete_request_later(request_id)
         self._withdraw_decisions()
@@ -94,6 +97,9 @@ class Changes:
             initiator_ending(request.row, request.history, outcome if isinstance(outcome, ApiError) else None)
             for request, outcome in self._ended.values()
         ]
+        for (request, _), ending in zip(self._ended.values(), endings, strict=True):
+            if ending is not None and ending.error is not None:
+                SigningStep(request.row.share, request.row.item, ending.outcome, ending.error).report()
         if endings:
             count(*filter(None, endings))
 

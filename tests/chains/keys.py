@@ -36,6 +36,11 @@ class Key(HeldKey):
         pages = [call(vertex, f"GET /audit/events?{query}&limit=1000") for vertex, query in asked]
         return [event["data"] for page in pages for event in page["results"]]
 
+    def payments(self, query: str = "", at: str = "a") -> list[dict[str, Any]]:
+        """Return the key's rows in a vertex's list of payments, the oldest first."""
+        share = self.shares[at]
+        return call(share.vertex, f"GET /payments?key={share.public_key}&{query}")["results"][::-1]
+
     def forget_refusals(self) -> None:
         """Let the next refusal have an event at once. All tests share the peer a, which gets one a minute."""
         for share in self.shares.values():

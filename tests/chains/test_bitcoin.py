@@ -77,6 +77,9 @@ def test_bdk_spends_before_and_after_a_reshare(scheme: str, cluster: Cluster, pr
         wallet.fund(2)
         second = spend(key, wallet, wallet.call("pay", **PAYMENT | {"satoshi": 2_400_000}))  # this needs the change
         assert verdicts(project, second, *wallet.history) == [True] * 3
+        listed = key.payments(f"q={RECIPIENT}&chain=bitcoin&outcome=signed")
+        assert [each["transaction_hash"] for each in listed] == [txid_of(first), txid_of(second)]
+        assert (listed[0]["effects"], listed[1]["signers"]) == (EFFECTS, ["a", "b", "c"])
 
 
 def test_electrum_spends_as_in_the_guide_before_and_after_a_reshare(cluster: Cluster, project: Project) -> None:

@@ -99,6 +99,10 @@ def test_keychain_pays_sol_and_a_token_in_each_format(payer: Payer) -> None:
     assert payer.runtime.holdings(payer.address) == (7 * SOL - 6 * SIGNATURE_FEE - TOKEN_RENT, 985 * 10**6)
     released = payer.key.events("sign.released")
     assert [each["sender"] for each in released] == [payer.address] * 12
+    assert sorted(each["outcome"] for each in payer.key.payments("chain=solana")) == ["refused"] + ["signed"] * 6
+    ids = [Signature.from_string(each["transaction_hash"]) for each in payer.key.payments("outcome=signed")]
+    assert [sum(each.verify(samples.key(payer.address), paid) for each in ids) for paid in payments] == [1] * 6
+    assert len(payer.key.payments(f"q={ids[0]}")) == 1
 
 
 def test_hvac_logs_in_reads_the_key_and_signs_a_text(payer: Payer) -> None:
@@ -135,6 +139,8 @@ def test_peers_refuse_a_priority_fee_that_the_initiator_allows(payer: Payer) -> 
     assert {each["name"]: each["outcome"] for each in refusal["peers"]} == {"b": "refused", "c": "refused"}
     fee = {"kind": "fee", "chain": "solana", "amount": str(SOL + SIGNATURE_FEE)}
     assert [each["effects"][-1] for each in payer.key.events("policy.denied")] == [fee, fee]
+    listed = [(each["outcome"], each["caller"][:4]) for name in "abc" for each in payer.key.payments(at=name)]
+    assert listed == [("refused", "user"), ("refused", "peer"), ("refused", "peer")]
     assert payer.key.events("sign.released") == []
 
 

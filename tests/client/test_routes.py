@@ -320,6 +320,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "state_destroyed": (Vertex.state_destroyed("I", reason="r"), "POST /ledger/I/destroyed", {"reason": "r"}),
     "add_drills": (Vertex.add_drills("text"), "POST /ledger/drills", {"drills": "text"}),
     "record_lost": (Vertex.record_lost("I", reason="r"), "POST /ledger/I/lost", {"reason": "r"}),
+    "payment_history": (Vertex.payment_history(chain=1), "GET /payments?chain=1", None),
     "payments": (Vertex.payments(state="stuck"), "GET /wallets/payments?state=stuck", None),
     "payment": (Vertex.payment("I"), "GET /wallets/payments/I", None),
     "speed_up_payment": (Vertex.speed_up_payment("I"), "POST /wallets/payments/I/speed-up", {}),

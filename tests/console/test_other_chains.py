@@ -1,14 +1,12 @@
 """Tests of what the console, /decisions and webhooks show of Bitcoin's and Solana's payments."""
 
 from typing import Any
-from uuid import uuid4
 
 import pytest
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from audit import services as audit
 from audit.models import Decision, Refusal
 from keys.address_book.services import address_add
 from keys.calls import operations
@@ -84,11 +82,7 @@ def test_payment_is_in_words_on_every_page(keys: dict[str, KeyShare]) -> None:
         assert [text for text in exact if text not in visible(answer)] == []
         assert f"The request: pay {words}" in visible(client.get("/console/audit/event/", {"q": str(key.id)}))
 
-        Decision.objects.filter(pk=decision.pk).update(state="used", decided_by="admin", decided_at=timezone.now())
-        with transaction.atomic():
-            data = {"session": str(uuid4()), "digest": signed_data(key, fields)["digest"]}
-            audit.record(action="sign.done", actor="system", subject=str(key.id), data=data)
-        assert f"signed Pay {words}" in signed_lately(key)
+        assert f"waiting Pay {words}" in signed_lately(key)
     found = visible(client.get("/console/audit/decision/", {"q": sol.BOB}))
     assert (SOL_PAID in found, BTC_PAID in found) == (True, False)
 

@@ -13,12 +13,10 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Decision, Refusal
 from keys.chains.ethereum import ethereum_address
-from keys.effects import effect_params
-from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Policy, ProtocolSession
 from keys.policies.check import policy_check
-from keys.services.signing import signed_data
-from keys.sessions.signing_requests import params_without_messages
+from keys.services.sign_handler import SignHandler
+from keys.services.signing import check_request, signed_data
 from tests.audit.console import client_of
 from tests.console.pages import visible
 from tests.console.test_key_pages import SEALED, share, url
@@ -36,6 +34,8 @@ from tests.keys.address_book.messages import (
 from tests.keys.policies.test_ethereum import dynamic, legacy, rlp
 from transactions.ethereum import keccak256, text_message
 from vertex.errors import ApiError
+from wallets.history.from_log import read_log
+from wallets.history.notes import note_versions
 from wallets.models import Account, Payment
 
 pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
@@ -185,37 +185,26 @@ def test_only_the_page_of_an_ecdsa_key_shows_an_ethereum_address(key: KeyShare) 
     assert "Ethereum address" not in visible(client.get(page))
 
 
-def record_signature(key: KeyShare, message: bytes, params: dict[str, Any] | None = None, **released: Any) -> None:
-    """Record a signature's events. Its session is stored only if it has `params`."""
-    data = {"session": str(uuid4()), "digest": digest_of(message, "keccak256").hex()}
-    if params is not None:
-        place = {"room": data["session"], "relay": "http://relay", "deadline": "2030-01-01T00:00Z", "peer": "bank"}
-        session = ProtocolSession(id=data["session"], kind="sign", share=key, params=data | params, **place)
-        session.params = params_without_messages(session)
-        session.save()
+def record_signature(key: KeyShare, fields: dict[str, Any], sender: str = SENDER) -> None:
+    """Record the events of a signature that the peer bank has asked for, and list it."""
+    item = signed_data(key, fields)
+    data = {"session": str(uuid4()), "digest": item["digest"]}
+    released = data | {"effects": item["effects"], "sender": sender}
     with transaction.atomic():
-        audit.record(action="sign.released", actor="system", subject=str(key.id), data=data | released)
+        audit.record(action="sign.requested", actor="peer:bank", subject=str(key.id), data=data)
+        audit.record(action="sign.released", actor="system", subject=str(key.id), data=released)
         audit.record(action="sign.done", actor="system", subject=str(key.id), data=data)
+    read_log()
 
 
-def test_page_of_a_key_shows_the_payments_that_it_signed(key: KeyShare) -> None:
-    approved, direct, old = (dynamic(to=TO, value=ether * 10**18) for ether in (1, 2, 3))
-    Decision.objects.filter(pk=held(key, approved).pk).update(
-        state="used", decided_by="admin", decided_at="2030-01-01T00:00Z"
-    )
+def test_page_of_a_key_shows_its_payments_and_other_signatures_once(key: KeyShare) -> None:
     list_token(key)
-    record_signature(key, approved)
-    record_signature(key, direct, signed_data(key, signing(direct)))
-    record_signature(
-        key, old, {"payment": {"chain": "1", "to": TO.hex(), "value": str(3 * 10**18), "bytes_of_data": 0}}
-    )
-    record_signature(key, token_call(), **effect_params(signing(token_call())))
+    for message in (dynamic(**PAY), token_call(), text_message(b"hello")):
+        record_signature(key, signing(message))
     fill_book()
-    client, to = client_of("viewer"), f"to Payroll ({SHOWN})"
-    page = visible(client.get(url(KeyShare, "change", key.pk))).partition("Its policies")[0]
-    texts = [f"Pay 1 ETH {to}", f"Pay 2 ETH {to} {FEE} asked by the peer bank", f"Pay 3 ETH {to}", f"Pay {PAID}"]
-    assert [text for text in texts if text not in page] == []
-    assert f"The request: pay {PAID}" in visible(client.get("/console/audit/event/"))
+    texts = [f"Pay 0.3 ETH to Payroll ({SHOWN}) {FEE} asked by the peer bank", f"Pay {PAID}", "Sign a text"]
+    assert list(map(signed_lately(key).count, texts)) == [1, 1, 1]
+    assert f"The request: pay {PAID}" in visible(client_of("viewer").get("/console/audit/event/"))
 
 
 def derived(key: KeyShare, *path: int) -> str:
@@ -231,24 +220,19 @@ def signed_lately(key: KeyShare) -> str:
 
 def test_only_a_derived_account_is_named_as_the_sender(key: KeyShare) -> None:
     message, first, second = dynamic(**PAY), derived(key, 1), derived(key, 2)
-    effects = effect_params(signing(message))
-    for path, sender in (([], SENDER), ([1], first)):
-        record_signature(key, message, effects | {"path": path}, **effects, sender=sender)
-    record_signature(key, message, **effects, sender=second)  # its session is deleted
+    for sender in (SENDER, first, second):
+        record_signature(key, signing(message), sender)
     for page in (signed_lately(key), visible(client_of("viewer").get("/console/audit/event/"))):
         assert [page.count(f"rom the derived account {each}, pay 0.3 ETH") for each in (first, second)] == [1, 1]
         assert (page.count("ay 0.3 ETH"), SENDER in page) == (3, False)
 
 
-@pytest.mark.parametrize(("requests", "more"), [(1, ""), (3, " and 2 more in its batch")])
-def test_failed_signature_shows_its_payment(key: KeyShare, requests: int, more: str) -> None:
-    item = signed_data(key, signing(dynamic(**PAY)))
-    place = {"room": "r", "relay": "http://relay", "deadline": "2030-01-01T00:00Z"}
-    params = {"items": [item] * requests} if more else item
-    session = ProtocolSession.objects.create(kind="sign", share=key, params=params, **place)
-    with transaction.atomic():
-        audit.record(action="sign.failed", actor="system", subject=str(key.id), data={"session": str(session.id)})
-    assert signed_lately(key).strip().endswith(f"failed Pay 0.3 ETH to {SHOWN} {FEE}{more}")
+def test_failed_batch_shows_each_of_its_payments(key: KeyShare) -> None:
+    key.policy = None
+    items = [check_request(key=key, fields=signing(dynamic(**PAY, nonce=nonce))).params for nonce in range(3)]
+    session = ProtocolSession(kind="sign", share=key, params={"items": items})
+    SignHandler().fail_calls(session, ApiError("executor_result", "nobody came"))
+    assert signed_lately(key).count(f"failed Pay 0.3 ETH to {SHOWN} {FEE} asked by treasury · nobody came") == 3
 
 
 def test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments(key: KeyShare) -> None:
@@ -263,12 +247,14 @@ def test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments(key: Key
     }
     for nonce, (state, fields) in enumerate(states.items()):
         message = dynamic(**PAY, nonce=nonce)
-        record_signature(key, message, signed_data(key, signing(message)))
+        record_signature(key, signing(message))
         stored = {"chain": 1, "sender": SENDER, "nonce": nonce, "message": message, "signed": state.encode()}
         Payment.objects.create(user=key.user, fingerprint=b"", due_at=now, **stored | fields)
+    note_versions(Payment.objects.all())
     page = signed_lately(key)
     hashes = {state: keccak256(state.encode()).hex() for state in states} | {"paid": "fast"}
-    lines = [f"{state} payment with nonce {nonce}, hash 0x{hashes[state]}" for nonce, state in enumerate(states)]
+    paid = f"Pay 0.3 ETH to {SHOWN} {FEE} asked by the peer bank"
+    lines = [f"{state} {paid} payment with nonce {nonce}, hash 0x{hashes[state]}" for nonce, state in enumerate(states)]
     assert [line for line in lines if line not in page] == lines[-1:]
     assert page.count("hash") == 5
 
@@ -307,7 +293,7 @@ def test_queries_of_pages_with_effects_do_not_grow_with_their_rows(key: KeyShare
         for number in numbers:
             message = token_call(to=f"0x{number:040x}")
             held(key, message)
-            record_signature(key, message, **effect_params(signing(message)))
+            record_signature(key, signing(message))
             Refusal.objects.all().delete()  # so that the next refusal is an event too
         client.get(pages[0])
         with CaptureQueriesContext(connection) as queries:

@@ -10,7 +10,6 @@ from django.urls import reverse
 
 from audit.models import Decision, Deletion, Event
 from console.toolkit import search_terms
-from console.toolkit.key_search import shares_for
 from keys.accounts.operators import GROUPS
 from keys.models import KeyShare, NamedAddress, Operator
 from keys.shares import address_index
@@ -20,6 +19,7 @@ from tests.audit.console import client_of
 from tests.console.searched import decision_about, moved_key, named_key
 from tests.console.test_key_pages import share
 from tests.console.test_typed_input import event_about, found, list_of
+from wallets.key_search import shares_for
 
 pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
 

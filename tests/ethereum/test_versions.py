@@ -35,6 +35,9 @@ def test_speed_up_needs_no_second_approval_or_count_and_answers_the_first_reques
     assert payer.pay("A", maxFeePerGas=4 * GWEI) == payer.pay(nonce=0, maxFeePerGas=50 * GWEI) == second != first
     assert (payer.verdict(), rest(payer, "GET", f"/{first}")["mined_hash"]) == ((1, 1), second)
     assert len(payer.decisions("a")) == 1
+    [listed] = payer.account.ask(f"GET /payments?q={payer.recipient}")["results"]
+    assert (listed["outcome"], listed["transaction_hash"], len(listed["approvers"])) == ("paid", second, 1)
+    assert payer.account.ask(f"GET /payments?q={first}")["results"][0]["id"] == listed["id"]
     until(lambda: [name for name in "bc" if {"proposed", "taken"} & {*payer.decisions(name).values()}], [])
 
 
@@ -50,6 +53,8 @@ def test_cancellation_of_a_refused_payment_frees_the_account(payer: Payer) -> No
     payer.chain.finalize()
     payer.fail("not_paid")
     assert (payer.verdict(), later.verdict()) == ((0, 2), (1, 2))
+    [listed] = payer.account.ask(f"GET /payments?q={stuck}")["results"]
+    assert (listed["outcome"], listed["is_final"]) == ("cancelled", True)
 
 
 @pytest.mark.long

@@ -58,6 +58,11 @@ class Message(NamedTuple):
     priority_fee: int  # lamports, from the configuration of format v1
 
 
+def transaction_id(raw: bytes, signer: str, signature: bytes) -> str:
+    """Return a transaction's id, which is its fee payer's signature (64 bytes). Empty text for any other signer."""
+    return str(Signature(signature)) if decode(raw).signers[0] == signer else ""
+
+
 def decode(raw: bytes) -> Message:
     """Return the message of a transaction, from the bytes that are signed. Raise only Unreadable."""
     message = _sanitized(raw)

@@ -51,6 +51,7 @@ def test_invited_vertex_has_an_operation_and_events_of_the_peer(cluster: Compani
     found = cluster.sql("b", "SELECT caller, action FROM keys_operation WHERE id = %s", operation_id)
     assert found == [("peer:a", "ed25519.sign")]
     assert [len(wallet.events("b", action, body)) for action in ("sign.released", "sign.done")] == [1, 1]
+    assert cluster.admins["b"].ok(f"GET /payments?key={wallet['b'].key_id}")["results"] == []  # it has paid nothing
 
 
 def test_refusal_reveals_no_rule_and_no_amount(cluster: Companies, wallet: Wallet) -> None:

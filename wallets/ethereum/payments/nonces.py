@@ -26,6 +26,7 @@ from wallets.ethereum.payments import approvals, queries
 from wallets.ethereum.payments.rivals import means_to_replace
 from wallets.ethereum.proposals import Proposal
 from wallets.ethereum.requests import signed_bytes
+from wallets.history.notes import note_versions
 from wallets.models import Payment
 
 SOON = timedelta(seconds=2)  # also the time in which the next payment can take the nonce of a gap
@@ -190,6 +191,7 @@ def _store_outcome(stored: Payment, state: str, result: Any) -> None:
         _record_failure(stored, ApiError.from_body(result))
     outcome = ("operation", "signed", "sent_hash", "error", "decisions", "is_released")
     stored.save(update_fields=[*outcome, "nonce", "message", "due_at"])
+    note_versions([stored])
 
 
 def _record_failure(stored: Payment, error: ApiError) -> None:

@@ -17,6 +17,7 @@ from wallets.ethereum.params import BadParams, TransactionRequest, mined_transac
 from wallets.ethereum.payments import approvals, nonces
 from wallets.ethereum.payments.errors import Unconfirmed, not_paid
 from wallets.ethereum.payments.versions import Versions, is_cancellation, pays_the_same, rows_of, versions_of
+from wallets.history.notes import note_versions
 from wallets.models import Payment
 from wallets.steps import Steps
 
@@ -84,12 +85,14 @@ def _undo(first: Payment) -> None:
     with nonces.locked(first):
         for row in rows_of([first.payment_id]).exclude(due_at=None).exclude(used_at=None):
             Payment.objects.filter(id=row.id).update(**({"due_at": None} if row.is_void else UNMINED))
+        note_versions(rows_of([first.payment_id]).order_by("began_at"))
 
 
 def _store(first: Payment, mined: _Mined, *, is_final: bool) -> None:
     with nonces.locked(first):
         rows, now = list(rows_of([first.payment_id]).select_for_update().order_by("began_at")), clock.now()
         fixed = [each for each in rows if each.is_fixed]
+        before = [(each.outcome, each.mined_hash, each.is_final) for each in fixed]
         for row in rows:
             approvals.withdraw(row)  # the unused approval of a speed-up would pass another nonce
             if row.is_fixed and not row.is_void:
@@ -101,6 +104,8 @@ def _store(first: Payment, mined: _Mined, *, is_final: bool) -> None:
                     row.signed, row.is_accepted = mined.signed, True
             row.refusal = ""
             row.save(update_fields=[*UNMINED, "decisions", "signed", "is_accepted", "refusal"])
+        if before != [(each.outcome, each.mined_hash, each.is_final) for each in fixed]:
+            note_versions(fixed)
 
 
 def _outcome(version: Payment, fixed: list[Payment], mined: _Mined) -> Outcome:

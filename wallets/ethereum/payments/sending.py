@@ -10,6 +10,7 @@ from wallets.ethereum.payments import nonces, outcomes, signing
 from wallets.ethereum.payments.errors import Advice, Unconfirmed
 from wallets.ethereum.payments.rivals import is_known
 from wallets.ethereum.payments.versions import pays_the_same, versions_of
+from wallets.history.notes import note_versions
 from wallets.models import Payment
 from wallets.steps import Steps
 
@@ -30,6 +31,7 @@ def send(chain: Chain, version: Payment) -> Steps[None]:
             raise
     if version.due_at is None:  # the chain may have been reset, so it holds its nonce again
         rows.update(due_at=Now() + nonces.SOON, **outcomes.UNMINED)
+        note_versions(rows.all())
     if version.refusal or not version.is_accepted:
         rows.update(is_accepted=True, refusal="")
 

@@ -46,7 +46,7 @@ from vertex_client.answers.keys import (
     SignedPsbt,
 )
 from vertex_client.answers.ledger import Holding, KeyLedger, LedgerCustodian, LedgerKit, Remains, Survival
-from vertex_client.answers.payments import Payment, PaymentVersion
+from vertex_client.answers.payments import Payment, PaymentRecord, PaymentVersion
 from vertex_client.answers.peers import Card, Counts, Peer, PeerChange, Peers, StandingApproval, StandingApprovals
 from vertex_client.answers.policies import (
     Decision,
@@ -126,6 +126,7 @@ __all__ = [
     "PartyList",
     "PartyView",
     "Payment",
+    "PaymentRecord",
     "PaymentVersion",
     "Peer",
     "PeerChange",

@@ -1,7 +1,8 @@
-"""Answers about the payments that a vertex sends for Ethereum wallets. Their hashes and addresses begin with `0x`."""
+"""Answers about payments. Ethereum's hashes and addresses begin with `0x`."""
 
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Any
 
 
 @dataclass(frozen=True)
@@ -42,3 +43,27 @@ class Payment:
     mined_hash: str | None
     created_at: datetime
     versions: tuple[PaymentVersion, ...]
+
+
+@dataclass(frozen=True)
+class PaymentRecord:
+    """A payment on any chain, as one vertex has seen it. docs/payment-list.md lists the outcomes."""
+
+    id: str
+    time: datetime
+    user_id: str
+    key_id: str
+    key_name: str
+    public_key: str
+    caller: str | None
+    chain: str | None
+    sender: str | None
+    effects: tuple[dict[str, Any], ...]
+    signers: tuple[str, ...]
+    approvers: tuple[str, ...]
+    outcome: str
+    is_final: bool
+    reason: str | None
+    decision_id: str | None
+    transaction_hash: str | None
+    wallet_payment_id: str | None

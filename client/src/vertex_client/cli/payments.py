@@ -1,13 +1,14 @@
-"""The commands that show, speed up and cancel the payments that one vertex sends for Ethereum wallets."""
+"""The commands that list payments, and speed up or cancel those that one vertex sends for Ethereum wallets."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from itertools import islice
 from typing import Annotated
 
 import typer
 from rich.table import Table
 
-from vertex_client.answers import Payment
+from vertex_client.answers import Payment, PaymentRecord
 from vertex_client.arguments import printable
 from vertex_client.cli.failures import NEXT_STEPS
 from vertex_client.cli.session import AtOne, NameLists, Session, typed_id
@@ -17,7 +18,7 @@ from vertex_client.vertex import Vertex
 from vertex_input.amounts import WEI_UNITS, amount, written
 from vertex_input.errors import InputError
 
-app = typer.Typer(help="Show, speed up and cancel the payments of Ethereum wallets.", no_args_is_help=True)
+app = typer.Typer(help="List payments, and speed up or cancel those of Ethereum wallets.", no_args_is_help=True)
 
 _USUAL = ("bad_answer", "access_denied", "not_paid", "policy_validation_failed", "vertex_stopped", "too_many_requests")
 STEPS = {name: NEXT_STEPS[name] for name in _USUAL} | {
@@ -60,6 +61,43 @@ def list_payments(
             session.console.print(_table(found))
         else:
             session.line("no payment has this state" if state else "no payments")
+
+
+@app.command(cls=NameLists)
+def history(
+    context: typer.Context,
+    search: Annotated[str | None, typer.Argument(help="An address, a transaction hash, an id or a key's name")] = None,
+    *,
+    key: Annotated[str | None, typer.Option(help="A key's name, public key or id")] = None,
+    chain: Annotated[str | None, typer.Option(help="An Ethereum chain's number, bitcoin or solana")] = None,
+    outcome: Annotated[str | None, typer.Option(help="Such as signed, paid, waiting or refused")] = None,
+    caller: Annotated[str | None, typer.Option(help="The name of an API user or a peer")] = None,
+    since: Annotated[str | None, typer.Option(help="The first day or time, such as 2026-01-31 (UTC)")] = None,
+    until: Annotated[str | None, typer.Option(help="The last day or time")] = None,
+    limit: Annotated[int | None, typer.Option(help="Only so many. By default all", min=1, max=10**9)] = None,
+    at: AtOne = None,
+) -> None:
+    """List the payments of all chains, the newest first. Without an admin token, list those of the user."""
+    session: Session = context.obj
+    size = min(limit or 1000, 1000)
+    with vertex_at(session, at, STEPS) as vertex:
+        call = Vertex.payment_history(
+            q=search, key=key, chain=chain, outcome=outcome, caller=caller, since=since, until=until, limit=size
+        )
+        found = list(islice(vertex.each(replace(call, as_admin=True)), limit))
+        lines = (printable(line) for each in found for line in _record_lines(each))
+        session.line(as_json(found) if session.json else "\n".join(lines) or "no payments")
+
+
+def _record_lines(record: PaymentRecord) -> Iterator[str]:
+    yield f"{utc(record.time)} {record.outcome}: {record.key_name} on chain {record.chain or 'any'}"
+    for each in record.effects:
+        units = f" of {each['amount']} smallest units of {each.get('asset', 'the coin')}" if "amount" in each else ""
+        target = each.get("to") or each.get("contract")
+        yield f"  {each['kind']}{units}" + (f" to {target}" if target else "")
+    people = {"caller": record.caller, "approvers": ", ".join(record.approvers), "signers": ", ".join(record.signers)}
+    facts = people | {"reason": record.reason, "hash": record.transaction_hash}
+    yield from (f"  {label}: {fact}" for label, fact in facts.items() if fact)
 
 
 @app.command(cls=NameLists)

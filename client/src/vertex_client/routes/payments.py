@@ -1,6 +1,8 @@
-"""Routes about the payments that a vertex sends for `eth_sendTransaction`."""
+"""Routes about the payments of all chains, and those that a vertex sends for `eth_sendTransaction`."""
 
-from vertex_client.answers import Page, Payment
+from datetime import date
+
+from vertex_client.answers import Page, Payment, PaymentRecord
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read
 
@@ -10,6 +12,28 @@ class PaymentRoutes:
 
     Prices are wei for a gas. The vertex chooses the fees that are left out.
     """
+
+    @Route
+    def payment_history(
+        self,
+        *,
+        q: str | None = None,
+        key: str | None = None,
+        chain: int | str | None = None,
+        outcome: str | None = None,
+        caller: str | None = None,
+        since: date | str | None = None,
+        until: date | str | None = None,
+        limit: int | None = None,
+        after: str | None = None,
+    ) -> Call[Page[PaymentRecord]]:
+        """List the payments of all chains, the newest first. `q` is an address, a hash, an id or a key's name.
+
+        The period includes both ends. A time without a zone is in UTC.
+        """
+        filters = without_none(q=q, key=key, chain=chain, outcome=outcome, caller=caller, since=since, until=until)
+        query = without_none(**{name: str(value) for name, value in filters.items()}, limit=limit, after=after)
+        return Call("GET", "/payments", read(Page[PaymentRecord]), query=query, idempotent=True)
 
     @Route
     def payments(

@@ -1,0 +1,128 @@
+"""The list of the payments of all chains, and its export."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+from urllib.parse import urlencode
+
+from django.contrib import admin
+from django.contrib.auth.decorators import permission_required
+from django.http import HttpRequest
+from django.http.response import HttpResponseBase
+from django.template.response import TemplateResponse
+from django.views.decorators.http import require_safe
+
+from audit.names import names_of
+from console.toolkit.csv_export import csv_response
+from console.toolkit.labels import Text, joined, named
+from console.toolkit.phrases import html
+from console.toolkit.sentences import actor_name
+from keys.chains.phrases import plain
+from transactions.chains import CHAINS, chain_name
+from vertex.errors import ApiError
+from wallets.ethereum.payments import states
+from wallets.history import selectors
+from wallets.history.described import described
+from wallets.history.filters import NAMES, Filters, position_of, read_filters
+from wallets.history.from_log import is_behind
+from wallets.models import Payment, PaymentRecord
+from wallets.models.history import ON_CHAIN, OUTCOMES
+
+PAGE = 50
+_COLUMNS = (
+    *("id", "time", "key", "public_key", "user", "caller", "chain", "sender", "effects"),
+    *("recipients", "assets", "amounts", "max_fee", "signers", "approvers", "outcome", "is_final", "reason"),
+    "transaction_hash",
+)
+
+
+class Line(NamedTuple):
+    """A payment as `parts/payment_line.html` shows it. `sent` is its wallet's payment, while that is stored."""
+
+    record: PaymentRecord
+    key_name: str
+    effects: Text
+    caller: Text
+    signers: Text
+    approvers: Text
+    state: str
+    may_change: bool
+    sent: Payment | None
+
+
+def lines_of(records: Sequence[PaymentRecord]) -> list[Line]:
+    """Return the line of each row. The number of queries is fixed."""
+    sent = Payment.objects.only("nonce", "sender", "original", "used_at").in_bulk(
+        [each.wallet_payment_id for each in records if each.wallet_payment_id]
+    )
+    unmined = {each.id: each.state for each in states.unmined({x.sender for x in sent.values() if not x.used_at})}
+    names = names_of(party for each in records for party in each.signers if party.startswith("vtx1"))
+    lines = []
+    for row in described(records):
+        record = row.record
+        version, has_ended = sent.get(record.wallet_payment_id), record.outcome in ON_CHAIN
+        state = unmined.get(version.payment_id) if version and not has_ended else None
+        line = Line(
+            record,
+            row.key_name,
+            effects=html(row.phrase),
+            caller=record.caller and actor_name(record.caller, {str(record.user_id): row.user_name}),
+            signers=joined(named(each, names) if each.startswith("vtx1") else each for each in record.signers),
+            approvers=joined(actor_name(each, {}) for each in record.approvers),
+            state=state or record.outcome.replace("_", " "),
+            may_change=has_ended and not record.is_final,
+            sent=version,
+        )
+        lines.append(line)
+    return lines
+
+
+@require_safe
+@permission_required(("keys.view_keyshare", "audit.view_event"), raise_exception=True)
+def payments_page(request: HttpRequest, *, as_csv: bool = False) -> HttpResponseBase:
+    """Show a page of the payments that meet the query's filters, or send all of them as a file."""
+    typed = {name: request.GET[name] for name in NAMES if request.GET.get(name)}
+    context: dict[str, Any] = {
+        "title": "Payments",
+        "typed": typed,
+        "query": urlencode(typed),
+        "is_filtered": bool(typed.keys() - {"q"}),
+        "chains": {str(each): chain_name(each) for each in CHAINS},
+        "outcomes": {each: each.replace("_", " ") for each in OUTCOMES},
+    }
+    try:
+        filters = _filters(request)
+    except ApiError as error:
+        context["error"] = error.message
+    else:
+        if as_csv:
+            return csv_response(request, "payments", _COLUMNS, _rows(filters))
+        found = selectors.page(filters, PAGE + 1)
+        older = urlencode(typed | {"after": position_of(found[PAGE - 1])}) if found[PAGE:] else ""
+        context |= {"lines": lines_of(found[:PAGE]), "older": older, "filters": filters, "is_behind": is_behind()}
+    status = 400 if "error" in context else 200
+    return TemplateResponse(request, "console/payments.html", admin.site.each_context(request) | context, status=status)
+
+
+def _filters(request: HttpRequest) -> Filters:
+    for name, values in request.GET.lists():
+        if name not in (*NAMES, "after"):
+            raise ApiError("bad_request_params", f"the address has an unknown filter. Use {', '.join(NAMES)}")
+        if len(set(values)) > 1:
+            raise ApiError("bad_request_params", f"{name}: it is given twice")
+    return read_filters(request.GET.dict())
+
+
+def _rows(filters: Filters) -> Iterator[Sequence[object]]:
+    """Yield the values of `_COLUMNS`. Each transfer has a line in three cells, with its amount in smallest units."""
+    for page in selectors.pages(filters):
+        for row in described(page):
+            record, effects = row.record, row.wording.effects
+            paid = [(each.to, each.asset or "coin", str(each.amount)) for each in effects if each.kind == "transfer"]
+            yield (
+                *(record.id, record.time, row.key_name, row.public_key, row.user_name, record.caller),
+                *(record.chain, record.sender, plain(row.phrase)),
+                *("\n".join(each[column] for each in paid) for column in range(3)),
+                sum(each.amount for each in effects if each.kind == "fee" and not each.asset),
+                *("\n".join(record.signers), "\n".join(record.approvers)),
+                *(record.outcome, record.is_final, record.reason, record.transaction_hash),
+            )

@@ -1,0 +1,236 @@
+"""Tests of the list of payments: which calls share a row, what finds it, and who sees it."""
+
+import csv
+from datetime import timedelta
+from urllib.parse import urlencode
+from uuid import uuid4
+
+import pytest
+from django.db import transaction
+from django.db.models import F
+from django.utils import timezone
+
+from audit import services as audit
+from audit.models import Decision
+from keys.effects import effects_for_log
+from keys.models import KeyShare
+from keys.policies.check import Permit
+from keys.policies.request import GuardedCall
+from keys.services.signing import check_request, signed_data
+from keys.signing_steps import SigningStep
+from tests.api import error_of
+from tests.audit.console import client_of
+from tests.console.pages import visible
+from tests.keys.policed import bind, rule
+from tests.keys.policies.test_ethereum import dynamic
+from tests.keys.views.test_keys import new_active_key
+from tests.life import vertex
+from tests.wallets.scene import FRIEND, Scene, scene, signature_of
+from transactions.ethereum import Unsigned, keccak256
+from vertex.errors import ApiError
+from wallets.ethereum.requests import signed_bytes
+from wallets.history import from_log, selectors
+from wallets.history.filters import Filters
+from wallets.history.merging import locked, merge, merge_notes
+from wallets.history.notes import new_note
+from wallets.history.upkeep import maintain_history
+from wallets.models import PaymentNote, PaymentRecord
+
+__all__ = ["scene", "vertex"]
+TO, PAGE = "0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045", "/console/payments/all/"
+ONE, TWO = ({"payment": {"id": str(uuid4()), "max_fee": str(10**18)}} for _ in range(2))
+
+
+@pytest.fixture
+def key(alice):
+    made = new_active_key(alice)
+    KeyShare.objects.update(name="Hot Treasury")
+    return made
+
+
+def fields(payment=None, **changed):
+    message = dynamic(**{"to": bytes.fromhex(TO[2:]), "value": 10**18} | changed)
+    return {"msg": message, "hash_algo": "keccak256"} | ({"payment": payment} if payment else {})
+
+
+def step(key, outcome, peer="", **changed):
+    asked = fields(**changed)
+    item = signed_data(key, asked) | {
+        "permit": Permit(GuardedCall.from_fields(key, "sign", asked, peer=peer)).to_data()
+    }
+    SigningStep(key, item, "released" if outcome == "done" else outcome).report()
+    if outcome == "done":
+        SigningStep(key, item, outcome, signature=signature_of(bytes.fromhex(item["digest"]))).report()
+
+
+def outcomes():
+    return [each.outcome for each in reversed(selectors.page(Filters(), 100))]
+
+
+def listed(api, **query):
+    return api.call(f"GET /payments?{urlencode(query)}").json()["results"]
+
+
+STEPS = {
+    "repeated refusal": ([("refused", {})] * 2, "refused"),
+    "second attempt": ([("failed", {}), ("done", {})], "signed"),
+    "repetition": ([("done", {}), ("done", {}), ("released", {}), ("refused", {})], "signed"),
+    "failure after the release": ([("released", {}), ("failed", {})], "may_be_signed"),
+    "speed-up": ([("done", {}), ("done", {"gas": 30_000})], "signed"),
+    "next nonce": ([("done", ONE), ("done", ONE | {"nonce": 8})], "signed signed"),
+    "other chain": ([("done", {}), ("done", {"chain": 10})], "signed signed"),
+    "other amount": ([("done", {}), ("refused", {"value": 2})], "signed refused"),
+    "other data": ([("done", {"data": b"call1"}), ("done", {"data": b"call2"})], "signed signed"),
+    "approved with another nonce": ([(None, ONE), ("done", ONE | {"nonce": 8})], "signed"),
+    "equal payments wait": ([(None, ONE), (None, TWO), (None, ONE), ("done", TWO | {"nonce": 8})], "waiting signed"),
+    "nonce given back": ([("failed", ONE), ("done", TWO), ("done", ONE | {"nonce": 8})], "signed signed"),
+}
+
+
+@pytest.mark.parametrize("at_once", [True, False])
+def test_one_payment_is_one_row(key, at_once):
+    for name, (steps, expected) in STEPS.items():
+        for outcome, changed in steps:
+            step(key, outcome, **changed)
+            merge_notes(0 if at_once else 1)
+        assert outcomes() == expected.split(), name
+        with locked():
+            PaymentRecord.objects.all().delete()
+
+
+@pytest.mark.check
+def test_each_signer_in_a_room_lists_the_payment_with_its_hash(vertex):
+    parties, asked = vertex.keygen("ab", 2), fields()
+    operation, _ = vertex.sign(parties, asked["msg"], hash_algo="keccak256")
+    sent = keccak256(signed_bytes(Unsigned.decode(asked["msg"]), operation.result))
+    vertex.sign(parties)
+    assert outcomes() == ["signed"] * 2
+    assert {each.share_id for each in selectors.search(sent.hex(), 9)} == {each.key_id for each in parties}
+
+
+def test_fee_bumps_share_a_row_only_while_all_spend_one_coin(key):
+    for coins, rows in (("a", 1), ("ab", 1), ("b", 2), ("ab", 2)):
+        note = new_note(key, signed_data(key, fields()) | {"digest": coins}, "signed", caller="", sender="")
+        note.slots = list(coins)
+        with locked():
+            merge([(timezone.now(), note)])
+        assert len(outcomes()) == rows, coins
+
+
+@pytest.mark.check
+def test_filters_and_searches_find_only_the_users_matching_payments(key, alice, bob, admin):
+    step(key, "done")
+    step(key, "refused", peer="bank", chain=10, to=bytes.fromhex(FRIEND[2:]))
+    both = refused, signed = listed(alice)
+    by_id = (TO, TO.lower(), f" {TO[2:]}\n", signed["transaction_hash"].upper(), signed["id"])
+    cases = [
+        *(({"q": text}, [signed]) for text in by_id),
+        *(({name: text}, both) for name in ("q", "key") for text in ("treas", key.id, signed["public_key"])),
+        *(({name: "cold"}, []) for name in ("q", "key", "caller")),
+        *(({"caller": text}, [signed]) for text in ("Alice", key.user_id, signed["caller"])),
+        *(({"caller": text}, [refused]) for text in ("bank", "peer:bank")),
+        ({"chain": "Ethereum"}, [signed]),
+        ({"chain": 10, "outcome": "refused"}, [refused]),
+        ({"q": TO, "outcome": "refused"}, []),
+        ({"since": refused["time"]}, [refused]),
+        ({"until": signed["time"], "q": signed["sender"]}, [signed]),
+        ({"until": refused["time"][:10]}, both),
+    ]
+    for query, expected in cases:
+        assert [listed(each, **query) for each in (alice, admin, bob)] == [expected, expected, []], query
+    assert [str(each.id) for each in selectors.search(TO, 5)] == [signed["id"]]
+    for name in ("chain", "outcome", "since", "until", "after"):
+        answer = alice.call(f"GET /payments?{name}=2026-02-30")
+        assert (error_of(answer)[1], answer.json()["err_msg"].partition(":")[0]) == ("bad_request_params", name)
+
+
+def test_pages_keep_the_filters_and_skip_no_payment_with_an_equal_time(key, alice):
+    for nonce in range(4):
+        step(key, "done" if nonce else "failed", nonce=nonce)
+    PaymentNote.objects.update(time=timezone.now())
+    for query in ("", f"&q={TO}"):
+        first = alice.call(f"GET /payments?limit=2&outcome=signed{query}").json()
+        second = alice.call(f"GET {first['next']}").json()
+        assert (first["results"] + second["results"], second["next"]) == (listed(alice, outcome="signed"), None)
+
+
+@pytest.mark.check
+def test_console_shows_a_refused_call_once_and_exports_all_digits(key, operators, client):
+    KeyShare.objects.update(name="=<b>x")
+    bind(key, rule("hash_algorithms", algorithms=["sha256d"]))
+    for asked in [fields(value=2**256 - 1), {"msg": b"no payment", "hash_algo": "sha256"}] * 2:
+        with pytest.raises(ApiError):
+            check_request(key=key, fields=asked)
+    viewer = client_of("viewer")
+    lines = viewer.get(f"/console/keys/keyshare/{key.id}/change/").context["signed"]
+    assert [each.state for each in lines] == ["refused", "refused"]
+    assert visible(viewer.get(PAGE)).count("=<b>x refused") == 1
+    [row] = csv.DictReader(viewer.get(f"{PAGE}csv/").getvalue().decode("utf-8-sig").splitlines())
+    assert (row["key"], row["recipients"], row["amounts"]) == ("'=<b>x", TO, f"'{2**256 - 1}")
+    assert len(viewer.get(f"{PAGE}csv/?outcome=signed").getvalue().splitlines()) == 1
+    for query in ("outcom=paid", "chain=1&chain=10", "since=2026-02-01&until=2026-01-01"):
+        assert viewer.get(f"{PAGE}csv/?{query}").status_code == 400
+    assert [client.get(each).status_code for each in (PAGE, f"{PAGE}csv/")] == [302, 302]
+
+
+@pytest.mark.parametrize(("state", "outcome"), [("rejected", "refused"), ("expired", "abandoned")])
+def test_wait_ends_with_its_decision_and_only_unsigned_rows_are_deleted(key, state, outcome):
+    step(key, "released", nonce=1)
+    bind(key, rule("operator_approval", actions=["sign"]))
+    with pytest.raises(ApiError):
+        check_request(key=key, fields=fields())
+    maintain_history()
+    assert outcomes() == ["may_be_signed", "waiting"]
+    decided = {"decided_by": "admin", "decided_at": timezone.now()} if state == "rejected" else {}
+    Decision.objects.update(state=state, **decided)
+    maintain_history()
+    assert outcomes() == ["may_be_signed", outcome]
+    PaymentRecord.objects.update(time=F("time") - timedelta(days=31))
+    maintain_history()
+    assert outcomes() == ["may_be_signed"]
+
+
+@transaction.atomic
+def log(key, item, *actions):
+    for action in actions:
+        data = {"session": item["digest"], "digest": item["digest"]}
+        data |= effects_for_log(key, item, ()) if action == "released" else {}
+        audit.record(action=f"sign.{action}", actor="peer:bank", subject=str(key.id), data=data)
+
+
+def test_payments_of_an_earlier_release_are_listed_once(key, alice, monkeypatch):
+    monkeypatch.setattr(from_log, "BATCH", 2)
+    old, noted, running = (signed_data(key, fields(nonce=nonce)) for nonce in range(3))
+    for item in (old, old, noted):
+        log(key, item, "requested", "released", "done")
+    step(key, "done", nonce=1)
+    log(key, running, "requested", "released")
+    assert ([from_log.read_log() for _ in range(2)], outcomes()) == ([True, False], ["signed"] * 2)
+    log(key, running, "done")
+    from_log.read_log()
+    assert [each["caller"][:4] for each in listed(alice, outcome="signed", q=TO)] == ["peer", "user", "peer"]
+
+
+@pytest.mark.check
+@pytest.mark.parametrize("is_upgraded", [False, True])
+@pytest.mark.parametrize(("verb", "expected"), [("speed-up", ["paid"]), ("cancel", ["cancelled", "paid"])])
+def test_wallets_payment_gets_its_outcome_from_the_chain(scene, monkeypatch, verb, expected, is_upgraded):
+    def sign(request, mishap):
+        SigningStep(scene.key, request.row.item, "released").report()
+        log(scene.key, request.row.item, "released", "done")
+        return Scene._sign(scene, request, mishap)
+
+    monkeypatch.setattr(scene, "_sign", sign)
+    scene.mines = False
+    first = scene.pay()
+    scene.order(verb, first)
+    scene.mine()
+    mined = scene.shown(first)["mined_hash"]
+    if is_upgraded:
+        PaymentNote.objects.all().delete()
+    maintain_history()
+    assert outcomes() == expected
+    assert listed(scene.api)[0]["transaction_hash"] == mined != first
+    assert [each["outcome"] for each in listed(scene.api, q=mined if is_upgraded else first)] == [
+        expected[-is_upgraded]
+    ]

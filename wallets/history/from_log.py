@@ -1,0 +1,91 @@
+"""The payments that an earlier release has signed, before an upgrade or during it. They have events, but no notes."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+
+from django.conf import settings
+
+from audit.models import Event
+from audit.names import uuids_in
+from audit.selectors import chain_head
+from keys import clock
+from keys.chains.table import family_of
+from keys.effects import effects_in
+from keys.models import KeyShare
+from wallets.history.merging import BATCH, locked, merge, merge_notes, records_with
+from wallets.history.notes import Note, is_payment, new_note, version_note
+from wallets.models import Payment, PaymentCursor
+
+_WINDOW = 20_000  # events that one step searches
+_NEAR = 5_000  # events before and after a release among which its request and its end are searched
+_ENDS_WITHIN = timedelta(minutes=1)
+
+
+def is_behind() -> bool:
+    """Return whether much of the event log is still to be read."""
+    return chain_head()[0] - (PaymentCursor.objects.values_list("seq", flat=True).first() or 0) > 2 * _WINDOW
+
+
+def read_log() -> bool:
+    """List the payments of the next events that no row has. Return whether more events are left."""
+    head, _ = chain_head()
+    if merge_notes():  # the notes of all events up to `head` must come first, because they have more facts
+        return True
+    with locked() as cursor:
+        unread = Event.objects.filter(seq__gt=cursor.seq, seq__lte=head).order_by("seq")
+        if (first := unread.values_list("seq", flat=True).first()) is None:
+            return False
+        last = min(head, first + _WINDOW)
+        events = list(unread.filter(seq__lte=last, action="sign.released", data__has_key="effects")[:BATCH])
+        cursor.seq = events[-1].seq if len(events) == BATCH else last
+        has_more = cursor.seq < head
+        if notes := _unlisted(events):
+            _add_callers_and_ends(notes)
+            recently = clock.now() - _ENDS_WITHIN
+            if running := [each.seq for each, note in notes if note.outcome != "signed" and each.time > recently]:
+                cursor.seq, has_more = running[0] - 1, False
+            merge(list(_with_versions(notes, until=cursor.seq)))
+        cursor.save()
+    return has_more
+
+
+def _unlisted(events: Sequence[Event]) -> list[tuple[Event, Note]]:
+    shares = KeyShare.objects.filter(id__in=uuids_in({each.subject for each in events})).only("user", "identity")
+    keys = {str(each.id): each for each in shares}
+    notes = [
+        (each, new_note(key, each.data, "may_be_signed", caller="", sender=each.data.get("sender", "")))
+        for each in events
+        if (key := keys.get(each.subject)) and is_payment(effects_in(each.data))
+    ]
+    known = records_with(note.message for _, note in notes)
+    signed = {mark for mark, rows in known.items() if any(x.is_released and x.outcome != "may_be_signed" for x in rows)}
+    return [(event, note) for event, note in notes if note.message not in signed]
+
+
+def _add_callers_and_ends(notes: Sequence[tuple[Event, Note]]) -> None:
+    near = Event.objects.filter(
+        seq__range=(notes[0][0].seq - _NEAR, notes[-1][0].seq + _NEAR),
+        action__in=("sign.requested", "sign.done"),
+        data__session__in={event.data["session"] for event, _ in notes},
+    )
+    found = {(each.action, each.data["session"], each.data.get("digest")): each for each in near}
+    for event, note in notes:
+        if note.origin and (asked := found.get(("sign.requested", event.data["session"], note.digest))):
+            note.origin.caller = asked.actor
+            note.signers = [settings.VERTEX_NAME, *asked.data["peers"]] if "peers" in asked.data else []
+        if ("sign.done", event.data["session"], note.digest) in found:
+            note.outcome = "signed"
+            note.transaction_hash = note.digest if family_of(effects_in(event.data)[-1].chain).logs_hash else ""
+
+
+def _with_versions(notes: Sequence[tuple[Event, Note]], *, until: int) -> Iterator[tuple[datetime, Note]]:
+    """Yield the notes up to an event, each with the note about its wallet's payment if that is still stored."""
+    start, end, hour = notes[0][0].time, notes[-1][0].time, timedelta(hours=1)
+    stored = Payment.objects.filter(created_at__lte=end + hour, sender__in={x.data.get("sender") for x, _ in notes})
+    stored = stored.exclude(began_at__lt=start - hour)
+    versions = {each.message: each for each in map(version_note, stored.iterator()) if each}
+    for event, note in notes:
+        if event.seq <= until:
+            version = versions.get(note.message)
+            note.slots = version.slots if version else []
+            yield from ((event.time, each) for each in (note, version) if each)

@@ -1,0 +1,122 @@
+"""The merging of notes into the rows of the list. Two messages that can both pay never share a row."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from datetime import datetime
+
+import msgspec
+from django.db import transaction
+
+from keys.effects import effects_in
+from keys.names import verified_names
+from wallets.history.notes import INTENT, Note, is_payment
+from wallets.models import PaymentCursor, PaymentNote, PaymentRecord, PaymentTerm
+from wallets.models.history import ON_CHAIN, UNSIGNED
+
+BATCH = 500  # notes in one transaction
+_COLUMNS = [each.name for each in PaymentRecord._meta.concrete_fields if not each.primary_key]
+
+
+@contextmanager
+def locked() -> Iterator[PaymentCursor]:
+    """Begin a transaction that may change the list. No signature waits for it."""
+    with transaction.atomic():
+        yield PaymentCursor.objects.select_for_update().get_or_create(id=1)[0]
+
+
+def merge_notes(batches: int = 1) -> bool:
+    """Merge at most so many batches of the oldest notes. Return whether more may be left."""
+    for _ in range(batches):
+        if not PaymentNote.objects.exists():
+            return False
+        with locked():
+            rows = list(PaymentNote.objects.order_by("id")[:BATCH])
+            merge([(row.time, msgspec.convert(row.data, Note)) for row in rows])
+            PaymentNote.objects.filter(id__in=[row.id for row in rows]).delete()
+        if len(rows) < BATCH:
+            return False
+    return True
+
+
+def records_with(marks: Iterable[str]) -> defaultdict[str, list[PaymentRecord]]:
+    """Return the rows that have any of these marks, under each of their terms."""
+    ids = list(PaymentTerm.objects.filter(text__in=set(marks)).values_list("record_id", flat=True))
+    found = defaultdict(list)
+    for record in PaymentRecord.objects.filter(id__in=ids).order_by("time"):
+        for term in record.terms:
+            found[term].append(record)
+    return found
+
+
+def merge(notes: Sequence[tuple[datetime, Note]]) -> None:
+    """Apply notes in their order, with a fixed number of queries. The list must be `locked`."""
+    known = records_with(mark for _, note in notes for mark in note.marks)
+    names = verified_names({party for _, note in notes for party in note.signers})
+    changed: set[PaymentRecord] = set()
+    for time, note in notes:
+        record = _record_for(note, [each for mark in note.marks for each in known[mark] if mark in each.terms])
+        if not record.is_released:
+            if note.origin is None:
+                continue
+            _begin_anew(record, note, note.origin, time)
+        elif note.outcome in UNSIGNED:
+            continue  # a refused repetition or speed-up doesn't undo a signature
+        else:
+            _advance(record, note)
+        record.signers = sorted({*record.signers, *(names.get(party, party) for party in note.signers)})
+        record.approvers = sorted({*record.approvers, *note.approvers})
+        record.terms = sorted({*record.terms, *_terms(record, note)})
+        changed.add(record)
+        for mark in note.marks:
+            known[mark] += [] if record in known[mark] else [record]
+    PaymentRecord.objects.bulk_create(changed, update_conflicts=True, unique_fields=["id"], update_fields=_COLUMNS)
+    PaymentTerm.objects.filter(record__in=changed).delete()
+    terms = (PaymentTerm(record_id=each.id, text=text, time=each.time) for each in changed for text in each.terms)
+    PaymentTerm.objects.bulk_create(terms, batch_size=5_000)
+
+
+def _record_for(note: Note, candidates: Sequence[PaymentRecord]) -> PaymentRecord:
+    """Return the row that a note is about, which may be a new one."""
+    same = [each for each in candidates if note.message in each.terms or not set(note.slots).isdisjoint(each.slots)]
+    signed = [each for each in same if each.is_released]
+    return (
+        *(each for each in signed if note.message in each.terms),
+        *signed,
+        *(each for each in candidates if note.intent in each.terms),
+        # Equal payments with different ids wait side by side.
+        *(each for each in same if each.outcome != "waiting" or not any(x.startswith(INTENT) for x in each.terms)),
+        PaymentRecord(outcome="waiting"),
+    )[0]
+
+
+def _begin_anew(record: PaymentRecord, note: Note, origin: msgspec.Struct, time: datetime) -> None:
+    """Replace all facts of a row that has no signature."""
+    for name, value in msgspec.structs.asdict(origin).items():
+        setattr(record, name, value)
+    for name in ("outcome", "digest", "effects", "slots", "reason", "decision_id", "transaction_hash"):
+        setattr(record, name, getattr(note, name))
+    record.time, record.terms = time, []
+    record.is_payment = is_payment(effects_in({"effects": note.effects}))
+    record.chain = note.effects[-1].get("chain", "")[:100] if note.effects else ""
+
+
+def _advance(record: PaymentRecord, note: Note) -> None:
+    """Add a further signature, or the news of a wallet's node. Only the node can undo an outcome on the chain."""
+    if note.slots:
+        record.slots = sorted(set(record.slots or note.slots) & set(note.slots)) or record.slots
+    record.decision_id = note.decision_id or record.decision_id
+    record.wallet_payment_id = record.wallet_payment_id or note.wallet_payment_id
+    if note.wallet_payment_id if record.outcome in ON_CHAIN else note.outcome != "may_be_signed":
+        record.outcome, record.is_final = note.outcome, note.is_final
+        record.transaction_hash = note.transaction_hash or record.transaction_hash
+        if note.effects:
+            record.effects, record.digest = note.effects, note.digest
+
+
+def _terms(record: PaymentRecord, note: Note) -> set[str]:
+    """Return the texts that find a row. Hex has the form of `stored_id`. A signed row no longer has an intent."""
+    addresses = (each.get(name) for each in note.effects for name in ("to", "token_account", "contract"))
+    ids = (record.id, note.digest, note.transaction_hash, note.wallet_payment_id, note.decision_id)
+    texts = (*addresses, record.sender, *ids, note.message, *note.slots, "" if record.is_released else note.intent)
+    return {each[2:].lower() if each.startswith("0x") else each for each in map(str, filter(None, texts))}

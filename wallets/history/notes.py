@@ -1,0 +1,151 @@
+"""The notes about payments, and the marks by which a note finds its row.
+
+A note's `message` is equal for repetitions. Its `slots` overlap for versions that pay the same, and of which a chain
+runs only one. Its `intent` stands for the caller's id of a payment that may still get another nonce.
+"""
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+from uuid import UUID
+
+import msgspec
+
+from keys.chains.ethereum import read_ethereum
+from keys.chains.table import family_of
+from keys.effects import effects_in, stored_effects
+from keys.models import KeyShare
+from keys.policies.check import Permit
+from keys.signing_steps import SigningStep
+from mpc.hashing import TH
+from mpc.identity import encode_keygen_id
+from transactions.effects import Effect, Reading, Unreadable
+from transactions.ethereum import keccak256
+from vertex.postgres.rows import insert, new
+from wallets.models import Payment, PaymentNote
+
+INTENT = "intent:"
+_MAX_REASON = 600
+_OUTCOMES = {None: "waiting", "refused": "refused", "failed": "failed", "released": "may_be_signed", "done": "signed"}
+
+
+class Origin(msgspec.Struct):
+    """The key and the caller of a request, as the columns of `PaymentRecord`."""
+
+    user_id: UUID
+    key_id: UUID
+    share_id: UUID
+    caller: str
+    sender: str
+
+
+class Note(msgspec.Struct, omit_defaults=True, kw_only=True):
+    """One fact about a payment. A note without an `origin` can only change a payment that is listed already."""
+
+    outcome: str
+    digest: str
+    message: str
+    origin: Origin | None = None
+    slots: list[str] = []
+    intent: str = ""
+    effects: list[dict[str, Any]] = []
+    signers: list[str] = []
+    approvers: list[str] = []
+    reason: str = ""
+    decision_id: UUID | None = None
+    transaction_hash: str = ""
+    wallet_payment_id: UUID | None = None
+    is_final: bool = False
+
+    @property
+    def marks(self) -> list[str]:
+        return [each for each in (self.message, self.intent, *self.slots) if each]
+
+
+def is_payment(effects: Iterable[Effect]) -> bool:
+    """Return whether these are the effects of a transaction, or of a message that moves or allows an amount."""
+    return any(each.kind in ("transfer", "approval", "fee") for each in effects)
+
+
+def new_note(key: KeyShare, data: Mapping[str, Any], outcome: str, *, caller: str, sender: str) -> Note:
+    """Return a note about the `digest` and the `effects` in a session's item or an event's data."""
+    return Note(
+        outcome=outcome,
+        digest=data["digest"],
+        message=_mark("message:", key.user_id, sender or key.identity_id, data["digest"]),
+        origin=Origin(key.user_id, key.identity_id, key.id, caller, sender),
+        effects=data.get("effects", []),
+    )
+
+
+def note_step(step: SigningStep, **_: Any) -> None:
+    """Append a note about a payment's step, or about any other request that was not signed."""
+    pays = is_payment(effects_in(step.item))
+    if not pays and step.outcome in ("released", "done"):
+        return
+    call = Permit.from_data(step.key, step.item["permit"]).call
+    note = new_note(step.key, step.item, _OUTCOMES[step.outcome], caller=call.actor, sender=call.sender if pays else "")
+    if step.signature is not None:  # its release has noted the rest
+        note.transaction_hash = call.family.transaction_hash(call.request, call.sender, step.signature)
+    elif pays and call.reading is not None:
+        note.slots = _slots(step.key.user_id, call.sender, call.reading, call.request)
+        if named := call.request.get("payment"):
+            note.intent = _mark(INTENT, call.actor, call.sender, named["id"], _deeds(call.reading))
+    if step.error is not None:
+        note.reason = re.sub(r"[\0\ud800-\udfff]", "\ufffd", step.error.message[:_MAX_REASON])
+        note.decision_id = step.error.decision_id
+    note.signers = list(map(encode_keygen_id, step.signers))
+    for decision in step.approvals:
+        note.approvers += filter(None, (decision.proposed_by, decision.decided_by))
+        note.decision_id = decision.id
+    _append(note)
+
+
+def note_versions(versions: Iterable[Payment]) -> None:
+    """Append a note about the present state of each version of a wallet's payment that may be signed."""
+    for note in filter(None, map(version_note, versions)):
+        _append(note)
+
+
+def version_note(version: Payment) -> Note | None:
+    """Return the note about a version of a wallet's payment, or None if it is unsigned or unreadable."""
+    if not version.is_fixed:
+        return None
+    message = bytes(version.message or b"")
+    request, digest = {"msg": message, "hash_algo": "keccak256"}, keccak256(message).hex()
+    has_run = version.outcome in (Payment.Outcome.PAID, Payment.Outcome.REVERTED)
+    with suppress(Unreadable):
+        reading = read_ethereum(request)
+        return Note(
+            outcome=str(version.outcome) or ("signed" if version.signed else "may_be_signed"),
+            digest=digest,
+            message=_mark("message:", version.user_id, version.sender, digest),
+            slots=_slots(version.user_id, version.sender, reading, request),
+            effects=stored_effects(reading.effects) if has_run and version.mined_hash == version.hash else [],
+            transaction_hash=(version.mined_hash if has_run else version.hash) or "",
+            wallet_payment_id=version.id,
+            is_final=version.is_final,
+        )
+    return None
+
+
+def _slots(user_id: UUID, sender: str, reading: Reading, request: Mapping[str, Any]) -> list[str]:
+    family = family_of(reading.chain)
+    if not (used := [each for each in family.inputs(reading) or [family.slot(reading, sender)] if each]):
+        return []
+    content = _mark("", user_id, _deeds(reading), family.call_data(request))
+    return [_mark("slot:", content, each) for each in used]
+
+
+def _deeds(reading: Reading) -> Sequence[str]:
+    """Return the effects without the fee. They are sorted, because a wallet may shuffle the outputs of a fee bump."""
+    return sorted(str(sorted(each.items())) for each in stored_effects(reading.effects) if each["kind"] != "fee")
+
+
+def _mark(kind: str, *parts: object) -> str:
+    return kind + TH("listed payment", msgspec.json.encode(parts))[:20].hex()
+
+
+def _append(note: Note) -> None:
+    insert(new(PaymentNote, data=msgspec.to_builtins(note)))

@@ -1,0 +1,84 @@
+"""Pages of the list of payments, the newest first. Each query follows one index, and stops when the page is full."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from django.db.models import QuerySet
+
+from audit.searching import cleaned, stored_id
+from keys.models import KeyShare
+from transactions.addresses import canonical_address
+from transactions.effects import Unreadable
+from wallets.history.filters import Filters
+from wallets.history.merging import merge_notes
+from wallets.key_search import shares_for
+from wallets.models import PaymentRecord, PaymentTerm
+
+_FEW_KEYS = 10  # up to so many keys get a query each
+_CHUNK = 500
+
+
+def search(text: str, limit: int) -> list[PaymentRecord]:
+    """Return all users' newest payments with this address, transaction hash or id."""
+    merge_notes()
+    return _with_term(Filters(q=cleaned(text)), {"is_payment": True}, limit)
+
+
+def page(filters: Filters, limit: int) -> list[PaymentRecord]:
+    """Return the newest payments that meet the filters."""
+    merge_notes()
+    equal = {name: value for name in ("user_id", "chain", "outcome") if (value := getattr(filters, name))}
+    found: set[PaymentRecord] = set()
+    of_key = _keys(filters.key, filters) if filters.key else [{}]
+    searched = _keys(filters.q, filters) if filters.q else [{}]
+    for caller in [{"caller": each} for each in filters.caller] or [{}]:
+        for key in of_key:
+            conditions = {"is_payment": True, **equal, **caller, **key}
+            for named in searched:
+                found.update(_newest(PaymentRecord.objects.filter(**conditions).filter(**named), "id", filters)[:limit])
+            if filters.q:
+                found.update(_with_term(filters, conditions, limit))
+    return sorted(found, key=lambda each: (each.time, each.id), reverse=True)[:limit]
+
+
+def pages(filters: Filters) -> Iterator[list[PaymentRecord]]:
+    """Yield all payments that meet the filters, a page at a time."""
+    while found := page(filters, _CHUNK):
+        yield found
+        filters = replace(filters, after=(found[-1].time, found[-1].id))
+
+
+def latest_of(share: KeyShare, limit: int) -> list[PaymentRecord]:
+    """Return the newest rows of a share's key, also those of unsigned calls that are no payments."""
+    merge_notes()
+    return list(_newest(PaymentRecord.objects.filter(key_id=share.identity_id), "id", Filters())[:limit])
+
+
+def _newest(rows: QuerySet[Any], id_column: str, filters: Filters) -> QuerySet[Any]:
+    period = {"time__gte": filters.since, "time__lt": filters.until}
+    rows = rows.filter(**{lookup: time for lookup, time in period.items() if time})
+    if filters.after:
+        time, last = filters.after
+        rows = rows.filter(time__lte=time).exclude(time=time, **{f"{id_column}__gte": last})
+    return rows.order_by("-time", f"-{id_column}")
+
+
+def _with_term(filters: Filters, conditions: dict[str, Any], limit: int) -> list[PaymentRecord]:
+    text = stored_id(filters.q) or filters.q
+    with suppress(Unreadable):
+        address = canonical_address(filters.q)[1]
+        text = text if address.startswith("0x") else address
+    terms = PaymentTerm.objects.filter(text=text, **{f"record__{name}": value for name, value in conditions.items()})
+    return [each.record for each in _newest(terms.select_related("record"), "record_id", filters)[:limit]]
+
+
+def _keys(text: str, filters: Filters) -> list[dict[str, Any]]:
+    """Return conditions that together cover the keys with this name, public key, address, or id of any share."""
+    shares = KeyShare.objects.filter(user_id=filters.user_id) if filters.user_id else KeyShare.objects.all()
+    keys = shares.filter(shares_for(text)).values_list("identity_id", flat=True)
+    first = list(keys[:_CHUNK])
+    if len(first) == _CHUNK or len(set(first)) > _FEW_KEYS:
+        return [{"key_id__in": keys}]
+    return [{"key_id": each} for each in set(first)]
