@@ -13,6 +13,7 @@ from console.pages.peers import PeerAdmin
 from console.pages.people import ApiKeyAdmin, ApiUserAdmin, OperatorAdmin
 from console.pages.plans import PlanAdmin
 from console.pages.policies import PolicyAdmin
+from console.pages.recipients import RecipientAdmin
 from console.pages.reshares import ReshareAdmin
 from console.pages.rules import RuleAdmin
 from console.pages.sessions import ProtocolSessionAdmin
@@ -38,6 +39,7 @@ __all__ = [
     "PlanAdmin",
     "PolicyAdmin",
     "ProtocolSessionAdmin",
+    "RecipientAdmin",
     "ReshareAdmin",
     "RuleAdmin",
     "SegmentAdmin",

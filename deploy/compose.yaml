@@ -60,7 +60,8 @@ services:
       <<: *environment
       VERTEX_MASTER_KEY_FILE: /run/secrets/master_key
       VERTEX_MASTER_KEY_OTHER_FILE: /run/secrets/master_key_other
-    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, master_key, master_key_other]
+      VERTEX_MAIL_URL_FILE: /run/secrets/mail_url
+    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, master_key, master_key_other, mail_url]
     volumes: ["keystore:/keystore"] # this volume must never be copied, snapshotted or backed up
     stop_grace_period: 30s
     healthcheck: { test: [CMD, python, -m, vertex.probe, worker], interval: 15s, start_period: 60s }
@@ -134,6 +135,7 @@ secrets:
   certificate: { file: secrets/certificate }
   certificate_key: { file: secrets/certificate_key }
   database_url: { file: secrets/database_url }
+  mail_url: { file: secrets/mail_url }
   master_key: { file: secrets/master_key }
   master_key_other: { file: secrets/master_key_other }
   metrics_token: { file: secrets/metrics_token }

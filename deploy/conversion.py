@@ -100,6 +100,7 @@ def convert(old: FirstRelease) -> Converted:
         "secrets/owner_database_url": owner_url,
         "secrets/private_ca": "",
         "secrets/relay_certificate": "",
+        "secrets/mail_url": "",
         "secrets/siem_header": "",
     }
     override = _override(old, rest)

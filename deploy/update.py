@@ -105,7 +105,11 @@ def _added_secrets(directory: Path, *, is_vertex: bool) -> dict[str, str]:
     """Return the files that the directory of an earlier release lacks. A file that is in use must be restored."""
     # Each file with its first content, and with the file that names it if it is in use.
     later = (
-        {"secrets/private_ca": ("", "vertex.env"), "secrets/siem_header": ("", "compose.yaml")}
+        {
+            "secrets/private_ca": ("", "vertex.env"),
+            "secrets/siem_header": ("", "compose.yaml"),
+            "secrets/mail_url": ("", "compose.yaml"),
+        }
         if is_vertex
         else {"secrets/metrics_token": (new_secret(), "compose.yaml")}
     )

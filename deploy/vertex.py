@@ -68,6 +68,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "secrets/relay_api_key": access.api_key,
         "secrets/relay_certificate": access.certificate,
         "secrets/secret_key": new_secret(),
+        "secrets/mail_url": "",
         "secrets/siem_header": "",
     }
     files |= server_files(name=name, url=url, redis_password=new_secret())
@@ -80,6 +81,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         *(f"  {person}  {password}" for person, password in passwords.items()),
         *([_NO_PASSKEYS] if questions.is_address(host) else []),
         f"Create API users with the token in {directory}/secrets/admin_token.",
+        f"For mail to approvers, write your mail server's URL into {directory}/secrets/mail_url: docs/messages.md.",
         *about_certificate(directory, "the proxy and web"),
     ]
 

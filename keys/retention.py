@@ -14,10 +14,11 @@ from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 
 from audit.models import Decision
 from keys import clock
-from keys.models import ApiKey, CountedRequest, Operation, ProtocolSession, RuleCount, UsedSid, WebhookDelivery
+from keys.models import ApiKey, CountedRequest, Message, Operation, ProtocolSession, RuleCount, UsedSid, WebhookDelivery
 from keys.services.users import MADE_WITH
 
 BATCH = 200  # maximum number of rows of each kind that one sweep deletes
+MESSAGE_LIFE = timedelta(days=30)  # of mail and chat messages, sent or not
 GRACE = 3600  # seconds that a rule's count of calls is kept after its period, because a call may still read it
 
 
@@ -31,6 +32,7 @@ def delete_expired() -> dict[str, int]:
     return {
         "operations": _delete(_operations(now), order="finished_at"),
         "deliveries": _delete(_deliveries(now), order="finished_at"),
+        "messages": _delete(Message.objects.filter(created_at__lt=now - MESSAGE_LIFE), order="created_at"),
         "counts": _delete(_counts(now), order="ends"),
         "counted_requests": _delete(_counted_requests(now), order="ends"),
         "decisions": _delete(_decisions(now), order="created_at"),

@@ -3,6 +3,7 @@
 from keys.calls.sealed_secrets import box_renew
 from keys.host_changes import check_rules
 from keys.keystore_watch import watch_keystore
+from keys.messages.sending import send_messages_task
 from keys.policies.external import question_task
 from keys.services.audit_head import head_task
 from keys.services.backup import backup_export
@@ -23,6 +24,7 @@ __all__ = [
     "next_session_task",
     "party_list_task",
     "question_task",
+    "send_messages_task",
     "send_task",
     "watch_keystore",
 ]

@@ -21,7 +21,7 @@ from keys.models import Operator
 from keys.sessions.relays import relay, resolve
 from keystore import keystore
 from keystore.vault import VaultKeystore
-from node import multiplication_check, queries, server_checks
+from node import message_check, multiplication_check, queries, server_checks
 from node.certificate_check import refused_certificates
 from node.chain_check import wrong_nodes
 from node.clock_check import read_offsets, wrong_clocks
@@ -192,6 +192,10 @@ def _siem() -> Iterator[Fault]:
     yield from starmap(Fault, siem_faults())
 
 
+def _messages() -> Iterator[Fault]:
+    yield from starmap(Fault, message_check.message_faults())
+
+
 def _people() -> Iterator[Fault]:
     approvers = Operator.objects.filter(is_active=True, groups__name="approver").count()
     if settings.VERTEX_TWO_PERSON and approvers < 2:
@@ -236,9 +240,10 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "certificates": _certificates,
     "chains": _chains,
     "siem": _siem,
+    "messages": _messages,
     "people": _people,
     "peers": _peers,
     "multiplication": _multiplication,
 }
 # Further advice of checks that have found no fault.
-ADVICE: dict[str, Callable[[], str]] = {"multiplication": multiplication_check.advice}
+ADVICE: dict[str, Callable[[], str]] = {"messages": message_check.advice, "multiplication": multiplication_check.advice}

@@ -16,6 +16,7 @@ from django.db import connections
 
 from keys.sessions.relays import inbox
 from node.news import follow_relay, keep_letterboxes, relay_urls
+from node.notices.watching import watch_notices
 from node.safely import call_safely
 from node.siem import feed_siem
 from node.sweep import clean_once, sweep_once
@@ -66,6 +67,7 @@ def listen(urls: list[str], address: str, lock: ProcessLock) -> None:
     the lock again before it goes on.
     """
     stop, backlog = Event(), False
+    Thread(target=watch_notices, args=[stop], name="notices", daemon=True).start()
     Thread(target=feed_siem, args=[stop], name="siem", daemon=True).start()
     for url in urls:
         Thread(target=follow_relay, args=[url, address, stop], name="listen", daemon=True).start()

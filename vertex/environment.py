@@ -72,6 +72,10 @@ def _contradictions(env: Environment) -> Iterator[tuple[tuple[str, ...], str]]:
     if value(header) and not value(siem):
         yield (siem, header), f"{header} is set, but {siem} is not, so no event would be sent"
 
+    mail, public = names = ("VERTEX_MAIL_URL", "VERTEX_PUBLIC_URL")
+    if value(mail) and not value(public):
+        yield names, f"{mail} is set, but {public} is not, so no mail could link to the console"
+
     for number, name in enumerate(value(LITERAL, ()), 1):
         text = SETTINGS[name].kind if name in SETTINGS else None
         if text not in (one_line, path) and not isinstance(text, Secret):

@@ -92,7 +92,11 @@ VERTEX_BITCOIN_NETWORK: str = env("VERTEX_BITCOIN_NETWORK")
 # The URL to which `listen` posts all events (empty: none), and further headers of these posts. Both are secrets.
 VERTEX_SIEM_URL: str = env("VERTEX_SIEM_URL")
 VERTEX_SIEM_HEADER: dict[str, str] = env("VERTEX_SIEM_HEADER")
-# PEM file with further certificate authorities for webhook endpoints, rule servers, nodes, SIEM and OpenID provider.
+# The SMTP server through which workers send mail (empty: none). The URL is a secret.
+VERTEX_MAIL_URL: str = env("VERTEX_MAIL_URL")
+# On: mail and chat messages about a signature have its amounts and addresses.
+VERTEX_MESSAGE_DETAILS: bool = env("VERTEX_MESSAGE_DETAILS")
+# PEM file with further certificate authorities for webhooks, mail, rule servers, nodes, SIEM and OpenID provider.
 VERTEX_PRIVATE_CA: str = env("VERTEX_PRIVATE_CA")
 VERTEX_SWEEP: float = env("VERTEX_SWEEP")
 VERTEX_LEASE: float = env("VERTEX_LEASE")

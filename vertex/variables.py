@@ -1,6 +1,6 @@
 """The environment variables of a vertex, each with its kind and its default. docs/operators.md describes them."""
 
-from vertex import back_ends, chain_settings, siem_settings
+from vertex import back_ends, chain_settings, mail_settings, siem_settings
 from vertex.rates import Rate, rate
 from vertex_input import addresses, values
 from vertex_input.environment import LITERAL, Setting, one_line, optional
@@ -132,6 +132,9 @@ SETTINGS = {
     # SIEM
     "VERTEX_SIEM_URL": optional(chain_settings.secret_url, secret=True),
     "VERTEX_SIEM_HEADER": optional(siem_settings.http_headers, {}, secret=True),
+    # Messages
+    "VERTEX_MAIL_URL": optional(mail_settings.mail_url, secret=True),
+    "VERTEX_MESSAGE_DETAILS": optional(switch, False),
     # Operators
     "VERTEX_PASSWORDS": Setting(switch, True),
     "VERTEX_PASSKEYS": Setting(switch, False),

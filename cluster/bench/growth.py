@@ -86,6 +86,7 @@ REQUESTS = {
         "/console/keys/keyshare/?q={public_key}",
         *(f"/console/search/?q={each}" for each in ("Treasury", "{address}", "{txid}", "{short}", "no-such-name")),
         "/console/reshare/reshare/",
+        "/console/keys/recipient/",
         "/console/keys/webhookdelivery/",
     ),
 }

@@ -1,4 +1,4 @@
-"""The console page on which operators manage how they sign in: passkeys, tokens, password, OpenID provider."""
+"""The console page on which operators manage their passkeys, tokens, password, OpenID account and mail address."""
 
 import json
 import re
@@ -24,8 +24,10 @@ from console.toolkit.decision_form import actor_of, origin_of
 from console.toolkit.fresh import fresh_number, use_number
 from keys.accounts.operators import passkey_add, passkey_remove, password_changed
 from keys.accounts.sessions import signed_in_recently
-from keys.models import ApiKey, Operator, Passkey
+from keys.messages.recipients import address_set, recipient_test
+from keys.models import ApiKey, Operator, Passkey, Recipient
 from keys.services import users
+from vertex.errors import ApiError
 from vertex.throttles import password_wait
 
 MAX_DAYS = 90
@@ -58,6 +60,8 @@ def account_page(request: HttpRequest) -> HttpResponse:
         if not recent:
             messages.error(request, "Nothing was changed. Sign in again, and then change it within five minutes.")
             return HttpResponseRedirect(_sign_in_again())
+        if "email" in request.POST:
+            return _change_address(request, operator)
         if "scope" in request.POST:
             return _make_token(request, operator)
         try:
@@ -72,6 +76,7 @@ def account_page(request: HttpRequest) -> HttpResponse:
         "recent": recent,
         "sign_in_again": _sign_in_again(),
         "provider": settings.VERTEX_OIDC_URL,
+        "mailbox": Recipient.objects.filter(operator=operator).first(),
         "token_form": TokenForm(),
         "passkeys": [(each, _question(request, operator, REMOVED, each.text)) for each in operator.passkeys.all()],
         "registration": _registration(request, operator) if recent else "",
@@ -81,6 +86,21 @@ def account_page(request: HttpRequest) -> HttpResponse:
 
 def _sign_in_again() -> str:
     return f"{reverse('admin:login')}?next={reverse('account')}"
+
+
+def _change_address(request: HttpRequest, operator: Operator) -> HttpResponse:
+    try:
+        address_set(operator, request.POST["email"])
+        mailbox = Recipient.objects.filter(operator=operator).first()
+        messages.success(request, "Your address is stored." if mailbox else "You have no address, and get no mail.")
+        if mailbox is not None and "test" in request.POST:
+            recipient_test(mailbox)
+            messages.success(request, "A test is queued. Reload this page for its result.")
+    except ApiError as error:
+        messages.error(request, f"No test was sent: {error}.")
+    except ValueError as error:
+        messages.error(request, f"Your address stays as it is: {error}.")
+    return HttpResponseRedirect(request.path)
 
 
 def _make_token(request: HttpRequest, operator: Operator) -> HttpResponse:

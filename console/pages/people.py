@@ -58,7 +58,7 @@ def for_each(request: HttpRequest, chosen: QuerySet[Any], service: Callable[[Any
 @admin.register(Operator)
 class OperatorAdmin(ReadOnlyAdmin):
     list_display = ["username", "group_names", "state", "last_login"]
-    fields = ["username", "group_names", "state", "last_login", "date_joined"]
+    fields = ["username", "email", "group_names", "state", "last_login", "date_joined"]
     search_fields = ["username"]
     who_adds = "No role can add an operator in the console. Run “vertex ensure_operators” on the host."
     actions = ["disable", "enable", "remove_passkeys"]

@@ -28,6 +28,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "audit.Event": "Event log",
         "audit.AuditHead": "Signed heads",
         "audit.Segment": "Archived events",
+        "keys.Recipient": "Mail and chat",
         "keys.WebhookEndpoint": "Webhooks",
         "keys.WebhookDelivery": "Webhook messages",
     },

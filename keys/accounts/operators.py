@@ -16,6 +16,7 @@ from audit.models import Decision
 from audit.passkey_proofs import Proof
 from audit.services import DecisionKind, Question
 from audit.services.people import PROPOSE, check_permission
+from keys.messages.recipients import address_store
 from keys.models import ApiKey, Operator, Passkey
 from keys.models.people import EMERGENCY
 from vertex.errors import ApiError
@@ -50,6 +51,8 @@ class OperatorEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_
     """The password, or its hash as Django stores it. Empty: the operator gets no password, or keeps the present one."""
     account: str = ""
     """The operator's account at the OpenID provider, in the form ``<issuer> <subject>``."""
+    email: str | None = None
+    """The address for messages. Empty: the operator has none. Absent: the operator keeps the present one."""
 
     @property
     def hashed(self) -> bool:
@@ -73,7 +76,7 @@ def groups_ensure() -> None:
 def operator_ensure(*, entry: OperatorEntry, actor: str) -> bool:
     """Create the operator, or change an existing one to match `entry`. Return whether anything changed.
 
-    Raises ValueError for an unknown group, Django's ValidationError for a weak password.
+    Raises ValueError for an unknown group or a bad address, Django's ValidationError for a weak password.
     """
     if unknown := set(entry.groups) - GROUPS.keys():
         raise ValueError(f"unknown groups: {', '.join(sorted(unknown))}. The groups are {', '.join(GROUPS)}")
@@ -100,6 +103,8 @@ def operator_ensure(*, entry: OperatorEntry, actor: str) -> bool:
         operator.is_superuser, operator.is_staff, operator.is_active = False, True, True
         changes["enabled"] = True
     operator.save()
+    if entry.email is not None and address_store(operator, entry.email):
+        changes["email"] = operator.email
     if set(operator.groups.values_list("name", flat=True)) != set(entry.groups):
         operator.groups.set(Group.objects.filter(name__in=entry.groups))
         changes["groups"] = sorted(entry.groups)

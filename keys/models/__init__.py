@@ -3,6 +3,7 @@
 from keys.models.addresses import NamedAddress
 from keys.models.boxes import BoxKey
 from keys.models.heads import PeerHead
+from keys.models.messages import Message, Recipient
 from keys.models.node import Inbox, Node, PartyName, PartyOffer, Stop
 from keys.models.own_addresses import KeyAddress
 from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passkey
@@ -22,6 +23,7 @@ __all__ = [
     "Key",
     "KeyAddress",
     "KeyShare",
+    "Message",
     "NamedAddress",
     "Node",
     "Operation",
@@ -35,6 +37,7 @@ __all__ = [
     "Policy",
     "ProtocolSession",
     "Receipt",
+    "Recipient",
     "Rule",
     "RuleCount",
     "RuleRequest",

@@ -87,8 +87,13 @@ def queue_deliveries(event: str, *, endpoints: list[WebhookEndpoint], data: Mapp
 
 
 def request_sending() -> None:
-    """Have a worker send the due messages. If no worker takes the queue `webhooks`, use the queue `life`."""
-    app.send_task(SEND, queue=QUEUE if liveness.alive(QUEUE) else "life")
+    """Have a worker send the due messages."""
+    app.send_task(SEND, queue=sending_queue())
+
+
+def sending_queue() -> str:
+    """Return the queue `webhooks`, or `life` if no worker takes that."""
+    return QUEUE if liveness.alive(QUEUE) else "life"
 
 
 def operation_finished(operation_id: UUID, item: Mapping[str, Any] | None = None) -> None:

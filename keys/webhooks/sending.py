@@ -7,7 +7,7 @@ If a sender dies, the next one sends its messages again. So an endpoint may get 
 import asyncio
 import secrets
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from threading import BoundedSemaphore
@@ -122,23 +122,27 @@ async def _send(client: httpx.AsyncClient, delivery: WebhookDelivery) -> Answer:
     endpoint, payload = delivery.endpoint, delivery.payload.encode()
     if endpoint.disabled_at is not None:
         return Answer(error=DISABLED)
-    if (why := outbound.url_problem(endpoint.url, hosts="VERTEX_WEBHOOK_HOSTS")) is not None:
-        return Answer(error=why)
     try:
         secret = signing.unseal(bytes(endpoint.sealed_secret), endpoint=endpoint.id)
-        signed = signing.headers(
-            secret, message_id=f"msg_{delivery.id.hex}", timestamp=int(time.time()), payload=payload
-        )
-        headers = {"content-type": "application/json", "user-agent": "vertex-webhooks", **signed}
+    except signing.Unsealable:
+        return Answer(error="the secret was sealed under another VERTEX_SECRET_KEY: make the endpoint again")
+    signed = signing.headers(secret, message_id=f"msg_{delivery.id.hex}", timestamp=int(time.time()), payload=payload)
+    return await post(client, endpoint.url, payload, signed)
+
+
+async def post(client: httpx.AsyncClient, url: str, payload: bytes, signed: Mapping[str, str]) -> Answer:
+    """Post JSON with the headers `signed`, if the URL's host is allowed. No error contains the URL."""
+    if (why := outbound.url_problem(url, hosts="VERTEX_WEBHOOK_HOSTS")) is not None:
+        return Answer(error=why)
+    headers = {"content-type": "application/json", "user-agent": "vertex-webhooks", **signed}
+    try:
         async with (
             asyncio.timeout(TIMEOUT),
-            client.stream("POST", endpoint.url, content=payload, headers=headers) as response,
+            client.stream("POST", url, content=payload, headers=headers) as response,
         ):
             # Don't read the body, which may be endless.
             retry_after = response.headers.get("retry-after", "")
             return Answer(status=response.status_code, retry_after=retry_after, date=clock.date_of(response))
-    except signing.Unsealable:
-        return Answer(error="the secret was sealed under another VERTEX_SECRET_KEY: make the endpoint again")
     except TimeoutError:
         return Answer(error=f"no answer within {TIMEOUT:.0f} s")
     except (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError) as error:
@@ -160,7 +164,7 @@ def _record_answer(delivery: WebhookDelivery, answer: Answer) -> None:
     elif gone or delivery.endpoint.disabled_at is not None or delivery.attempts >= MAX_ATTEMPTS:
         fields |= {"state": State.FAILED, "finished_at": Now()}
     else:
-        fields["next_at"] = Now() + max(_pause(delivery.attempts), _requested_pause(answer))
+        fields["next_at"] = Now() + pause_after(delivery.attempts, answer)
     mine = WebhookDelivery.objects.filter(id=delivery.id, state=State.PENDING, attempts=delivery.attempts)
     if not mine.update(**fields):
         return
@@ -176,14 +180,14 @@ def _record_answer(delivery: WebhookDelivery, answer: Answer) -> None:
         _disable(delivery.endpoint)
 
 
-def _pause(attempts: int) -> timedelta:
-    """Return the time until the next attempt.
+def pause_after(attempts: int, answer: Answer, *, longest: timedelta = timedelta(seconds=LONGEST)) -> timedelta:
+    """Return the time until the next attempt. It grows up to `longest`, and the answer can ask for more.
 
     It varies by 10 % at random, so that messages aren't all repeated at the same time.
     """
-    seconds = min(LONGEST, FIRST * FACTOR ** (attempts - 1))
+    seconds = min(longest.total_seconds(), FIRST * FACTOR ** (attempts - 1))
     scatter = 1 + _JITTER * (secrets.randbelow(2001) - 1000) / 1000
-    return timedelta(seconds=seconds * scatter)
+    return max(timedelta(seconds=seconds * scatter), _requested_pause(answer))
 
 
 def _requested_pause(answer: Answer) -> timedelta:

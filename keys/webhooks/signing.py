@@ -36,7 +36,7 @@ def secret_text(secret: bytes) -> str:
 
 
 def seal(secret: bytes, *, endpoint: UUID) -> bytes:
-    """Encrypt an endpoint's secret for the database. Return nonce (12) ‖ ciphertext (32) ‖ tag (16).
+    """Encrypt an endpoint's secret or a chat's URL for the database. Return nonce (12) ‖ ciphertext ‖ tag (16).
 
     The result can be decrypted only for the same endpoint.
     """

@@ -2,6 +2,7 @@
 
 import shutil
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,8 @@ from playwright.sync_api import Browser, expect, sync_playwright
 from cluster.cluster import Cluster
 from cluster.embedded import Servers
 from tests import packages
+from tests.keys.authority import Authority
+from tests.keys.messages.mail_server import MailServer
 from tests.vertices.outside import Party, new_party
 
 expect.set_options(timeout=60_000)  # only a hang should fail an expectation
@@ -29,7 +32,21 @@ QUIET = (
 
 
 @pytest.fixture(scope="session")
-def cluster(cluster_servers: Servers, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
+    return Authority(tmp_path_factory.mktemp("authority"))
+
+
+@pytest.fixture(scope="session")
+def smtp(authority: Authority) -> Iterator[MailServer]:
+    """The vertices' mail server, with STARTTLS."""
+    with closing(MailServer(authority.server_context())) as server:
+        yield server
+
+
+@pytest.fixture(scope="session")
+def cluster(
+    cluster_servers: Servers, smtp: MailServer, authority: Authority, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Cluster]:
     """Three running vertices, and an OpenID provider."""
     run_dir = tmp_path_factory.mktemp("cluster")
     with run_server_in_thread(
@@ -38,6 +55,8 @@ def cluster(cluster_servers: Servers, tmp_path_factory: pytest.TempPathFactory) 
         settings = {
             "VERTEX_ALLOWED_HOSTS": f"127.0.0.1,localhost,{HOST}",
             "VERTEX_WEBHOOK_HOSTS": "hooks.example",
+            "VERTEX_MAIL_URL": smtp.url,
+            "VERTEX_PRIVATE_CA": str(authority.file),
             "VERTEX_OIDC_URL": f"http://localhost:{provider.server_port}",
             "VERTEX_OIDC_CLIENT": "vertex",
             "VERTEX_OIDC_SECRET": "secret",

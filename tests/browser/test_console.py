@@ -8,6 +8,8 @@ from playwright.sync_api import Browser, Page, expect
 
 from cluster.cluster import Cluster
 from cluster.vertex import Vertex
+from tests.browser.widths import misfits
+from tests.keys.messages.mail_server import MailServer
 from tests.vertices.outside import Party, keygen, reshare_of, sign, until
 from tests.vertices.test_outcomes import refused, reshared
 
@@ -50,19 +52,51 @@ def open_deletion(page: Page, vertex: Vertex, reshare: dict[str, Any]) -> None:
     expect(confirm).to_be_visible()
 
 
+def store_address(page: Page, vertex: Vertex, address: str, button: str = "Store the address") -> None:
+    page.goto(f"{vertex.url}/console/account/")
+    page.get_by_label("Your address").fill(address)
+    page.get_by_role("button", name=button).click()
+    expect(page.get_by_text("Your address is stored" if address else "You have no address")).to_be_visible()
+
+
+def follow_mail(browser: Browser, vertex: Vertex, smtp: MailServer, link: str, shots: Path) -> Page:
+    """Wait for the approver's mail with this link, open the link on a phone, and sign in."""
+    until(lambda: any(link in text.splitlines() for text in smtp.texts_to(f"approver@{vertex.name}.test")), True)
+    page = browser.new_page(viewport={"width": 390, "height": 844})
+    page.goto(link)
+    page.fill("input[name=username]", vertex.admin_user)
+    page.fill("input[name=password]", vertex.admin_password)
+    page.screenshot(path=shots / f"{vertex.name}-sign-in.png")
+    page.click("button[type=submit]")
+    expect(page).to_have_url(link)
+    return page
+
+
 def own_vote(party: Party) -> str | None:
     [vote] = [each["vote"] for each in reshare_of(party)["parties"] if each["here"]]
     return cast("str | None", vote)
 
 
-def test_deletions_are_confirmed_in_the_browser(
-    browser: Browser, cluster: Cluster, parties: list[Party], shots: Path
+def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
+    browser: Browser, cluster: Cluster, parties: list[Party], smtp: MailServer, shots: Path
 ) -> None:
     keygen(parties, 2)
     new = reshared(parties, 3)
+    links = []
     for vertex, party in list(zip(cluster.vertices, parties, strict=True))[:2]:
         page = signed_in(browser, vertex)
         open_deletion(page, vertex, reshare_of(party))
+        links.append(page.url)
+        store_address(page, vertex, f"approver@{vertex.name}.test")
+        assert list(misfits(page, shots, "account")) == []
+        page.goto(f"{vertex.url}/console/keys/recipient/")
+        assert list(misfits(page, shots, "recipients")) == []
+        page.goto(f"{page.url}add/")
+        assert list(misfits(page, shots, "channel")) == []
+        page.close()
+
+    for vertex, party, link in zip(cluster.vertices, parties, links, strict=False):
+        page = follow_mail(browser, vertex, smtp, link, shots)
         expect(page.locator("#ids [data-copy]").first).to_have_attribute("data-copy", party.key_id)
         expect(page.get_by_text("None, or all are stated as destroyed.")).to_be_visible()
 
@@ -85,9 +119,16 @@ def test_deletions_are_confirmed_in_the_browser(
     page.goto(f"{vertex.url}/console/reshare/reshare/{reshare_of(party)['reshare_id']}/change/")
     expect(page.locator(".vx-state")).to_have_text("clean")  # the page refreshes itself
     page.screenshot(path=shots / "clean.png", full_page=True)
-    page.close()
 
+    # The new quorum signs while a worker waits for a silent mail server. The mail arrives afterwards.
+    smtp.conduct = "silent"
+    store_address(page, vertex, "later@a.test", "Store and send a test")
+    assert smtp.stalls.wait(60)
     sign(new)
+    assert smtp.texts_to("later@a.test") == []
+    smtp.conduct = ""
+    until(lambda: any("This is a test" in x or "1 test" in x for x in smtp.texts_to("later@a.test")), True)
+    page.close()
     assert refused(parties[0]) == "share_erased"
 
 

@@ -55,6 +55,7 @@ def test_secrets_are_carried_over(tmp_path: Path) -> None:
         "relay_redis_url": f"redis://:{'8b' * 32}@redis:6379/1",
         "relay_certificate": "",
         "private_ca": "",
+        "mail_url": "",
         "siem_header": "",
         "operators": "[]",
     }

@@ -164,6 +164,7 @@ def test_only_the_proxy_gets_the_private_key_and_only_listen_the_siems_header() 
     for secret, readers in {
         "certificate": {"proxy", "web"},
         "certificate_key": {"proxy"},
+        "mail_url": {"worker"},
         "siem_header": {"listen"},
     }.items():
         assert {name for name, service in services.items() if secret in service.get("secrets", [])} == readers
@@ -171,7 +172,8 @@ def test_only_the_proxy_gets_the_private_key_and_only_listen_the_siems_header() 
 
 
 @pytest.mark.parametrize(
-    ("name", "secret", "content"), [("relay", "metrics_token", "[0-9a-f]{64}\n"), ("alpha", "siem_header", "")]
+    ("name", "secret", "content"),
+    [("relay", "metrics_token", "[0-9a-f]{64}\n"), ("alpha", "siem_header", ""), ("alpha", "mail_url", "")],
 )
 def test_update_adds_a_secret_that_an_earlier_release_lacked_but_not_a_lost_one(
     tmp_path, access, capsys, name, secret, content

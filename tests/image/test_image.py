@@ -42,7 +42,7 @@ def test_each_process_is_ready_and_has_only_the_secrets_that_it_needs(companies:
     shared = {"database_url", "redis_url", "secret_key", "relay_api_key", "relay_certificate", "private_ca"}
     own = {
         "web": {"admin_token", "metrics_token", "certificate"},
-        "worker": {"master_key", "master_key_other"},
+        "worker": {"master_key", "master_key_other", "mail_url"},
         "listen": {"siem_header"},
     }
     for process in PROCESSES:

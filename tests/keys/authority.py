@@ -35,14 +35,19 @@ class Authority:
             made = made.add_extension(extension, critical=True)
         return made.sign(self.key, hashes.SHA256()).public_bytes(Encoding.PEM)
 
-    def secure(self, server: TCPServer, *, address: str = "127.0.0.1", days: int = 1) -> None:
-        """Let a running server answer with TLS from now on, with a new certificate for this address."""
+    def server_context(self, *, address: str = "127.0.0.1", days: int = 1) -> ssl.SSLContext:
+        """Return a server's TLS context, with a new certificate for this address."""
         key, file = ec.generate_private_key(ec.SECP256R1()), self.file.with_name("server.pem")
         names = x509.SubjectAlternativeName([x509.IPAddress(ip_address(address))])
         certificate = self.sign(x509.Name.from_rfc4514_string("CN=server"), key, [names], days)
         file.write_bytes(certificate + key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(file)
+        return context
+
+    def secure(self, server: TCPServer, *, address: str = "127.0.0.1", days: int = 1) -> None:
+        """Let a running server answer with TLS from now on, with a new certificate for this address."""
+        context = self.server_context(address=address, days=days)
 
         def get_request() -> tuple[ssl.SSLSocket, Any]:
             connection, client = server.socket.accept()

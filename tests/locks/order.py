@@ -14,7 +14,7 @@ ORDER = """
     keys_operator keys_passkey keys_operation peers_activity peers_refreshtry
     peers_custodian peers_custodianchallenge peers_kitfile
     wallets_account keys_partyname keys_partyoffer keys_keyaddress keys_webhookdelivery keys_webhookendpoint
-    wallets_paymentcursor wallets_paymentrecord wallets_paymentterm wallets_paymentnote
+    wallets_paymentcursor wallets_paymentrecord wallets_paymentterm wallets_paymentnote keys_recipient keys_message
     auth_group keys_consolesession audit_siemcursor audit_refusal audit_event audit_audithead event_log
 """.split()  # noqa: SIM905
 # These rows change under the lock of a parent, so that a transaction with that lock doesn't wait for them.

@@ -17,6 +17,7 @@ redis_ca: { processes: [web, worker, listen, migrate] }
 relay_allowed: { variable: VERTEX_RELAY_ALLOWED_FILE, processes: [web, worker, listen] }
 ethereum_nodes: { variable: VERTEX_ETHEREUM_NODES_FILE, processes: [web, worker, listen] }
 oidc_secret: { variable: VERTEX_OIDC_SECRET_FILE, processes: [web] }
+mail_url: { variable: VERTEX_MAIL_URL_FILE, processes: [worker] }
 siem_url: { variable: VERTEX_SIEM_URL_FILE, processes: [listen] }
 siem_header: { variable: VERTEX_SIEM_HEADER_FILE, processes: [listen] }
 pkcs11_pin: { variable: VERTEX_PKCS11_PIN_FILE, processes: [worker] }

@@ -40,6 +40,7 @@ files:
   oidc_secret: false
   siem_url: false
   siem_header: false
+  mail_url: false
   pkcs11_pin: false
   vault_token: false
   vault_role_id: false

@@ -41,7 +41,7 @@ def _read(file: Path) -> list[OperatorEntry]:
     try:
         entries = msgspec.convert(data, list[OperatorEntry])
     except msgspec.ValidationError as error:
-        raise ValueError(f'{error}. The form is [{{"username", "groups", "password", "account"}}]') from error
+        raise ValueError(f'{error}. The form is [{{"username", "groups", "password", "account", "email"}}]') from error
     return [
         msgspec.structs.replace(
             entry,

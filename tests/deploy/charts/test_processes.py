@@ -49,6 +49,7 @@ def secrets(tmp_path_factory):
         "master_key_other": new_secret(),
         "relay_allowed": f"other.test={new_secret()}",
         "ethereum_nodes": "1=https://node.test",
+        "mail_url": "smtp://mail.test?from=vertex@alpha.test",
         "siem_url": "https://siem.test/events",
         "siem_header": "Authorization: Bearer abc",
     }

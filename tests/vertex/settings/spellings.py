@@ -85,6 +85,8 @@ SPELLINGS = {
     | {f"{chain}https://a/s3cr3t": NO for chain in ("", "=", "0=", "0x0=", "010=", "base=", "1:", f"{2**63}=")},
     "secret_url": {url: url for url in ("https://u:p%2F@a:8088/raw?channel=1&sourcetype=_json", "http://[::1]:8080")}
     | each(("a/s3cr3t", "tcp://a:514", "https://u:1/s3cr3t@a", "https://a/s3cr3t#b", "https://a/<s3cr3t>"), NO),
+    "mail_url": {url: url for url in ("smtp://u:p%2F@a:25?from=v@a.test", "smtps://v%40a.test:p@a")}
+    | each(("a:587", "smtp://u:s3cr3t@a", "smtp://u:s3cr3t@a?from=v@a.test&tls=off"), NO),
     "http_headers": each(("Authorization: Splunk k=", "authorization:Splunk k="), {"authorization": "Splunk k="})
     | {"X-Key: a:b\r\n\r\nContent-Type: application/json": {"x-key": "a:b", "content-type": "application/json"}}
     | each(("s3cr3t", "Bearer s3cr3t", "Bearer s3cr3t:1", "X-Key=s3cr3t", "X-Key:", ": s3cr3t", "X-Key: s3cr3té"), NO)

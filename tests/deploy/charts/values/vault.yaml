@@ -22,6 +22,7 @@ files:
   oidc_secret: true
   siem_url: true
   siem_header: true
+  mail_url: true
   vault_role_id: true
   vault_secret_id: true
   vault_ca: true

@@ -1,0 +1,109 @@
+"""The sender of mail and chat messages. It uses the webhooks' queue, time limit and pauses, but threads of its own.
+
+If a sender dies, the next one sends its messages again.
+"""
+
+from collections.abc import Sequence
+from datetime import timedelta
+from threading import BoundedSemaphore
+from typing import Any
+from uuid import uuid4
+
+import msgspec
+import structlog
+from celery import shared_task
+from django.db import connection, transaction
+from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models.functions import Now
+
+from keys.messages import formats
+from keys.messages.mail import send_mail
+from keys.models import Message, Recipient
+from keys.webhooks import sending as webhooks
+from keys.webhooks import signing
+from keys.webhooks.events import sending_queue
+from keys.webhooks.sending import Answer
+from vertex import outbound
+from vertex.celery import app
+
+log = structlog.get_logger()
+SEND = "keys.messages_send"
+QUIET = timedelta(minutes=1)  # the shortest time between two messages to one recipient
+LONGEST_PAUSE = timedelta(minutes=5)  # a decision can't wait for a day, as a webhook's message can
+BURST = 10_000  # maximum number of messages that are sent as one
+_senders = {name: BoundedSemaphore(2) for name in Recipient.Format.values}  # a silent server holds only its format's
+
+
+def waiting() -> QuerySet[Recipient]:
+    """Return the recipients with unsent messages, without disabled operators."""
+    unsent = Message.objects.filter(recipient=OuterRef("pk"), sent_at=None)
+    return Recipient.objects.filter(Exists(unsent)).exclude(operator__is_active=False)
+
+
+def schedule_due_messages() -> None:
+    """Queue a task for each format that has a due message."""
+    for name in set(waiting().filter(next_at__lte=Now()).values_list("format", flat=True)):
+        app.send_task(SEND, args=[name], queue=sending_queue())
+
+
+@shared_task(name=SEND)
+def send_messages_task(format_name: str) -> None:
+    """Send the due messages of one format. End at a failure, so that a silent server can't keep a worker running."""
+    if _senders[format_name].acquire(blocking=False):
+        try:
+            while (recipient := _claim(format_name)) is not None and _attempt(recipient):
+                pass
+        finally:
+            _senders[format_name].release()
+
+
+@transaction.atomic
+def _claim(format_name: str) -> Recipient | None:
+    due = waiting().filter(format=format_name, next_at__lte=Now()).select_related("operator").order_by("next_at")
+    if (row := due.select_for_update(skip_locked=True, of=("self",)).first()) is not None:
+        row.attempts, row.lease = row.attempts + 1, uuid4()
+        Recipient.objects.filter(id=row.id).update(
+            attempts=row.attempts, lease=row.lease, next_at=Now() + webhooks.LEASE
+        )
+    return row
+
+
+def _attempt(recipient: Recipient) -> bool:
+    """Send a recipient's unsent messages as one. Return whether the server has accepted it."""
+    if not (messages := list(recipient.messages.filter(sent_at=None).order_by("kind", "id")[:BURST])):
+        return True  # the recipient was just removed
+    lines = formats.lines_of(messages)
+    connection.close()  # hold no database connection while waiting for the server
+    if recipient.operator is not None:
+        error = send_mail(recipient.operator.email, *formats.mail(lines), timeout=webhooks.TIMEOUT)
+        answer = Answer(status=None if error else 250, error=error)
+    else:
+        answer = outbound.run(_post(recipient, lines))
+    _record(recipient, messages, answer)
+    return answer.accepted
+
+
+async def _post(channel: Recipient, lines: Sequence[formats.Line]) -> Answer:
+    try:
+        url = signing.unseal(bytes(channel.sealed_url), endpoint=channel.id).decode()
+    except signing.Unsealable:
+        return Answer(error="the URL was sealed under another VERTEX_SECRET_KEY: add the channel again")
+    body = formats.slack(lines) if channel.format == Recipient.Format.SLACK else formats.mattermost(lines)
+    async with outbound.client(timeout=webhooks.TIMEOUT) as client:
+        return await webhooks.post(client, url, msgspec.json.encode(body), {})
+
+
+@transaction.atomic
+def _record(recipient: Recipient, messages: Sequence[Message], answer: Answer) -> None:
+    """Record the server's answer, unless another sender has taken over."""
+    fields: dict[str, Any]
+    if answer.accepted:
+        fields = {"error": "", "attempts": 0, "sent_at": Now(), "next_at": Now() + QUIET}
+    else:
+        error = answer.error or f"the chat server answered {answer.status}"
+        pause = webhooks.pause_after(recipient.attempts, answer, longest=LONGEST_PAUSE)
+        fields = {"error": error[:300], "next_at": Now() + pause}
+    if Recipient.objects.filter(id=recipient.id, lease=recipient.lease).update(lease=None, **fields):
+        if answer.accepted:
+            Message.objects.filter(pk__in=[each.pk for each in messages]).update(sent_at=Now())
+        log.info("message_sent", recipient=str(recipient.id), attempts=recipient.attempts, error=fields["error"])

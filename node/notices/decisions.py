@@ -1,0 +1,138 @@
+"""Notices of decisions that wait or expire soon, for the operators who may decide them."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from uuid import UUID
+
+from django.conf import settings
+from django.core.exceptions import ObjectDoesNotExist
+from django.db import transaction
+
+from audit.models import Decision, Deletion
+from audit.names import names_of
+from audit.services import DeleteShare
+from audit.services.agreement import Agreement
+from audit.services.decisions import DECISION_KINDS, LIFE, statement_hash
+from audit.services.people import APPROVE, OPERATOR, PROPOSE
+from keys.address_book.vocabulary import vocabulary_of
+from keys.address_book.wording import Wording
+from keys.effects import effects_to_sign
+from keys.messages.formats import without_links
+from keys.models import Message, Operator, Recipient
+from node.notices.notice import Notice, quoted
+from reshare.models import Reshare
+from vertex.errors import ApiError
+
+SOON = timedelta(days=1)  # a reminder comes in the last quarter of a decision's time, but no earlier than this
+SHORTEST = timedelta(minutes=10)  # a decision with less time gets no reminder
+# The times in which a policy, and an approved move, confirm a deletion without operators.
+BY_POLICY, BY_MOVE = timedelta(seconds=5), timedelta(minutes=1)
+_DEADLINES = ("statement__open_until", "statement__plan__until", "statement__custodian__until")
+
+
+@dataclass(frozen=True, kw_only=True)
+class DecisionNotice(Notice):
+    """A notice of a decision. A deletion has no `proposal` until an operator has answered."""
+
+    decision_kind: str
+    subject: str
+    proposal: UUID | None
+
+    def audience(self, recipients: Sequence[Recipient]) -> list[Recipient]:
+        """Return the chat channels, and the operators whose answer is missing. Return none if nobody can approve."""
+        kind, proposal = DECISION_KINDS[self.decision_kind], self._proposal()
+        try:
+            with transaction.atomic():
+                question = kind.question(self.subject, proposal.arguments if proposal else {})
+        except (ApiError, ObjectDoesNotExist):
+            return []
+        counts = proposal is not None and statement_hash(question.statement) == bytes(proposal.statement_hash)
+        agreement = Agreement(kind.people, question.involved, proposal if counts else None)
+        return [x for x in super().audience(recipients) if x.operator is None or _may_decide(x.operator, agreement)]
+
+    def text(self) -> str:
+        name = names_of([self.subject]).get(self.subject)
+        about = f" ({quoted(name)})" if name else ""
+        return f"{self.sentence}: {DECISION_KINDS[self.decision_kind].title}{about}{self._effects()}."
+
+    def _effects(self) -> str:
+        proposal = self._proposal() if settings.VERTEX_MESSAGE_DETAILS else None
+        if proposal is None or not (effects := effects_to_sign(shown := proposal.statement)):
+            return ""
+        vocabulary = vocabulary_of(shown.get("key_id", ""), effects).stating(shown.get("decimals"))
+        return f" – {without_links(Wording(effects, vocabulary, None).to_json()['sentence']).removesuffix('.')}"
+
+    def _proposal(self) -> Decision | None:
+        return Decision.objects.filter(id=self.proposal).first() if self.proposal else None
+
+
+def _may_decide(operator: Operator, agreement: Agreement) -> bool:
+    """Return whether an operator can approve, or can give the second answer."""
+    actor = OPERATOR + operator.username
+    if not operator.has_perm(APPROVE if agreement.people == 1 else PROPOSE):
+        return False
+    if settings.VERTEX_TWO_PERSON and agreement.first is None:
+        return agreement.approval_error(actor) is None
+    try:
+        agreement.step_of(actor)
+    except ApiError:
+        return False
+    return True
+
+
+def waiting_decisions(now: datetime) -> Iterator[Notice]:
+    """Yield the notices of all open proposals, and of the old shares whose deletion waits for a first answer."""
+    deletions = _deletions()
+    rows = Decision.objects.filter(state=Decision.State.PROPOSED, created_at__gt=now - LIFE, kind__in=[*DECISION_KINDS])
+    columns = rows.order_by("created_at").values_list("id", "kind", "subject", "proposed_by", "created_at", *_DEADLINES)
+    for pk, kind, subject, proposer, since, *stated in columns:
+        ends = [since + LIFE, *(datetime.fromisoformat(each.replace(" UTC", "Z")) for each in stated if each)]
+        if kind == DeleteShare.name and subject in deletions:
+            ends += deletions.pop(subject)[1]
+        yield from _with_reminder(_notice(kind, subject, pk, proposer), since, ends, now)
+    for subject, (since, ends) in deletions.items():
+        if since <= now:
+            yield from _with_reminder(_notice(DeleteShare.name, subject, None, None), since, ends, now)
+
+
+def _deletions() -> dict[str, tuple[datetime, list[datetime]]]:
+    """Return the time from which each old share waits for operators, and the end of its reshare's open vote."""
+    unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)  # the condition of an index
+    ready = list(
+        unerased.filter(state=Deletion.State.PENDING).order_by("created_at").values_list("id", "attempt", "ready_at")
+    )
+    rows = Reshare.objects.filter(rid__in=[bytes.fromhex(attempt) for _, attempt, _ in ready])
+    moved, ends = set(), {}
+    for row in rows.only("rid", "state", "began_at", "vote_by", "moved_id"):
+        if row.moved_id is not None:
+            moved.add(row.attempt)
+        if row.state in (Reshare.State.RUNNING, Reshare.State.VOTING) and row.began_at and row.vote_by:
+            ends[row.attempt] = [row.began_at + timedelta(seconds=row.vote_by)]
+    return {
+        str(pk): (ready_at + (BY_MOVE if attempt in moved else BY_POLICY), ends.get(attempt, []))
+        for pk, attempt, ready_at in ready
+        if ready_at is not None
+    }
+
+
+def _notice(kind: str, subject: str, proposal: UUID | None, proposer: str | None) -> Notice:
+    return DecisionNotice(
+        topic=f"decision:{proposal or subject}:{proposer or ''}",
+        kind=Message.Kind.WAITS,
+        sentence=f"A proposal of {proposer.removeprefix(OPERATOR)} waits" if proposer else "A decision waits",
+        page=f"audit/deletion/{subject}/change/" if kind == DeleteShare.name else f"audit/decision/{proposal}/change/",
+        decision_kind=kind,
+        subject=subject,
+        proposal=proposal,
+    )
+
+
+def _with_reminder(notice: Notice, since: datetime, ends: Iterable[datetime], now: datetime) -> list[Notice]:
+    """Return the notice. Shortly before the next of its deadlines, only a reminder is due."""
+    end = min((each for each in ends if each > now), default=None)
+    if end is None or end - since < SHORTEST or end - now > min(SOON, (end - since) / 4):
+        return [notice]
+    when = f"{end.astimezone(UTC):%Y-%m-%d at %H:%M} UTC"
+    topic, sentence = f"{notice.topic}:{when}", f"A decision expires on {when}"
+    return [replace(notice, is_due=False), replace(notice, topic=topic, kind=Message.Kind.EXPIRES, sentence=sentence)]

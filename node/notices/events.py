@@ -1,0 +1,61 @@
+"""Notices of events: the end of a quorum change, and a sign-in with the emergency account."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from audit.models import Event
+from audit.names import uuids_in
+from keys.models import Message
+from node.notices.notice import Notice, quoted
+from peers.models import Plan
+from reshare.models import Reshare
+
+BATCH = 500
+_OUTCOMES: dict[str, str] = {
+    Reshare.State.COMPLETE: "is complete",
+    Reshare.State.CLEAN: "is complete",
+    Reshare.State.ABORTED: "was aborted",
+    Reshare.State.SUPERSEDED: "was superseded by another one",
+}
+
+
+def events_after(seq: int) -> tuple[list[Notice], int]:
+    """Return the notices of the next events after the number `seq`, and the number of the last event read."""
+    events = list(Event.objects.filter(action__in=list(_READERS), seq__gt=seq).order_by("seq")[:BATCH])
+    notices = [replace(notice, seq=each.seq) for each in events if (notice := _READERS[each.action](each))]
+    return notices, events[-1].seq if events else seq
+
+
+def _move_ended(event: Event) -> Notice | None:
+    if not Plan.objects.filter(id=event.subject, kind="move").exists():
+        return None
+    done, total = event.data["done"], event.data["done"] + event.data["left_out"]
+    sentence = f"A quorum change has ended: {done} of {total} {'key' if total == 1 else 'keys'} moved"
+    page = f"reshare/move/{event.subject}/change/"
+    return Notice(topic=f"move:{event.subject}", kind=Message.Kind.ENDED, sentence=sentence, page=page)
+
+
+def _reshare_ended(event: Event) -> Notice | None:
+    """Return the notice of a reshare's outcome. A refresh has none, and a move through one vertex has one for all."""
+    rows = Reshare.objects.filter(id__in=uuids_in([event.subject]), state__in=list(_OUTCOMES), moved__move__plan=None)
+    row = rows.select_related("old_share", "new_share").first()
+    if row is None or (row.old_parties, row.old_threshold) == (row.new_parties, row.new_threshold):
+        return None
+    return Notice(
+        topic=f"reshare:{row.attempt}:{_OUTCOMES[row.state]}",
+        kind=Message.Kind.ENDED,
+        sentence=f"The quorum change of {quoted(row.key_title)} {_OUTCOMES[row.state]}",
+        page=f"reshare/reshare/{row.id}/change/",
+    )
+
+
+def _emergency_login(event: Event) -> Notice:
+    sentence, page = "Alarm: an emergency account has signed in", f"audit/event/{event.pk}/change/"
+    return Notice(topic=f"event:{event.seq}", kind=Message.Kind.ALARM, sentence=sentence, page=page)
+
+
+_READERS: dict[str, Callable[[Event], Notice | None]] = {
+    "plan.ended": _move_ended,
+    "operator.emergency_login": _emergency_login,
+    **{f"reshare.{state}": _reshare_ended for state in _OUTCOMES},
+}

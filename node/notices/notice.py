@@ -1,0 +1,42 @@
+"""A reason for a message."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from django.utils.text import Truncator
+
+from keys.messages.formats import without_links
+from keys.models import Message, Recipient
+
+
+@dataclass(frozen=True, kw_only=True)
+class Notice:
+    """A fact about which each recipient gets one message. `topic` identifies it, and `page` follows /console/."""
+
+    topic: str
+    kind: Message.Kind
+    sentence: str
+    page: str
+    is_due: bool = True  # false if the fact holds, but needs no new message now
+    seq: int | None = None  # the number of its event, or None for a lasting state
+
+    def is_new_to(self, recipient: Recipient, topics: set[str]) -> bool:
+        """Return whether this is still to be considered for a recipient, which has got these topics."""
+        return self.is_due and (self.topic not in topics if self.seq is None else self.seq > recipient.seq)
+
+    def audience(self, recipients: Sequence[Recipient]) -> list[Recipient]:
+        """Return the recipients that get the message: chat channels, and operators who may see the console's pages."""
+        return [
+            each
+            for each in recipients
+            if each.operator is None or (each.operator.may_sign_in and each.operator.has_perm("audit.view_decision"))
+        ]
+
+    def text(self) -> str:
+        """Return the complete sentence."""
+        return f"{self.sentence}."
+
+
+def quoted(name: str) -> str:
+    """Return a name that a caller or a peer has chosen, in quotes that it can't close."""
+    return "“" + without_links(Truncator(name).chars(80)).translate(str.maketrans('“”"', "'''")) + "”"

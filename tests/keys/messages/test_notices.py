@@ -1,0 +1,163 @@
+"""Tests of who gets a message, about what, and how often."""
+
+from datetime import timedelta
+from unittest.mock import Mock
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
+
+from audit.models import Decision, Deletion
+from audit.services.decisions import DECISION_KINDS
+from keys import clock
+from keys.models import ApiUser, KeyShare, Message, Operator, Stop
+from node.health import readiness
+from node.notices.alarms import Alarms
+from reshare.models import Reshare
+from tests.decided import abort, confirm, decide
+from tests.keys.address_book.messages import PAID, fill_book, signing, token_call
+from tests.keys.address_book.test_records import held
+from tests.keys.messages.outbox import assert_links_open, browser_of, person, queued
+from tests.keys.policed import decide_waiting_call, passes
+from tests.node.test_gauges import ago, new_key, payment
+from tests.peers.plans.scene import scene
+from tests.reshare.requests import reshare
+
+__all__ = ["held", "scene"]
+pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
+STOPPED = "Alarm: this vertex is stopped, and signs nothing."
+
+
+def test_only_approvers_who_may_decide_get_one_message_and_one_reminder(held, settings):
+    settings.VERTEX_TWO_PERSON = True
+    ann = person("ann", "approver")
+    for name, group in {"owner": "approver", "gone": "approver", "olga": "operator", "vic": "viewer"}.items():
+        person(name, group)
+    Operator.objects.filter(username="gone").update(is_active=False)
+    ApiUser.objects.update(owner=Operator.objects.get(username="owner"))
+    with CaptureQueriesContext(connection) as queries:
+        assert not passes(held, **signing(token_call()))
+    assert [each for each in queries if "keys_recipient" in each["sql"] or "keys_message" in each["sql"]] == []
+    what = f"Approve this call (“{held.title}”)."
+    assert (queued(), queued()) == ([("ann", f"A decision waits: {what}")], [])
+    Decision.objects.update(created_at=ago(6 * 24 - 1))
+    assert queued() == []
+    Decision.objects.update(created_at=(since := ago(6 * 24 + 1)))
+    reminder = f"A decision expires on {since + timedelta(days=7):%F at %R} UTC: {what}"
+    assert (queued(), queued()) == ([("ann", reminder)], [])
+    assert_links_open(ann)
+    assert Decision.objects.get().state == "proposed"
+
+
+def test_reminder_follows_the_deadline_of_a_call_a_plan_or_a_kit(held):
+    person("ann", "approver")
+    assert not passes(held, **signing(token_call()))
+    ends = [ago(-hours) for hours in (1, 2, 3)]
+    stated = (
+        {"open_until": f"{ends[0]:%F %T} UTC"},
+        {"plan": {"until": f"{ends[1]:%FT%TZ}"}},
+        {"custodian": {"until": f"{ends[2]:%FT%TZ}"}},
+    )
+    for end, statement in zip(ends, stated, strict=True):
+        Decision.objects.update(created_at=ago(20), statement=statement)
+        assert queued() == [("ann", f"A decision expires on {end:%F at %R} UTC: Approve this call.")]
+
+
+def test_amounts_and_addresses_come_with_their_setting_and_an_ended_decision_sends_nothing(held, settings):
+    settings.VERTEX_MESSAGE_DETAILS = True
+    fill_book()
+    assert not passes(held, **signing(token_call()))
+    person("ann", "approver")
+    [(_, sentence)] = queued()
+    assert PAID in sentence
+    decide_waiting_call(False)
+    person("ben", "approver")
+    assert queued() == []
+
+
+@pytest.mark.parametrize(("first", "missing"), [("olga", ["ann", "ben"]), ("ann", ["ben", "olga", "otto"])])
+def test_proposal_goes_to_the_operators_who_can_give_the_second_answer(settings, first, missing):
+    settings.VERTEX_TWO_PERSON = True
+    for name, group in {"ann": "approver", "ben": "approver", "olga": "operator", "otto": "operator"}.items():
+        person(name, group)
+    Stop.objects.create(stopped_by="admin")
+    queued()
+    assert not decide("start", "vertex", f"operator:{first}")
+    assert queued() == [(name, f"A proposal of {first} waits: Start the vertex.") for name in missing]
+
+
+def test_unreadable_decision_holds_back_no_alarm_and_is_not_lost(held, monkeypatch):
+    person("ann", "approver")
+    assert not passes(held, **signing(token_call()))
+    Stop.objects.create(stopped_by="admin")
+    with monkeypatch.context() as patch:
+        patch.setattr(type(DECISION_KINDS["call"]), "question", Mock(side_effect=KeyError))
+        assert queued() == [("ann", STOPPED)]
+    assert len(queued()) == 1
+
+
+def test_alarm_is_sent_once_and_again_only_after_it_has_ended(key):
+    vic = person("vic", "viewer")
+    person("outsider")
+    for _ in range(2):
+        KeyShare.objects.update(suspended="restored")
+        assert (queued(), queued()) == ([("vic", "Alarm: shares don't sign until operators decide.")], [])
+        KeyShare.objects.update(suspended="")
+        assert queued() == []
+    Stop.objects.create(stopped_by="admin")
+    assert queued() == [("vic", STOPPED)]
+    browser_of(person("glass", "emergency"))
+    person("later", "viewer")
+    assert ([name for name, sentence in queued() if "emergency account" in sentence], queued()) == (
+        ["glass", "vic"],
+        [],
+    )
+    assert_links_open(vic)
+
+
+def test_short_fault_raises_no_alarm_and_a_restart_repeats_none(monkeypatch):
+    person("vic", "viewer")
+    payment(new_key(), began_at=ago(2))
+    monkeypatch.setattr(readiness, "failing", lambda: ["keystore", "relay (too old: upgrade it)"])
+    for expected in ([0, 1, 2, 0], [0, 0, 0, 0]):
+        alarms, start, found = Alarms(), timezone.now(), []
+        for minutes in range(4):
+            monkeypatch.setattr(clock, "now", Mock(return_value=start + timedelta(minutes=minutes)))
+            found.append(len(queued(alarms)))
+        assert found == expected
+
+
+@pytest.mark.parametrize(
+    ("threshold", "vote", "outcomes"),
+    [
+        (3, confirm, ["is complete."]),
+        pytest.param(3, abort, ["was aborted."], marks=pytest.mark.long),
+        pytest.param(2, confirm, [], marks=pytest.mark.long),
+    ],
+    ids=["complete", "aborted", "a refresh is no quorum change"],
+)
+def test_reshare_reports_its_deletions_its_end_and_its_alarm(vertex, threshold, vote, outcomes):
+    ann = person("ann", "approver")
+    rows = reshare(vertex, vertex.keygen("abc", 2), [], threshold)
+    Deletion.objects.update(ready_at=ago(1))
+    assert [text.partition(" (")[0] for _, text in queued()] == ["A decision waits: Confirm deletion"] * 3
+    for row in rows[:2]:
+        vote(row)
+        vertex.run()
+        queued()
+    assert [each.sentence.partition("” ")[2] for each in Message.objects.filter(kind=Message.Kind.ENDED)] == outcomes
+    Reshare.objects.filter(id=rows[0].id).update(alarms=["hung", "two_faces"])
+    assert queued() == [("ann", "Alarm: a party has signed contradictory receipts.")]
+    assert_links_open(ann)
+
+
+def test_move_of_several_keys_has_one_message_for_its_decision_and_one_for_its_end(scene):
+    ann = person("ann", "approver")
+    plan = scene.waiting("move", "initiator", keys=2)
+    [(_, sentence)] = queued()
+    assert sentence.startswith("A decision waits: Move these keys")
+    scene.reject(plan)
+    scene.step(plan)
+    assert (queued(), queued()) == ([("ann", "A quorum change has ended: 0 of 2 keys moved.")], [])
+    assert_links_open(ann)

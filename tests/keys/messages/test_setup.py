@@ -1,0 +1,101 @@
+"""Tests of the mail server's URL, of operators' addresses, and of chat channels in the console."""
+
+import json
+
+import pytest
+from django.core.management import CommandError, call_command
+
+from audit.models import Event
+from console.pages import account
+from keys.models import Operator, Recipient
+from node.message_check import advice
+from tests.keys.messages.outbox import browser_of, deliver, person
+from vertex import environment
+from vertex.mail_settings import mail_server
+
+pytestmark = pytest.mark.check
+FROM, LIST = "?from=v+1@a.test", "/console/keys/recipient/"
+
+
+@pytest.mark.parametrize(
+    ("url", "port", "tls"),
+    [
+        (f"smtp://mail.test{FROM}", 587, "starttls"),
+        (f"smtp://localhost:25/{FROM}", 25, "starttls"),
+        ("SMTPS://v+1%40a.test:s3cret@mail.test", 465, "implicit"),
+        (f"smtp://[::1]{FROM}&tls=off", 25, "off"),
+    ],
+)
+def test_url_names_port_encryption_and_sender(url, port, tls):
+    server = mail_server(url)
+    assert (server.port, server.tls, server.sender, "s3cret" in repr(server)) == (port, tls, "v+1@a.test", False)
+
+
+@pytest.mark.parametrize(
+    ("url", "cause"),
+    [
+        (f"https://u:s3cret@mail.test{FROM}", "needs a URL such as"),
+        (f"smtp://u:s3cret/x@mail.test{FROM}", "%2F"),
+        (f"smtp://u:25/s3cret@mail.test{FROM}", "%2F"),
+        (f"smtp://s3cret@mail.test{FROM}", "both a user and a password"),
+        ("smtp://u:s3cret@mail.test", "sender's address"),
+        (f"smtp://mail.test{FROM}%0ABcc:x", "sender's address"),
+        (f"smtp://u:s3cret@mail.test{FROM}&tls=off", "loopback"),
+        (f"smtp://mail.test{FROM}&verify=s3cret", "unknown or repeated option"),
+        (f"smtp://u:s3cret@mail.test{FROM}", "VERTEX_PUBLIC_URL is not"),
+    ],
+)
+def test_bad_url_is_refused_without_its_password(url, cause):
+    problem = environment.read({"VERTEX_MAIL_URL": url}).problems["VERTEX_MAIL_URL"]
+    assert cause in problem
+    assert "s3cret" not in problem
+
+
+def test_ensure_operators_sets_keeps_and_removes_an_address(db, tmp_path, settings):
+    def ensure(**fields):
+        (file := tmp_path / "people").write_text(json.dumps([{"username": "ann", "groups": ["approver"], **fields}]))
+        call_command("ensure_operators", file)
+        return Operator.objects.get().email, Recipient.objects.count(), advice()
+
+    settings.VERTEX_MAIL_URL = f"smtp://mail.test{FROM}"
+    assert ensure(email=" ann@a.test ") == ensure() == ensure(email="ann@a.test") == ("ann@a.test", 1, "")
+    for bad in ("ann", "Ann <ann@a.test>", "a@a.test,b@a.test", "a@a.test\nBcc: b@a.test", "a" * 250 + "@a.test"):
+        with pytest.raises(CommandError, match="operator 1: email must be one address"):
+            ensure(email=bad)
+    assert ensure(email="") == ("", 0, "these approvers have no mail address: ann")
+    events = Event.objects.filter(action="operator.ensured").order_by("seq")
+    assert [each.data["email"] for each in events] == ["ann@a.test", ""]
+
+
+def test_operator_changes_and_tests_the_own_address_only_after_a_recent_sign_in(transactional_db, smtp, monkeypatch):
+    client = browser_of(person("ann", "approver"))
+    assert "must be one address" in client.post("/console/account/", {"email": "a\0"}, follow=True).text
+    client.post("/console/account/", {"email": "new@alpha.test", "test": ""})
+    monkeypatch.setattr(account, "signed_in_recently", lambda request: False)
+    client.post("/console/account/", {"email": "thief@alpha.test"})
+    deliver(after_pause=False)
+    assert ["This is a test" in text for text in smtp.texts_to("new@alpha.test")] == [True]
+    assert "accepted your last mail" in client.get("/console/account/").text
+
+
+def test_only_operators_manage_channels_and_no_page_or_row_shows_a_url(transactional_db, receiver):
+    olga, vic = browser_of(person("olga", "operator")), browser_of(person("vic", "viewer"))
+    form = {"name": "<b>ops", "format": "mattermost", "url": f"{receiver.url}/s3cret"}
+    assert vic.post(f"{LIST}add/", form).status_code == 403
+    shown = olga.post(f"{LIST}add/", form | {"url": f"{receiver.url}/s3cret#x"}).text
+    assert "without user, fragment" in shown
+    shown += olga.post(f"{LIST}add/", form, follow=True).text + olga.post(f"{LIST}add/", form).text
+    receiver.answers = [404]
+    deliver(after_pause=False)
+    assert [each.path for each in receiver.requests] == ["/hooks/s3cret"]
+    channel = Recipient.objects.get(operator=None)
+    shown += vic.get(LIST).text + vic.get(f"{LIST}{channel.id}/change/").text
+    shown += str([*Event.objects.values(), vars(channel), bytes(channel.sealed_url)]).replace("<b>", "")
+    assert [each in shown for each in ("answered 404", "s3cret", "<b>ops")] == [True, False, False]
+
+    chosen = {"_selected_action": list(Recipient.objects.values_list("id", flat=True))}
+    for client, tested, left in ((vic, 0, 3), (olga, 2, 2)):
+        for action in ("send_test", "remove"):
+            client.post(LIST, chosen | {"action": action})
+        assert Recipient.objects.filter(format="mail", messages__isnull=False).count() == tested
+        assert Recipient.objects.count() == left
