@@ -196,6 +196,22 @@ class GrowingAdmin(ReadOnlyAdmin):
 
     sortable_by = ()
 
+    def get_search_results(self, request: HttpRequest, queryset: QuerySet[Any], search_term: str) -> Any:
+        """Find the rows without an order first. To sort a few old rows, PostgreSQL might read all newer ones."""
+        found, _ = super().get_search_results(request, queryset, search_term)
+        if found is queryset:
+            return found, False
+        ids = list(found.order_by().values_list("pk", flat=True)[: FirstRows.MOST + 1])
+        vars(request)["rows_found"] = len(ids)
+        return (found if len(ids) > FirstRows.MOST else queryset.filter(pk__in=ids)), False
+
+    def get_paginator(self, request: HttpRequest, *arguments: Any, **named: Any) -> Any:
+        """Return the list's pages. The rows that a search has counted are not counted again."""
+        pages = super().get_paginator(request, *arguments, **named)
+        if "rows_found" in vars(request):
+            vars(pages)["_found"] = vars(request).pop("rows_found")
+        return pages
+
     def matches(self, text: str) -> Q:
         """Return the condition for the rows that have the value `text` in one of the `search_fields`.
 
