@@ -1,6 +1,7 @@
 """The list of the payments of all chains, and its export."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
@@ -15,6 +16,7 @@ from audit.names import names_of
 from console.toolkit.csv_export import csv_response
 from console.toolkit.labels import Text, joined, named
 from console.toolkit.phrases import html
+from console.toolkit.search_terms import terms_of
 from console.toolkit.sentences import actor_name
 from keys.chains.phrases import plain
 from transactions.chains import CHAINS, chain_name
@@ -28,6 +30,7 @@ from wallets.models import Payment, PaymentRecord
 from wallets.models.history import ON_CHAIN, OUTCOMES
 
 PAGE = 50
+MAY_VIEW = ("keys.view_keyshare", "audit.view_event")
 _COLUMNS = (
     *("id", "time", "key", "public_key", "user", "caller", "chain", "sender", "effects"),
     *("recipients", "assets", "amounts", "max_fee", "signers", "approvers", "outcome", "is_final", "reason"),
@@ -77,7 +80,7 @@ def lines_of(records: Sequence[PaymentRecord]) -> list[Line]:
 
 
 @require_safe
-@permission_required(("keys.view_keyshare", "audit.view_event"), raise_exception=True)
+@permission_required(MAY_VIEW, raise_exception=True)
 def payments_page(request: HttpRequest, *, as_csv: bool = False) -> HttpResponseBase:
     """Show a page of the payments that meet the query's filters, or send all of them as a file."""
     typed = {name: request.GET[name] for name in NAMES if request.GET.get(name)}
@@ -109,7 +112,9 @@ def _filters(request: HttpRequest) -> Filters:
             raise ApiError("bad_request_params", f"the address has an unknown filter. Use {', '.join(NAMES)}")
         if len(set(values)) > 1:
             raise ApiError("bad_request_params", f"{name}: it is given twice")
-    return read_filters(request.GET.dict())
+    filters = read_filters(request.GET.dict())
+    terms = terms_of(request, filters.q)  # the whole form of a shortened id
+    return replace(filters, q=terms[0].text) if len(terms) == 1 else filters
 
 
 def _rows(filters: Filters) -> Iterator[Sequence[object]]:

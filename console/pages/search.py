@@ -1,6 +1,6 @@
 """The one search. It asks each list that the operator may see, so it shows nothing that the lists don't show."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from copy import copy
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -15,10 +15,14 @@ from django.urls import reverse
 from django.utils.http import urlencode
 from django.views.decorators.http import require_safe
 
-from audit.searching import MAX_SEARCH
+from audit.searching import MAX_SEARCH, whole_pattern
+from console.pages.payment_list import MAY_VIEW, Line, lines_of
 from console.toolkit.exporting import plain
 from console.toolkit.menu import TITLES
 from console.toolkit.search_terms import TOO_MANY_KEYS, terms_of
+from keys.models import NamedAddress
+from wallets.history import selectors
+from wallets.history.filters import read_filters
 
 SHOWN = 5  # rows of each list
 # The searched lists in their order on the page. Each has the column that names a row, and those that describe it.
@@ -57,7 +61,7 @@ class Section(NamedTuple):
 
     title: str
     url: str
-    hits: list[Hit]
+    hits: Sequence[Hit | Line]
 
 
 class _Uncounted(Paginator):
@@ -87,6 +91,8 @@ def _sections(request: HttpRequest, text: str) -> Iterator[Section]:
     asked, query = copy(request), urlencode({"q": text})
     vars(asked)["GET"] = QueryDict(query)  # a list would take other parameters for filters
     for label, columns in LISTS.items():
+        if label == "audit.Decision" and request.user.has_perms(MAY_VIEW):
+            yield from _payments(request, text)
         page: Any = copy(admin.site.get_model_admin(apps.get_model(label)))
         if not page.has_view_permission(request):
             continue
@@ -98,6 +104,20 @@ def _sections(request: HttpRequest, text: str) -> Iterator[Section]:
         ]
         url = reverse(f"admin:{page.opts.app_label}_{page.opts.model_name}_changelist")
         yield Section(TITLES[label], f"{url}?{query}", hits)
+
+
+def _payments(request: HttpRequest, text: str) -> Iterator[Section]:
+    """Yield the payments of each term, those of the addresses with this name, and those of the caller with it."""
+    terms = [each.text for each in terms_of(request, text)]
+    queries = {f"Payments: {each}" if terms[1:] else "Payments": {"q": each} for each in terms}
+    if request.user.has_perm("keys.view_namedaddress"):
+        named = NamedAddress.objects.filter(name__regex=whole_pattern(terms[0]))
+        queries |= {f"Payments: {each.address}": {"q": each.address} for each in named}
+    queries["Payments of this caller"] = {"caller": terms[0]}
+    for title, query in queries.items():
+        filters = read_filters(query)
+        if (filters.q or filters.caller) and (found := selectors.page(filters, SHOWN + 1)):
+            yield Section(title, f"{reverse('payments')}?{urlencode(query)}", lines_of(found))
 
 
 def _hit(url: str, title: Any, *details: Any) -> Hit:

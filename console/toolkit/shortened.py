@@ -8,11 +8,13 @@ from uuid import UUID
 from django.apps import apps
 from django.db.models import BinaryField, UUIDField
 
+from audit.searching import stored_id
 from keys.models import NamedAddress
 from keys.shares.address_index import keys_by_address
 from mpc.identity import encode_keygen_id
 
-_SHORTENED = re.compile(r"([0-9a-z-]{6,100}) ?(?:…|\.{2,3}) ?([0-9a-z-]*)")
+_SHORTENED = re.compile(r"([0-9a-z-]{6,100}) ?(?:…|\.{2,3}) ?([0-9a-z-]*)", re.ASCII | re.IGNORECASE)
+_BATCH = 20  # rows of one query. The next one skips the repetitions of the last value
 _READ = 500  # maximum number of values with the same beginning that are read from one column
 _PUBLIC_KEY = "keys.KeyShare.public_key"
 _PARTIES = ("keys.PartyIdentity.public", "peers.PeerParty.party", "audit.Deletion.party")
@@ -28,9 +30,14 @@ _COLUMNS = (
 
 def whole_forms(text: str) -> list[str]:
     """Return the known ids and addresses with both ends of a shortened text. Return none for any other text."""
-    if (ends := _SHORTENED.fullmatch(text.lower())) is None:
+    if (ends := _SHORTENED.fullmatch(text)) is None:
         return []
-    return sorted({each for each in _beginning_with(ends[1]) if each.lower().endswith(ends[2])})
+    found = {*_beginning_with(ends[1].lower())}
+    for start in {ends[1], ends[1].lower().removeprefix("0x")}:  # in base58, the case matters
+        found.update(_values("wallets.PaymentTerm.text", start))
+    # Of several spellings, one with capitals sorts last and stays.
+    unique = {stored_id(each) or each.lower(): each for each in sorted(found, reverse=True)}
+    return sorted(each for stored, each in unique.items() if stored.endswith(ends[2].lower()))
 
 
 def _beginning_with(start: str) -> Iterator[str]:
@@ -48,15 +55,19 @@ def _beginning_with(start: str) -> Iterator[str]:
 
 
 def _values(column: str, start: str) -> list[str]:
-    """Return the values of a column whose text begins with these hex digits and dashes."""
+    """Return the values of a column whose text begins with `start`, which is hex unless the column has texts."""
     label, _, name = column.rpartition(".")
     model, digits = apps.get_model(label), start.replace("-", "")
     field = model._meta.get_field(name)
-    ends: tuple[Any, Any] = start, f"{start}z"
+    ends: tuple[Any, Any] = start, start + "z" * 20
     if isinstance(field, UUIDField):
         ends = UUID(digits.ljust(32, "0")[:32]), UUID(digits.ljust(32, "f")[:32])
     elif isinstance(field, BinaryField):
         ends = bytes.fromhex(digits + "0" * (len(digits) % 2)), bytes.fromhex(digits.ljust(128, "f"))
     rows = model._default_manager.filter(**{f"{name}__range": ends}).order_by(name).values_list(name, flat=True)
-    texts = (bytes(each).hex() if isinstance(field, BinaryField) else str(each) for each in rows[:_READ])
+    found = batch = list(rows[:_BATCH])
+    while len(batch) == _BATCH and len(found) < _READ:
+        batch = list(rows.filter(**{f"{name}__gt": batch[-1]})[:_BATCH])
+        found = [*found, *batch]
+    texts = (bytes(each).hex() if isinstance(field, BinaryField) else str(each) for each in found)
     return [each for each in texts if each.startswith(start)]

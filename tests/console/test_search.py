@@ -20,6 +20,7 @@ from tests.console.searched import decision_about, moved_key, named_key
 from tests.console.test_key_pages import share
 from tests.console.test_typed_input import event_about, found, list_of
 from wallets.key_search import shares_for
+from wallets.models import PaymentRecord, PaymentTerm
 
 pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
 
@@ -80,6 +81,24 @@ def test_name_finds_the_calls_of_all_generations_and_a_move_that_brings_the_key(
     events = {event_about(call.subject), event_about(move.id)}
     for model, rows in {KeyShare: {second.pk}, Move: {move.pk}, Decision: {call.pk, joining.pk}, Event: events}.items():
         assert found(client, model, "Treasury") == rows, model
+
+
+def test_payment_is_found_by_key_recipient_hash_and_company_but_not_without_a_group() -> None:
+    key, client, digest, to, base58 = named_key("Treasury"), client_of("viewer"), "cd" * 32, "ab" * 20, "5Kz" * 29
+    ids = {"user_id": key.user_id, "key_id": key.identity_id, "share_id": key.id, "transaction_hash": digest}
+    record = PaymentRecord.objects.create(time=key.created_at, caller="peer:beta", outcome="signed", **ids)
+    for term in (digest, to, base58, *["ab" * 19 + "00"] * 30):
+        PaymentTerm.objects.create(record=record, text=term, time=record.time)
+    NamedAddress.objects.create(name="Exchange", address=f"0x{to}")
+    for text in ("treasury", f"0x{digest.upper()}", "exchange", "Beta", *map(shortened, (to, f"0x{digest}", base58))):
+        answer = client.get(reverse("search"), {"q": text})
+        [section] = (each for each in answer.context["sections"] if each.title.startswith("Payments"))
+        assert digest in answer.content.decode(), text
+        assert [line.record for line in client.get(section.url).context["lines"]] == [record], text
+    assert len(client.get(reverse("payments"), {"q": shortened(digest)}).context["lines"]) == 1
+    assert hits(client, "Payroll") == set()
+    Operator.objects.get(username="viewer").groups.clear()
+    assert hits(client, digest) == set()
 
 
 def test_sweep_stores_all_addresses_and_again_for_another_network(monkeypatch: Any, settings: Any) -> None:

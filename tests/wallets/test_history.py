@@ -105,7 +105,7 @@ def test_each_signer_in_a_room_lists_the_payment_with_its_hash(vertex):
     sent = keccak256(signed_bytes(Unsigned.decode(asked["msg"]), operation.result))
     vertex.sign(parties)
     assert outcomes() == ["signed"] * 2
-    assert {each.share_id for each in selectors.search(sent.hex(), 9)} == {each.key_id for each in parties}
+    assert {each.share_id for each in selectors.page(Filters(q=sent.hex()), 9)} == {each.key_id for each in parties}
 
 
 def test_fee_bumps_share_a_row_only_while_all_spend_one_coin(key):
@@ -138,7 +138,7 @@ def test_filters_and_searches_find_only_the_users_matching_payments(key, alice, 
     ]
     for query, expected in cases:
         assert [listed(each, **query) for each in (alice, admin, bob)] == [expected, expected, []], query
-    assert [str(each.id) for each in selectors.search(TO, 5)] == [signed["id"]]
+    assert [str(each.id) for each in selectors.page(Filters(q=TO), 5)] == [signed["id"]]
     for name in ("chain", "outcome", "since", "until", "after"):
         answer = alice.call(f"GET /payments?{name}=2026-02-30")
         assert (error_of(answer)[1], answer.json()["err_msg"].partition(":")[0]) == ("bad_request_params", name)

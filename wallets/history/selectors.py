@@ -7,7 +7,7 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from audit.searching import cleaned, stored_id
+from audit.searching import stored_id
 from keys.models import KeyShare
 from transactions.addresses import canonical_address
 from transactions.effects import Unreadable
@@ -18,12 +18,6 @@ from wallets.models import PaymentRecord, PaymentTerm
 
 _FEW_KEYS = 10  # up to so many keys get a query each
 _CHUNK = 500
-
-
-def search(text: str, limit: int) -> list[PaymentRecord]:
-    """Return all users' newest payments with this address, transaction hash or id."""
-    merge_notes()
-    return _with_term(Filters(q=cleaned(text)), {"is_payment": True}, limit)
 
 
 def page(filters: Filters, limit: int) -> list[PaymentRecord]:
