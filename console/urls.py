@@ -4,6 +4,7 @@ from django.contrib import admin
 from django.urls import path
 
 from console.pages.account import PasswordPage, account_page
+from console.pages.changes import changes_page
 from console.pages.payment_list import payments_page
 from console.pages.search import search_page
 from console.pages.sign_in import SignInPage, from_provider, passkey_page, to_provider
@@ -20,5 +21,6 @@ urlpatterns = [
     path("payments/<uuid:payment_id>/", admin.site.admin_view(payment_page), name="payment"),
     path("search/", admin.site.admin_view(search_page), name="search"),
     path("account/", admin.site.admin_view(account_page), name="account"),
+    path("changes/", admin.site.admin_view(changes_page), name="changes"),
     path("password_change/", admin.site.admin_view(PasswordPage.as_view())),
 ]

@@ -18,7 +18,7 @@ def message_faults() -> Iterator[tuple[str, str]]:
         what = f"{each.format} messages to {each.name} wait ({each.messages.filter(sent_at=None).count():,})"
         if each.error:
             setting = "the address and the workers' VERTEX_MAIL_URL" if each.operator_id else "the channel's URL"
-            yield f"{what}: {each.error}", f"check the server, {setting}; then send a test on the page Mail and chat"
+            yield f"{what}: {each.error}", f"check the server, {setting}; then send a test under Logs and messages"
         elif each.attempts > 1 or each.next_at < clock.now() - BEHIND:
             yield f"{what}: no worker sends them", "check that `listen` and workers of this release run, and their logs"
 

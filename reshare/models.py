@@ -168,6 +168,7 @@ class Reshare(models.Model):
             models.Index(fields=["rid"], name="reshare_by_rid"),
             models.Index(fields=["new_gid"], name="reshare_by_new_gid"),
             models.Index(fields=["created_at", "id"], name="reshare_in_order"),
+            models.Index(fields=["created_at", "id"], name="reshare_without_move", condition=Q(moved__isnull=True)),
             models.Index(fields=["poll_at"], name="reshare_unended", condition=Q(ended_at__isnull=True)),
             models.Index(fields=["created_at"], name="reshare_alarms", condition=~Q(alarms=[])),
         ]

@@ -87,6 +87,11 @@ REQUESTS = {
         *(f"/console/search/?q={each}" for each in ("Treasury", "{address}", "{txid}", "{short}", "no-such-name")),
         "/console/reshare/reshare/",
         "/console/keys/recipient/",
+        "/console/changes/",
+        "/console/changes/?kind=key",
+        "/console/changes/?kind=refresh",
+        "/console/changes/?q=wallet 5x",
+        "/console/changes/?q=wallet",
         "/console/keys/webhookdelivery/",
     ),
 }

@@ -22,7 +22,7 @@ from console.pages.ledger import remain_of
 from console.toolkit import plan_words, skipped
 from console.toolkit.admins import GrowingAdmin
 from console.toolkit.decision_form import actor_of
-from console.toolkit.labels import badge, counted, quoted
+from console.toolkit.labels import Text, badge, counted, quoted
 from console.toolkit.parties import change_text
 from console.toolkit.reshare_progress import MovedKeys
 from console.toolkit.vertices import Vertices, known_digits
@@ -136,6 +136,30 @@ def _change(keys: Sequence[Mapping[str, Any]], vertices: Vertices) -> SafeString
     return change_text(only_in("old", "new"), only_in("new", "old"), thresholds)
 
 
+def summary_of(move: Move, state: PlanState | None) -> tuple[Text, str, Text]:
+    """Return a move's heading, its phase, and the sentence about what it waits for."""
+    live = _live(move, state)
+    heading, stages = live["heading"], set(live["numbers"])
+    if state is None and len(live["keys"]) == 1:
+        heading = format_html("Move of 1 key, {}: {}.", quoted(live["keys"][0]["name"]), live["change"])
+    phase = live["phase"] if state is not None else _phase_in_rooms(move, stages)
+    if phase == plan_words.SKIPPED and move.keys.filter(share__sealed_share__isnull=False).exists():
+        return heading, phase, plan_words.missing_text(["the deletion of old shares at this vertex"])
+    if phase == "done":
+        phase = plan_words.UNERASED if live["unerased"] else "done" if stages == {"moved"} else "partly done"
+    elif move.state == Move.State.PAUSED and phase in ("deciding", "running"):
+        phase = "paused"
+    return heading, phase, live["missing"]
+
+
+def _phase_in_rooms(move: Move, stages: set[str]) -> str:
+    if move.state == Move.State.REJECTED:
+        return "rejected"
+    if stages <= {"moved", "refused"}:
+        return "done" if "moved" in stages else "failed"
+    return "deciding" if move.state == Move.State.WAITING else "running"
+
+
 def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     """Return the variables for a move's page. Keys with work left come first."""
     detail, vertices = move_detail(move), Vertices(move.vertices)
@@ -149,6 +173,8 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         "label": "Move",
         "move": move,
         "stages": ", ".join(stages),
+        "numbers": detail["stages"],
+        "unerased": any(key["stage"] == "moved" and key["waits_for"] for key in keys),
         "keys": shown.lines(),
         "more": max(0, len(keys) - _SHOWN),
         "is_clean": all(key["stage"] == "moved" and not key["waits_for"] for key in keys),
@@ -167,6 +193,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     change = _change([key["facts"] for key in keys], vertices)
     waits = ["the approval of this vertex's operators"] if live["decide"] and unfinished else []
     return live | {
+        "change": change,
         "heading": format_html("Move of {}: {}.", counted(len(keys), "key"), change),
         "state": badge(move.state),
         "asked_by": f"the API user {move.user.name}" if move.user is not None else "",

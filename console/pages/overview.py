@@ -25,6 +25,7 @@ from console.pages.plans import lines_of
 from console.toolkit import skipped
 from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Chart, bar_chart
+from console.toolkit.first_steps import first_steps
 from console.toolkit.labels import Text
 from console.toolkit.lost_keys import lost_keys
 from console.toolkit.missing import missing, next_step
@@ -86,6 +87,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     stop, trouble = Stop.objects.first(), Trouble.read()
     return context | {
         "title": "Overview",
+        "steps": first_steps(),
         "decisions": decisions,
         "late": [*_ledger_alarms(), *_late()],
         "requests": lines_of(Plan.objects.filter(ended_at=None).order_by("created_at")[:_SHOWN]),

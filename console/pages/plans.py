@@ -63,7 +63,8 @@ def _asker(actor: str, names: Mapping[str, str]) -> Text:
     return format_html("{}{}", role, actor_name(actor, names))
 
 
-def _states(plans: Iterable[Plan]) -> list[PlanState]:
+def states_of(plans: Iterable[Plan]) -> list[PlanState]:
+    """Return the states of plans, for reading."""
     rows = list(plans)
     members, now = Members.read() if rows else None, clock.now()
     return [PlanState(plan, members, now) for plan in rows if members is not None]
@@ -72,7 +73,7 @@ def _states(plans: Iterable[Plan]) -> list[PlanState]:
 def lines_of(plans: QuerySet[Plan]) -> list[dict[str, Any]]:
     """Return the variables for `console/parts/request_line.html`: what each plan changes, and what it waits for."""
     lines = []
-    for state in _states(plans.select_related("move").defer("rules")):
+    for state in states_of(plans.select_related("move").defer("rules")):
         plan = state.plan
         missing = plan_words.missing_text(plan_words.missing_answers(progress.outcomes_of(state)))
         detail = "It has ended." if plan.ended_at or plan.stop else missing or "No answer or approval is missing."
@@ -137,18 +138,11 @@ class PlanAdmin(GrowingAdmin):
     ordering = ["-created_at"]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Plan]:
-        done = PlannedKey.objects.filter(plan=OuterRef("pk"), done=True)
-        plans = super().get_queryset(request).filter(kind__in=("key", "refresh", "kit"))
-        attempts = Reshare.objects.filter(old_share=OuterRef("share"), session__room=OuterRef("room"))
-        # An attempt's session is deleted some time after its end. The share's last attempt then stands for it.
-        last = Reshare.objects.filter(old_share=OuterRef("share")).exclude(rid=None).order_by("-created_at")
-        states = Coalesce(*(Subquery(each.values("state")[:1]) for each in (attempts, last)))
-        outcome = Subquery(done.annotate(outcome=states).values("outcome")[:1])
-        return plans.defer("rules").annotate(is_done=Exists(done), reshare_state=outcome)
+        return with_outcomes(super().get_queryset(request).filter(kind__in=("key", "refresh", "kit")))
 
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         found = super().get_changelist_instance(request)
-        for row, state in zip(found.result_list, _states(found.result_list), strict=True):
+        for row, state in zip(found.result_list, states_of(found.result_list), strict=True):
             row.heading = plan_words.heading_of(state)
         return found
 
@@ -179,16 +173,36 @@ class PlanAdmin(GrowingAdmin):
         if plan is None:
             raise Http404
         if request.method != "POST":
-            live = _live_kits if plan.kind == "kit" else _live
-            return progress_page(self, request, "request_progress", title="Request", **live(read(plan)))
+            return progress_page(self, request, "request_progress", title="Request", **live_of(read(plan)))
         if request.POST.get("change") != "cancel" or not request.user.has_perm(PROPOSE):
             raise PermissionDenied
         cancel(request, plan)
         return HttpResponseRedirect(request.path)
 
 
+def with_outcomes(plans: QuerySet[Plan]) -> QuerySet[Plan]:
+    """Return plans with `is_done`, and with the `reshare_state` of a refresh."""
+    done = PlannedKey.objects.filter(plan=OuterRef("pk"), done=True)
+    attempts = Reshare.objects.filter(old_share=OuterRef("share"), session__room=OuterRef("room"))
+    # An attempt's session is deleted some time after its end. The share's last attempt then stands for it.
+    last = Reshare.objects.filter(old_share=OuterRef("share")).exclude(rid=None).order_by("-created_at")
+    states = Coalesce(*(Subquery(each.values("state")[:1]) for each in (attempts, last)))
+    outcome = Subquery(done.annotate(outcome=states).values("outcome")[:1])
+    return plans.defer("rules").annotate(is_done=Exists(done), reshare_state=outcome)
+
+
+def is_finished(plan: Any) -> bool:
+    """Return whether a row of `with_outcomes` has succeeded, and waits for nothing."""
+    return plan.ended_at is not None and plan.is_done and _after_refresh(plan) in ("", "done")
+
+
+def live_of(state: PlanState) -> dict[str, Any]:
+    """Return the progress of a row of `with_outcomes` that is no move."""
+    return _live_kits(state) if state.plan.kind == "kit" else _live(state)
+
+
 def _after_refresh(plan: Any) -> str:
-    """Return the phase of a refresh whose new shares are stored, or else empty text. `plan` is a row of `PlanAdmin`."""
+    """Return the phase of a refresh whose new shares are stored, or else empty text. See `with_outcomes`."""
     if plan.kind != "refresh" or not plan.is_done:
         return ""
     if plan.reshare_state == Reshare.State.CLEAN:

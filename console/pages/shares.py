@@ -39,6 +39,7 @@ class KeyShareAdmin(GrowingAdmin):
     change_list_template = "console/keys.html"
     list_after_template = "console/parts/make_kits.html"
     list_display = ["title", "state_badge", "quorum", "user", "policy", "generation", "public", "changed"]
+    stacks = True  # on a phone, each row is a small card
     list_filter = ["state", "scheme"]
     search_fields = ["id", "user", "policy"]
     search_help_text = "Name, id, public key, address or user"

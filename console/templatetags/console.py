@@ -11,7 +11,7 @@ from django.template.defaultfilters import stringfilter
 from audit.passkeys import is_at_ip_address
 from console.toolkit.capitals import with_capital
 from console.toolkit.labels import badge, name_and_id, short, whole
-from console.toolkit.menu import TITLES, Section, menu
+from console.toolkit.menu import CHANGES, TITLES, Menu, menu
 from console.toolkit.parties import party_label
 from console.toolkit.sentences import actor_name
 
@@ -39,9 +39,15 @@ def named_console() -> str:
 
 
 @register.simple_tag
-def navigation(apps: list[dict[str, Any]]) -> list[Section]:
-    """Return the menu's sections."""
-    return menu(apps)
+def navigation(apps: list[dict[str, Any]], path: str) -> Menu:
+    """Return the menu of the page at `path`."""
+    return menu(apps, path)
+
+
+@register.filter
+def is_change(opts: Any) -> bool:
+    """Return whether "Quorum changes" lists a model's rows."""
+    return opts.label in CHANGES
 
 
 @register.filter

@@ -61,7 +61,8 @@ class KitForm(RequestForm):
             "custodians": vertices_field(
                 "Custodians",
                 labels,
-                "If you tick none, each of a key's companies has its one custodian. Enrol them under “Recovery kits”.",
+                "If you tick none, each of a key's companies has its one custodian. "
+                "Enrol them under “Keys”, “Recovery kits”.",
             ),
             "threshold": Text(
                 label="Threshold",

@@ -1,61 +1,80 @@
-"""The console's menu: the title of each page, and the section in which it stands."""
+"""The console's menu. It has one entry for each task of an operator, and a task's pages are tabs above its lists."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
-# Each section's pages: their models and titles. Pages of other models appear in the last section, under the model's
-# plural name.
-SECTIONS: dict[str, dict[str, str]] = {
-    "": {
-        "audit.Decision": "Decisions",
-        "keys.KeyShare": "Keys",
-        "peers.Peer": "Peers",
-        "peers.Plan": "Requests",
-        "reshare.Reshare": "Reshares",
-        "reshare.Move": "Moves",
+from django.urls import reverse
+
+_HOME = "admin:index"
+# Each entry's pages with their titles. A page is a model's label or a URL's name, and an entry opens its first page.
+ENTRIES: dict[str, dict[str, str]] = {
+    "Overview": {_HOME: "Overview"},
+    "Decisions": {"audit.Decision": "Decisions"},
+    "Payments": {"payments": "Payments", "unmined_payments": "Unmined payments"},
+    "Keys": {"keys.KeyShare": "Keys", "peers.Custodian": "Recovery kits"},
+    "Quorum changes": {
+        "changes": "Quorum changes",
         "audit.Deletion": "Old shares",
-        "peers.Custodian": "Recovery kits",
+        "reshare.Move": "Moves",
+        "reshare.Reshare": "Reshares",
+        "peers.Plan": "Requests",
         "keys.ProtocolSession": "Protocol runs",
     },
-    "Rules": {"keys.Policy": "Policies", "keys.Rule": "Rules", "keys.NamedAddress": "Address book"},
+    "Peers": {"peers.Peer": "Peers"},
+    "Policies": {"keys.Policy": "Policies", "keys.Rule": "Rules", "keys.NamedAddress": "Address book"},
     "Access": {
         "keys.ApiUser": "API users",
         "keys.ApiKey": "API keys",
         "keys.Operator": "Operators",
         "keys.ConsoleSession": "Open sessions",
     },
-    "Records": {
+    "Logs and messages": {
         "audit.Event": "Event log",
-        "audit.AuditHead": "Signed heads",
-        "audit.Segment": "Archived events",
         "keys.Recipient": "Mail and chat",
         "keys.WebhookEndpoint": "Webhooks",
         "keys.WebhookDelivery": "Webhook messages",
+        "audit.AuditHead": "Signed heads",
+        "audit.Segment": "Archived events",
     },
-    "Emergency": {"keys.Stop": "Stop this vertex"},
+    "Stop this vertex": {"keys.Stop": "Stop this vertex"},
 }
-TITLES = {model: title for pages in SECTIONS.values() for model, title in pages.items()}
-_OTHERS = "More"
+TITLES = {page: title for pages in ENTRIES.values() for page, title in pages.items()}
+CHANGES = ("reshare.Move", "reshare.Reshare", "peers.Plan")  # "Quorum changes" lists the rows of these models
+_FOLDED = (*CHANGES, "keys.ProtocolSession")
 
 
-@dataclass
-class Section:
-    """A section of the menu: pages with `title` and `url`."""
+@dataclass(frozen=True, slots=True)
+class Link:
+    """An entry or a tab. `is_current` is true if the shown page belongs to it."""
 
     title: str
-    pages: list[dict[str, str]] = field(default_factory=list)
+    url: str
+    is_current: bool
 
 
-def menu(apps: list[dict[str, Any]]) -> list[Section]:
-    """Return the sections with the pages that the operator may see. `apps` comes from Django's admin."""
-    allowed = {model["model"]._meta.label: model for app in apps for model in app["models"] if model["admin_url"]}
-    sections = [
-        Section(title, [_page(allowed.pop(each), name) for each, name in pages.items() if each in allowed])
-        for title, pages in SECTIONS.items()
-    ]
-    sections.append(Section(_OTHERS, [_page(model, str(model["name"])) for model in allowed.values()]))
-    return [section for section in sections if section.pages]
+@dataclass(frozen=True, slots=True)
+class Menu:
+    """The links around one page. `folded` are the tabs that only troubleshooting needs."""
+
+    entries: list[Link]
+    tabs: list[Link]
+    folded: list[Link]
+    stop_url: str
 
 
-def _page(model: dict[str, Any], title: str) -> dict[str, str]:
-    return {"title": title, "url": model["admin_url"]}
+def menu(apps: list[dict[str, Any]], path: str) -> Menu:
+    """Return the menu of the page at `path`. `apps` comes from Django's admin, and has what the operator may see."""
+    urls = {each["model"]._meta.label: each["admin_url"] for app in apps for each in app["models"] if each["admin_url"]}
+    # Each group may see all pages, and an operator without a group sees none.
+    urls |= {page: reverse(page) for page in (TITLES if urls else [_HOME]) if "." not in page}
+    above = [page for page, url in urls.items() if path == url or (page != _HOME and path.startswith(url))]
+    current = max(above, key=lambda page: len(urls[page]), default="")
+    entries, tabs, folded = list[Link](), list[Link](), list[Link]()
+    for title, pages in ENTRIES.items():
+        if allowed := [page for page in pages if page in urls]:
+            entries.append(Link(title, urls[allowed[0]], current in allowed))
+        if len(allowed) > 1 and current in allowed and path == urls[current]:
+            for page in allowed:
+                is_folded = page in _FOLDED and page != current
+                (folded if is_folded else tabs).append(Link(pages[page], urls[page], page == current))
+    return Menu(entries, tabs, folded, urls.get("keys.Stop", ""))

@@ -48,6 +48,8 @@ _PHASES = {
     SKIPPED: "warn",
     UNERASED: "warn",
     "aborted": "bad",
+    "paused": "warn",
+    "partly done": "warn",
 }
 
 

@@ -113,6 +113,7 @@ class KeyShare(models.Model):
         indexes = [
             models.Index(fields=["user", "created_at"], name="share_never_made", condition=Q(gid__isnull=True)),
             models.Index(fields=["created_at", "id"], name="share_in_order"),
+            models.Index(fields=["created_at", "id"], name="share_first_in_order", condition=Q(generation=1)),
             models.Index(fields=["user", "created_at", "id"], name="share_of_user"),
             models.Index(fields=["state", "created_at"], name="share_by_state"),
             models.Index(fields=["scheme", "created_at"], name="share_by_scheme"),

@@ -16,6 +16,7 @@ from tests.vertices.test_outcomes import reshared
 
 HOOK = "hooks.example"
 PEER = "a-custodian"
+HREFS = "links => links.map(a => a.href)"
 
 
 def named_party(vertex: Vertex, user: str, key: str) -> Party:
@@ -112,7 +113,7 @@ class Walk:
 
     def _print_report(self, page: Page) -> None:
         """Look at the report for auditors, which must print without the menu and the form."""
-        page.click("nav#menu >> text=Reshares")
+        page.click("nav#menu >> text=Quorum changes")
         page.click("text=Report for auditors")
         page.click("text=Show the report")
         expect(page.locator(".verdict")).to_be_visible()
@@ -151,23 +152,22 @@ class Walk:
             self._look(page, f"card-of-{name}")
 
     def _pages(self, page: Page) -> Iterator[tuple[str, str]]:
-        """Yield the name and URL of each page in the menu.
+        """Yield the name and URL of each page in the menu and its tabs.
 
         If the page is a list, also yield the page of its first entry and the form for a new entry. Last yield the
         pages of the payments that wait.
         """
-        menu = page.locator("nav#menu a.vx-item")
-        for url in [str(each.evaluate("a => a.href")) for each in menu.all()]:
+        urls = page.locator("nav#menu a.vx-item").evaluate_all(HREFS)
+        for url in urls:
             name = "-".join(url.split("/console/")[1].strip("/").split("/")) or "overview"
             yield name, url
             page.goto(url)
+            urls.extend(each for each in page.locator(".vx-tabs a").evaluate_all(HREFS) if each not in urls)
             for part, selector in {"row": "#result_list tbody th a", "new": ".vx-tools a"}.items():
                 if page.locator(selector).count():
                     yield f"{name}-{part}", str(page.locator(selector).first.evaluate("a => a.href"))
         page.goto(f"{self.vertex.url}/console/audit/decision/?kind=call")
-        payments = page.locator("#result_list a", has_text=" fee at most ").evaluate_all(
-            "links => links.map(a => a.href)"
-        )
+        payments = page.locator("#result_list a", has_text=" fee at most ").evaluate_all(HREFS)
         assert len(payments) == 2
         yield from ((f"payment-{number}", url) for number, url in enumerate(payments))
 

@@ -14,8 +14,8 @@ from tests.vertices.outside import Party, keygen, reshare_of, sign, until
 from tests.vertices.test_outcomes import refused, reshared
 
 
-def signed_in(browser: Browser, vertex: Vertex) -> Page:
-    page = browser.new_page(viewport={"width": 1280, "height": 1000})
+def signed_in(browser: Browser, vertex: Vertex, *, scripts: bool = True) -> Page:
+    page = browser.new_page(viewport={"width": 1280, "height": 1000}, java_script_enabled=scripts)
     page.goto(f"{vertex.url}/console/")
     page.fill("input[name=username]", vertex.admin_user)
     page.fill("input[name=password]", vertex.admin_password)
@@ -132,8 +132,8 @@ def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
     assert refused(parties[0]) == "share_erased"
 
 
-def test_menu_opens_on_a_phone_with_the_keyboard(browser: Browser, cluster: Cluster) -> None:
-    page = signed_in(browser, cluster.vertices[0])
+def test_menu_opens_on_a_phone_with_the_keyboard_and_without_scripts(browser: Browser, cluster: Cluster) -> None:
+    page = signed_in(browser, cluster.vertices[0], scripts=False)
     page.set_viewport_size({"width": 390, "height": 800})
     page.reload()
     keys = page.get_by_role("link", name="Keys", exact=True)
@@ -145,4 +145,12 @@ def test_menu_opens_on_a_phone_with_the_keyboard(browser: Browser, cluster: Clus
     expect(keys).to_be_visible()
     page.keyboard.press("Escape")
     expect(keys).to_be_hidden()
+    page.keyboard.press("Tab")
+    expect(page.get_by_role("link", name="Emergency stop")).to_be_focused()
+    page.keyboard.press("Enter")
+    expect(page).to_have_url(re.compile("/keys/stop/$"))
+    for selector in (".vx-top button", "#menu >> text=Quorum changes", ".vx-tabs summary", ".vx-tabs >> text=Moves"):
+        expect(page.locator(selector)).to_be_visible()
+        page.press(selector, "Enter")
+    expect(page.locator("h1")).to_have_text("Moves")
     page.close()

@@ -32,7 +32,7 @@ class Node(Programs):
         return LOCKS / f"node-{platform()}.json"
 
 
-NODE = Node("node", "Node.js and npm", ("nodejs=22",), "Only the tests with Ethereum programs need them.")
+NODE = Node("node", "Node.js and npm", ("nodejs=22",), "Only the tests with Ethereum programs or a browser need them.")
 
 
 @dataclass(frozen=True)
@@ -90,12 +90,18 @@ def install() -> Installed:
         return Installed(node, packages, web3.result(), contracts)
 
 
+def npm_install(files: list[Path], folder: Path, lock: int) -> None:
+    """Install the packages that these files lock into a folder. npm checks their hashes, and runs no script."""
+    folder.mkdir(parents=True, exist_ok=True)
+    for file in files:
+        shutil.copy(file, folder)
+    run_installer(["npm", "ci", "--ignore-scripts"], lock, cwd=folder, env=_env_of_npm())
+
+
 def _install_packages(folder: Path, lock: int) -> None:
     print(f"Installing Foundry, solc, ethers and viem from npm into {folder}, once", file=sys.stderr, flush=True)
     (folder / "bin").mkdir(parents=True)
-    for file in NPM_FILES:
-        shutil.copy(file, folder)
-    run_installer(["npm", "ci", "--ignore-scripts"], lock, cwd=folder, env=_env_of_npm())
+    npm_install(NPM_FILES, folder, lock)
     for name in ("anvil", "cast", "forge"):
         # The binaries are optional packages, so npm succeeds without them.
         binaries = list(folder.glob(f"node_modules/@foundry-rs/{name}-*/bin/{name}"))

@@ -1,0 +1,49 @@
+"""The check of a page's accessibility with axe-core, which npm installs once into the user's cache folder.
+
+To update it, change `locks/package.json`, and run `npm install --package-lock-only` there.
+"""
+
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+
+from playwright.sync_api import Page
+
+from tests.browser.widths import WIDTHS
+from tests.ethereum.programs import NPM_FILES, npm_install
+from tests.programs import once
+
+LOCKS = Path(__file__).resolve().parent / "locks"
+# Folded parts are opened, because axe-core skips what is hidden. Open filters would hide the rows below them.
+_RUN = """async ([dark, options]) => {
+    const root = document.documentElement, was = root.classList.contains("dark");
+    const folded = [...document.querySelectorAll("details:not([open], .vx-filter)")];
+    const show = (isDark, open) => {
+        root.classList.toggle("dark", isDark);
+        folded.forEach(each => each.open = open);
+        document.getAnimations().forEach(each => each.finish());
+    };
+    show(dark, true);
+    const {violations} = await axe.run({preload: false, resultTypes: ["violations"], ...options});
+    show(was, false);
+    return violations.flatMap(rule => rule.nodes.filter(node => ["serious", "critical"].includes(node.impact))
+        .map(node => `${rule.id} at ${node.html.slice(0, 120)}: ${node.failureSummary}`));
+}"""
+_COLOURS = {"runOnly": ["color-contrast", "link-in-text-block"]}
+
+
+@cache
+def _source() -> str:
+    files = [LOCKS / each.name for each in NPM_FILES]
+    folder = once("axe", files, lambda folder, lock: npm_install(files, folder, lock))
+    return (folder / "node_modules/axe-core/axe.min.js").read_text()
+
+
+def violations(page: Page, widths: tuple[int, ...] = WIDTHS) -> Iterator[str]:
+    """Yield a page's serious and critical violations at each width, in light and in dark colours."""
+    page.evaluate(f"() => {{ {_source()}\n}}")  # the page's security policy would refuse a script element
+    for width in widths:
+        page.set_viewport_size({"width": width, "height": 900})
+        for theme, options in {"light": {}, "dark": _COLOURS}.items():
+            for each in page.evaluate(_RUN, [theme == "dark", options]):
+                yield f"{theme}, {width}: {' '.join(each.split())}"

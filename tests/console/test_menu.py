@@ -1,0 +1,124 @@
+"""Tests of the menu, of the guide for a new vertex, and that links lead to every page."""
+
+import re
+from html import unescape
+from urllib.parse import urljoin, urlsplit
+
+import pytest
+from django.contrib import admin
+from django.urls import resolve
+from django.utils import timezone
+
+from audit.models import AuditHead, Segment
+from console.toolkit.menu import TITLES
+from keys.models import ConsoleSession, KeyShare, NamedAddress, Operator, Recipient
+from keys.services.users import api_key_create
+from peers.models import Peer
+from tests.audit.console import PASSWORD, client_of
+from tests.console import cases
+from tests.console.at_a import operator
+from tests.console.pages import visible
+from tests.console.routes import page_routes
+from tests.console.test_changes import reshare
+from tests.console.test_key_pages import new_delivery
+from tests.peers.kits.made import Run, content, real_key
+from tests.peers.plans.scene import scene
+
+__all__ = ["operator", "scene"]
+pytestmark = pytest.mark.check
+
+# The pages of release 0.2.0 (c41db5d5), below /console/. `*` stands for an id. Never remove one.
+RELEASED_LISTS = """
+    audit/audithead audit/decision audit/deletion audit/event audit/segment keys/apikey keys/apiuser keys/consolesession
+    keys/keyshare keys/namedaddress keys/operator keys/policy keys/protocolsession keys/rule keys/webhookdelivery
+    keys/webhookendpoint peers/peer peers/plan reshare/move reshare/reshare
+"""
+RELEASED_OTHERS = """
+    account password_change keys/stop audit/decision/about/*/* peers/peer/*/replace keys/keyshare/*/quorum
+    keys/keyshare/*/refresh keys/policy/of-key/* keys/policy/of-user/* keys/policy/*/add-rule keys/keyshare/add
+    keys/policy/add keys/rule/add keys/namedaddress/add keys/apiuser/add
+"""
+SIGN_IN = {"console/login/", "console/login/passkey/"}
+
+
+def entries(answer):
+    """Return the titles of the menu's entries, and of the marked ones."""
+    links = re.findall(r'<a class="vx-item([^>]*)>([^<]+)', answer.text.partition("vx-account")[0])
+    return [title for _, title in links], [title for rest, title in links if "aria-current" in rest]
+
+
+def fill(scene):
+    """Put a row into each list."""
+    scene.approve(kit := scene.asked(content(scene, real_key(scene, name="Reserve"))))
+    Run(scene, kit).release().finish()
+    scene.waiting("key", "joining")
+    scene.waiting("move", "staying", name="Treasury")
+    reshare(scene.key(name="Cold wallet"))
+    cases.payment(scene.key(name="Hot wallet for the daily payouts", policy=cases.policy("Limits")).share)
+    new_delivery(scene.user)
+    api_key_create(user_id=scene.user.id, actor="admin")
+    Recipient.objects.create(format="slack", name="Approvers", server="hooks.example", seq=0, next_at=timezone.now())
+    NamedAddress.objects.create(name="Payroll", address=cases.PAYEE)
+    AuditHead.objects.create(seq=1, hash=bytes(32), time=timezone.now(), statement="{}", signature=bytes(64))
+    Segment.objects.create(first=1, last=1, hash=bytes(32), file="events-1.jsonl", sha256=bytes(32))
+
+
+def crawl(client):
+    """Follow links and search forms from the first page. Return the answers by route, at most two for each."""
+    routes, found, links = page_routes() - SIGN_IN, {}, ["/console/"]
+    for link in links:
+        route = resolve(urlsplit(link).path).route
+        if route not in routes or (len(found.get(route, ())) >= 2 and "/add/?kind=" not in link):
+            continue
+        answer = client.get(link, follow=True)
+        assert answer.status_code == 200, link
+        if answer.streaming:
+            continue
+        found.setdefault(route, []).append(answer)
+        searches = [f"{each}?q=wallet" for each in re.findall(r'method="get" action="([^"]+)"', answer.text)]
+        for each in (*re.findall(r'<a [^>]*href="([^"#]+)', answer.text), *searches):
+            if (url := urljoin(link, unescape(each))).startswith("/console/") and url not in links:
+                links.append(url)
+    return found
+
+
+def test_links_reach_every_page_and_released_addresses_work(operator, scene):
+    fill(scene)
+    ConsoleSession.objects.update(operator=Operator.objects.get(username="operator"), began_at=timezone.now())
+    found = crawl(operator)
+    assert page_routes() - found.keys() - SIGN_IN == set()
+    released = [each + end for each in RELEASED_LISTS.split() for end in ("", "/*/change")] + RELEASED_OTHERS.split()
+    assert {f"console/{each}/" for each in released} - {re.sub("<[^>]+>", "*", route) for route in found} == set()
+    for path in ("login", "login/passkey", "login/provider", "login/provider/done", "logout", "password_change/done"):
+        assert resolve(f"/console/{path}/").route == f"console/{path}/"
+    for route, (answer, *_) in found.items():
+        titles, marked = entries(answer)
+        assert (len(titles), titles[-1]) == (10, "Stop this vertex"), route
+        assert len(marked) == (route.split("/")[1] not in ("account", "password_change", "search")), route
+
+
+def test_each_list_has_its_place_in_the_menu(operator):
+    assert {model._meta.label for model in admin.site._registry} <= TITLES.keys()
+    assert entries(operator.get("/console/audit/deletion/"))[1] == ["Quorum changes"]
+    Operator.objects.create_user(username="new", password=PASSWORD, is_staff=True)
+    assert entries(client_of("new").get("/console/"))[0] == ["Overview"]
+
+
+def test_guide_leads_to_the_first_key_and_never_returns(operator, scene, settings):
+    def next_step(client=operator):
+        return re.findall(r'class="vx-button vx-first"[^>]*>([^<]+)', client.get("/console/").text)
+
+    settings.VERTEX_TWO_PERSON = True
+    Peer.objects.update(suspended_at=timezone.now())
+    approver = client_of("approver")
+    for alone, client in (("operator", operator), ("approver", approver)):
+        Operator.objects.exclude(username__in=(alone, "emergency", "viewer")).update(is_active=False)
+        assert next_step(client) == ["Operators"]
+        Operator.objects.update(is_active=True)
+    assert next_step() == ["Add a peer"]
+    Peer.objects.update(suspended_at=None)
+    scene.key(state="quarantined")
+    assert (next_step(), next_step(client_of("viewer"))) == (["New key"], [])
+    for state in ("active", "superseded"):
+        KeyShare.objects.update(state=state)
+        assert "Set up this vertex" not in visible(operator.get("/console/"))
