@@ -14,7 +14,7 @@ from keys.chains.bitcoin import bitcoin_wallet
 from keys.chains.solana import solana_address
 from keys.models import KeyShare, Operation, WebhookEndpoint
 from keys.policies.check import policy_check
-from keys.services.signing import signed_data
+from keys.services.signing import check_request, signed_data
 from tests.api import Api
 from tests.audit.console import client_of
 from tests.console.pages import visible
@@ -82,6 +82,8 @@ def test_payment_is_in_words_on_every_page(keys: dict[str, KeyShare]) -> None:
         assert [text for text in exact if text not in visible(answer)] == []
         assert f"The request: pay {words}" in visible(client.get("/console/audit/event/", {"q": str(key.id)}))
 
+        with pytest.raises(ApiError):
+            check_request(key=key, fields=fields)
         assert f"waiting Pay {words}" in signed_lately(key)
     found = visible(client.get("/console/audit/decision/", {"q": sol.BOB}))
     assert (SOL_PAID in found, BTC_PAID in found) == (True, False)

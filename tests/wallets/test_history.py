@@ -12,6 +12,7 @@ from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision
+from keys.chains.bitcoin import bitcoin_wallet
 from keys.effects import effects_for_log
 from keys.models import KeyShare
 from keys.policies.check import Permit
@@ -21,12 +22,16 @@ from keys.signing_steps import SigningStep
 from tests.api import error_of
 from tests.audit.console import client_of
 from tests.console.pages import visible
+from tests.keys.address_book.messages import typed
 from tests.keys.policed import bind, rule
 from tests.keys.policies.test_ethereum import dynamic
 from tests.keys.views.test_keys import new_active_key
 from tests.life import vertex
+from tests.transactions.bitcoin import samples as btc
+from tests.transactions.solana import samples as sol
 from tests.wallets.scene import FRIEND, Scene, scene, signature_of
 from transactions.ethereum import Unsigned, keccak256
+from transactions.solana.messages import transaction_id
 from vertex.errors import ApiError
 from wallets.ethereum.requests import signed_bytes
 from wallets.history import from_log, selectors
@@ -53,8 +58,8 @@ def fields(payment=None, **changed):
     return {"msg": message, "hash_algo": "keccak256"} | ({"payment": payment} if payment else {})
 
 
-def step(key, outcome, peer="", **changed):
-    asked = fields(**changed)
+def step(key, outcome, peer="", asked=None, **changed):
+    asked = asked or fields(**changed)
     item = signed_data(key, asked) | {
         "permit": Permit(GuardedCall.from_fields(key, "sign", asked, peer=peer)).to_data()
     }
@@ -106,6 +111,21 @@ def test_each_signer_in_a_room_lists_the_payment_with_its_hash(vertex):
     vertex.sign(parties)
     assert outcomes() == ["signed"] * 2
     assert {each.share_id for each in selectors.page(Filters(q=sent.hex()), 9)} == {each.key_id for each in parties}
+
+
+def test_permit_and_sponsored_transaction_have_no_hash(key, alice):
+    terms = [(name, "address", TO) for name in ("owner", "spender")]
+    terms += [(name, "uint256", "5") for name in ("value", "nonce", "deadline")]
+    step(key, "done", asked=typed("Permit", terms, chainId=1, verifyingContract=FRIEND))
+    assert [(each["outcome"], each["transaction_hash"]) for each in listed(alice)] == [("signed", None)]
+    message = sol.message(sol.transfer(sol.BOB, 1))
+    assert [transaction_id(message, each, bytes(64)) for each in (sol.SIGNER, sol.BOB)] == ["1" * 64, ""]
+
+
+def test_psbt_shares_its_row_with_its_fee_bump_but_not_with_an_equal_payment(key):
+    for changed, rows in (({}, 1), ({"fee": 2_000, "change": 19_000}, 1), ({"seed": 1}, 2)):
+        step(key, "released", asked={"psbt": btc.text(btc.psbt(bitcoin_wallet(key), inputs=3, **changed))})
+        assert len(selectors.search(btc.BOB.upper(), 9)) == rows
 
 
 def test_fee_bumps_share_a_row_only_while_all_spend_one_coin(key):
