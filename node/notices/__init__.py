@@ -1,1 +1,1 @@
-"""What people get messages about. `listen` reads it from the stored state, so no signature does any work for it."""
+"""The reasons for messages. `listen` reads them from the stored state, so no signature does any work for them."""
