@@ -15,7 +15,7 @@ from tests.programs import once
 
 LOCKS = Path(__file__).resolve().parent / "locks"
 # Folded parts are opened, because axe-core skips what is hidden. Open filters would hide the rows below them.
-_RUN = """async ([dark, options]) => {
+_RUN = """async dark => {
     const root = document.documentElement, was = root.classList.contains("dark");
     const folded = [...document.querySelectorAll("details:not([open], .vx-filter)")];
     const show = (isDark, open) => {
@@ -24,12 +24,11 @@ _RUN = """async ([dark, options]) => {
         document.getAnimations().forEach(each => each.finish());
     };
     show(dark, true);
-    const {violations} = await axe.run({preload: false, resultTypes: ["violations"], ...options});
+    const {violations} = await axe.run({preload: false, resultTypes: ["violations"]});
     show(was, false);
     return violations.flatMap(rule => rule.nodes.filter(node => ["serious", "critical"].includes(node.impact))
         .map(node => `${rule.id} at ${node.html.slice(0, 120)}: ${node.failureSummary}`));
 }"""
-_COLOURS = {"runOnly": ["color-contrast", "link-in-text-block"]}
 
 
 @cache
@@ -39,11 +38,9 @@ def _source() -> str:
     return (folder / "node_modules/axe-core/axe.min.js").read_text()
 
 
-def violations(page: Page, widths: tuple[int, ...] = WIDTHS) -> Iterator[str]:
-    """Yield a page's serious and critical violations at each width, in light and in dark colours."""
+def violations(page: Page, themes: tuple[str, str] = ("light", "dark")) -> Iterator[str]:
+    """Yield a page's serious and critical violations. `themes` has the colours on a phone and on a wide screen."""
     page.evaluate(f"() => {{ {_source()}\n}}")  # the page's security policy would refuse a script element
-    for width in widths:
+    for width, theme in zip(WIDTHS, themes, strict=True):
         page.set_viewport_size({"width": width, "height": 900})
-        for theme, options in {"light": {}, "dark": _COLOURS}.items():
-            for each in page.evaluate(_RUN, [theme == "dark", options]):
-                yield f"{theme}, {width}: {' '.join(each.split())}"
+        yield from (f"{theme}, {width}: {' '.join(each.split())}" for each in page.evaluate(_RUN, theme == "dark"))

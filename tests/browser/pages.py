@@ -7,6 +7,7 @@ from pathlib import Path
 from playwright.sync_api import Browser, Page, expect
 
 from cluster.vertex import Vertex
+from tests.browser.axe import violations
 from tests.browser.widths import misfits
 from tests.console.test_payments import TO, TRANSFER
 from tests.keys.policies.test_ethereum import dynamic
@@ -16,6 +17,8 @@ from tests.vertices.test_outcomes import reshared
 
 HOOK = "hooks.example"
 PEER = "a-custodian"
+# The daily pages, which axe-core checks here. A long test in test_accessibility.py checks all.
+CHECKED = ("login", "overview", "changes", "payments-all", "payment-0", "keys-keyshare", "keys-keyshare-row", "report")
 HREFS = "links => links.map(a => a.href)"
 
 
@@ -173,6 +176,8 @@ class Walk:
 
     def _look(self, page: Page, name: str) -> None:
         for problem in misfits(page, self.pictures, name, "-dark" * self.dark):
+            self._complain(page, problem)
+        for problem in violations(page, ("dark", "light")) if name in CHECKED else ():
             self._complain(page, problem)
 
     def _complain(self, page: Page, problem: str) -> None:

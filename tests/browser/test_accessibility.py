@@ -45,6 +45,7 @@ SOURCES = """
     keys/accounts/test_passkeys.py::test_operator_with_a_passkey_signs_in_only_with_it
     keys/accounts/test_passkeys.py::test_further_passkey_needs_the_signature_of_another_one
     keys/accounts/test_signing_in.py::test_token_is_made_only_shortly_after_signing_in
+    wallets/test_history.py::test_console_shows_a_refused_call_once_and_exports_all_digits
 """
 STATELESS = ("404.html", "500.html", "too_large.html")
 
@@ -81,8 +82,8 @@ def opened(browser: Browser, pages: dict[str, Any]) -> Iterator[tuple[str, Page]
 
 def test_axe_finds_a_colour_that_fails_only_in_the_dark(browser: Browser) -> None:
     html = render_to_string("404.html").replace("<p>", '<p style="color: #222">', 1)
-    found = [each for _, page in opened(browser, {"bad": {"html": html}}) for each in violations(page, (390,))]
-    assert [each.partition(" at ")[0] for each in found] == ["dark, 390: color-contrast"]
+    found = [each for _, page in opened(browser, {"bad": {"html": html}}) for each in violations(page)]
+    assert [each.partition(" at ")[0] for each in found] == ["dark, 1360: color-contrast"]
 
 
 @pytest.mark.long
