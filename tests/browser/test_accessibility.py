@@ -31,6 +31,7 @@ TEMPLATES = CHECKOUT / "console/templates"
 SOURCES = """
     console/test_menu.py
     console/test_kit_making.py
+    console/test_agreement.py::test_pages_say_that_passkeys_need_a_host_name
     console/test_changes.py::test_bad_query_and_operator_without_a_group_are_refused
     console/test_deletion_page.py::test_second_operator_must_approve_on_the_page
     console/test_payments.py::test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments
@@ -87,6 +88,7 @@ def test_axe_finds_a_colour_that_fails_only_in_the_dark(browser: Browser) -> Non
 
 
 @pytest.mark.long
+@pytest.mark.timeout(1800)
 def test_no_page_is_left_out_or_has_a_serious_violation(pages: dict[str, Any], browser: Browser) -> None:
     wanted = page_routes() | {str(file.relative_to(TEMPLATES)) for file in TEMPLATES.rglob("*.html")}
     shown = {each for page in pages.values() for each in (page["route"], *page["templates"])}

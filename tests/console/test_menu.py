@@ -97,6 +97,11 @@ def test_links_reach_every_page_and_released_addresses_work(operator, scene):
         assert len(marked) == (route.split("/")[1] not in ("account", "password_change", "search")), route
 
 
+def test_sign_in_page_has_no_menu(client, db):
+    for answer in (client.get("/console/login/"), client.post("/console/login/", {"username": "x", "password": "x"})):
+        assert (answer.status_code, entries(answer)[0]) == (200, [])
+
+
 def test_each_list_has_its_place_in_the_menu(operator):
     assert {model._meta.label for model in admin.site._registry} <= TITLES.keys()
     assert entries(operator.get("/console/audit/deletion/"))[1] == ["Quorum changes"]
