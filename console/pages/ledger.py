@@ -21,6 +21,7 @@ from console.summaries.reshares import signed_names
 from console.toolkit.kit_links import download_urls
 from console.toolkit.parties import vertex_label
 from keys.models import KeyShare
+from peers.models import KitFile
 from reshare.ledger.decisions import DESTROYED, HOLDER, LOST
 from reshare.ledger.kits import shares_with_kits
 from reshare.ledger.selectors import KeyLedger, kits_of, ledgers_of, ledgers_of_keys
@@ -87,13 +88,17 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
     names |= names_of(row.keygen_id for row in unnamed) if unnamed else {}
     names |= ledgers[0].names if ledgers else {}
     kit_ids = [each.kit.id for ledger in ledgers for each in ledger.kits]
+    unfinished = set(KitFile.objects.filter(id__in=kit_ids, data=None).values_list("id", flat=True))
     urls = download_urls(kit_ids) if kit_ids and request.user.has_perm(PROPOSE) else {}
     return [
         {
             "share": ledger.share,
             "verdict": verdict_of(ledger),
             "survival": survival_of(ledger),
-            "kits": [kit | {"url": urls.get(kit["kit_id"])} for kit in kits_of(ledger)],
+            "kits": [
+                kit | {"url": urls.get(kit["kit_id"]), "unfinished": kit["kit_id"] in unfinished}
+                for kit in kits_of(ledger)
+            ],
             "generations": [
                 (_title(each, ledger), each, [(row, _holder(row, names), actions.get(row.id)) for row in each.holdings])
                 for each in ledger.exposure.generations

@@ -233,12 +233,13 @@ def _live(state: PlanState) -> dict[str, Any]:
 def _live_kits(state: PlanState) -> dict[str, Any]:
     """Return the progress of a plan of recovery kits."""
     plan, done = state.plan, len(state.in_stage("done"))
+    retried = {} if plan.ended_at else {"failed": ("will be tried again", "busy")}
     lines = [
         {
             "name": facts.title_of(about),
             "url": page_url(KeyShare(id=key.share_id)) if key.row.share_id else "",
             "public_key": about.public_key,
-            "stage": badge(*_STAGES.get(key.stage, ("running", "busy"))),
+            "stage": badge(*(_STAGES | retried).get(key.stage, ("running", "busy"))),
             "reason": key.refusal.text if key.refusal else key.row.error,
         }
         for key, about in zip(state.keys, state.content.keys, strict=True)

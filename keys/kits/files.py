@@ -23,6 +23,7 @@ SECRET_KEY: Final = "SECRET KEY"  # noqa: S105 - the name of a kind
 MAX_BYTES: Final = {KIT: MAX_KIT_BYTES, DRILL: 1_024, CHALLENGE: 1_024, PIECE: 1_024, SHARE: 4_096, SECRET_KEY: 1_024}
 
 _WIDTH = 76
+_REMEDY = "Use another copy. To use only the other blocks, delete this one in a copy of the file"
 _BEGIN, _END = "-----BEGIN VERTEX {}-----", "-----END VERTEX {}-----"
 _MARK = re.compile(r"(-----(?:BEGIN|END) VERTEX [A-Z ]{1,20}-----)")
 
@@ -46,7 +47,7 @@ def blocks_at(path: Path, kind: str) -> Iterator[bytes]:
 
 
 def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[bytes]:
-    """Skip text between blocks, such as that of an e-mail. A block with one damaged mark is an error."""
+    """Skip text between blocks, and an e-mail's quotation marks. A block with one damaged mark is an error."""
     noun, begin, end = kind.lower(), _BEGIN.format(kind), _END.format(kind)
     place, body, found = "", bytearray(), False
     for number, line in _with_marks_apart(lines):
@@ -57,17 +58,18 @@ def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[
             if place:
                 break
             if line == end:
-                raise InputError(f"{name}, line {number}: the {noun} has lost its BEGIN line. Use another copy")
+                raise InputError(f"{name}, line {number}: the {noun} has lost its BEGIN line. {_REMEDY}")
             if line != begin:
                 other = next((each.lower() for each in MAX_BYTES if line == _BEGIN.format(each)), "different block")
-                raise InputError(f"{name}, line {number} has a {other}, but a {noun} is needed here")
+                leak = ". If it has left its offline machine, it is no longer secret" * (other == SECRET_KEY.lower())
+                raise InputError(f"{name}, line {number} has a {other}, but a {noun} is needed here{leak}")
             place = f"{name}: the {noun} from line {number}"
         elif place and ":" not in line:
-            body += "".join(line.split()).encode("ascii", "replace")
+            body += "".join(line.split()).lstrip(">").encode("ascii", "replace")
             if len(body) > (MAX_BYTES[kind] + 2) // 3 * 4:
                 raise InputError(f"{place} is larger than the limit of {MAX_BYTES[kind]:,} bytes")
     if place:
-        raise InputError(f"{place} is cut off before its END line. Use another copy")
+        raise InputError(f"{place} is cut off before its END line. {_REMEDY}")
     if not found:
         raise InputError(f"{name} has no {noun}, which begins with {begin}")
 
@@ -83,7 +85,7 @@ def _decoded(body: bytearray, place: str) -> bytes:
     try:
         return base64.b64decode(body, validate=True)
     except ValueError:
-        raise InputError(f"{place} is damaged: characters are missing, or are not base64. Use another copy") from None
+        raise InputError(f"{place} is damaged: characters are missing, or are not base64. {_REMEDY}") from None
 
 
 def _one_line(note: str) -> str:

@@ -81,7 +81,8 @@ def unsealed(key: X25519PrivateKey, sealed: bytes, purpose: str, name: str) -> b
         return unseal(key, sealed, purpose)
     except SealError:
         own = custodians.fingerprint(_public(key))
-        raise InputError(f"{name} is damaged, or is sealed to another key than {own}: have it opened again") from None
+        remedy = "give the recovering machine's key as --key, or have it opened again"
+        raise InputError(f"{name} is damaged, or is sealed to another key than {own}: {remedy}") from None
 
 
 def _public(key: X25519PrivateKey) -> bytes:

@@ -48,7 +48,7 @@ def verify(options: Namespace) -> Iterator[str]:
         header = saved.header
         found = {fingerprint(each.key) for each in header.custodians}
         if not saved.wanted:
-            raise InputError(f"{saved.place} is for a key that you did not name: {saved.title}")
+            raise InputError(f"{saved.place} is for a key that you did not name: {saved.title}. Name all keys")
         if found - expected:
             raise InputError(f"{saved.place} has a custodian that you did not name: {min(found - expected)}")
         if expected - found:

@@ -33,7 +33,8 @@ def unfinished_kits(plan_ids: Collection[UUID]) -> QuerySet[KitFile]:
 def download(kits: QuerySet[KitFile], *, actor: str) -> FileResponse:
     """Return some of `stored_kits` as one file, and record an event for each. Raise `not_found` if there are none."""
     if not (rows := sorted(kits, key=lambda each: (each.index, each.created_at))):
-        raise ApiError("not_found", "this vertex has no such kit. Only the vertices that have made a kit have its file")
+        remedy = "Check the id, and that the request has ended. A vertex that has joined or was restored since has none"
+        raise ApiError("not_found", f"this vertex has no file of such a kit. {remedy}: download it at a peer")
     with ExitStack() as on_error:
         file = on_error.enter_context(SpooledTemporaryFile(_IN_MEMORY))
         for row in rows:

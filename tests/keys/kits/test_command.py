@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from keys.kits import custodians, verifying
+from keys.kits import custodians, files, verifying
 from keys.kits.files import CHALLENGE, DRILL, KIT, PIECE, SECRET_KEY, block, blocks_at, blocks_in
 from mpc.kit.parts import MAX_KIT_BYTES
 from mpc.kit.recovery import Drill, check_drill, drilled
@@ -127,7 +127,7 @@ REFUSED = {
     "changed part": (VERIFY_BAD, "kit 2 in bad is damaged: a part was", TEXT + block(KIT, changed(DATA, 9999))),
     "changed chain code": (VERIFY_BAD, "chain code was changed", block(KIT, changed(DATA, len(DATA) - 1))),
     "oversized": (VERIFY_BAD, "larger than the limit", block(KIT, bytes(MAX_KIT_BYTES + 3))),
-    "key as kit": (f"verify machine.txt {EXPECTED}", "has a secret key, but a kit is needed", ""),
+    "key as kit": (f"verify machine.txt {EXPECTED}", "has a secret key, but a kit is needed here. If it has left", ""),
     "unexpected key": (f"verify all {EXPECTED}", "kit 2 in all is for a key that you did not name", ""),
     "missing kit": (f"verify ecdsa.txt {EXPECTED} --public-keys bad", "no kit for key 1 of bad", SECRET.hex()),
     "no expected key": (f"verify all --custodian {ONE} --threshold 2", "--public-keys is needed", ""),
@@ -186,3 +186,8 @@ def test_disk_without_modes_takes_sealed_pieces_but_no_secret(monkeypatch):
     monkeypatch.setattr(os, "fstat", lambda _: os.stat_result((0o100755, *[0] * 9)))
     assert "can't have mode 0600" in refusal("new", "--key", "out")
     assert "Take out to" in ok(f"{OPEN} {TO} --out out")
+
+
+def test_block_that_a_mail_has_quoted_is_read():
+    quoted = "".join(f"> > {line}\n" for line in files.block(files.KIT, bytes(200), key="k").splitlines())
+    assert list(files.blocks_in(quoted, files.KIT, "mail")) == [bytes(200)]

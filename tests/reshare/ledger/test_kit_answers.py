@@ -11,7 +11,7 @@ from keys.models import KeyShare
 from keys.shares.kits import record_kit
 from mpc.kit.recovery import Drill
 from mpc.wire import decode, encode
-from peers.models import Peer, PeerParty
+from peers.models import KitFile, Peer, PeerParty
 from reshare.ledger import kits as intake
 from reshare.ledger.entries import Entry
 from reshare.ledger.intake import take
@@ -150,3 +150,8 @@ def test_survival_counts_vertices_and_only_kits_with_the_keys_chain_code(key, ad
     PeerParty.objects.update(peer=Peer.objects.get(name="beta"))
     survives = admin.call(f"GET /keys/{key.id}/ledger").json()["survives"]
     assert (survives["parties"], survives["lost_vertices"]) == (2, 0)
+
+
+def test_kit_of_a_failed_attempt_is_marked(key):
+    KitFile.objects.create(id=record_kit(certificate(kit())).id, plan_id=key.id, index=0, key_id=key.identity_id)
+    assert "not finished here" in visible(client_of("viewer").get(f"/console/keys/keyshare/{key.id}/change/"))

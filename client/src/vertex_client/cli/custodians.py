@@ -34,7 +34,7 @@ kits = typer.Typer(help="Make and download recovery kits.", no_args_is_help=True
 Name = Annotated[str, typer.Argument(help="The custodian's name at this vertex")]
 PublicKey = Annotated[str, typer.Argument(help="The custodian's public key, which `vertex kit show` prints")]
 STEPS = {name: NEXT_STEPS[name] for name in ("bad_answer", "access_denied", "you_have_to_be_admin")} | {
-    "not_found": "see `vertex-client custodians list` and `kits list`. If those fail too, upgrade the vertex"
+    "not_found": "check the name or id. A vertex of 0.2.0 has no kits, and needs an upgrade",
 }
 
 

@@ -22,7 +22,7 @@ from vertex_client.watching import OperationProgress, is_over, missing_steps
 PLAN_PEER_STEPS = {
     "refused": "ask its operators for the reason, and whether all these vertices are peers there",
     "rejected": "ask its operators for the reason",
-    "silent": "ask its operators whether it runs. If it leaves the quorum, --absent goes on without it",
+    "silent": "ask its operators whether it runs. A move in which it leaves goes on with --absent",
 } | {outcome: PEER_STEPS[outcome] for outcome in ("unreachable", "clock", "suspended")}
 UNHEARD = frozenset({"silent", "unreachable", "suspended"})
 NEEDS_ALL = "a refresh waits for all parties: if one is gone, cancel it, and use reshare with --absent"
