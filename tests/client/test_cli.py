@@ -83,7 +83,10 @@ def test_names_are_separated_by_commas_or_spaces(names: list[str], monkeypatch: 
     assert quorum.calls[-1][2]["by"] == ["a", "b"]
     words = ["reshare", PUBLIC, "--to", *names, "--absent", *names, "-t", "2", "--no-watch"]
     assert Ran(monkeypatch, quorum, *words).code == 0
-    assert quorum.calls[-1][1:] == ((KEY, ["a", "b"], 2), {"absent": ["a", "b"], "deletions_required": None})
+    assert quorum.calls[-1][1:] == (
+        (KEY, ["a", "b"], 2),
+        {"absent": ["a", "b"], "deletions_required": None, "kits": []},
+    )
     assert Ran(monkeypatch, quorum, "sign", "--by", "a,b", PUBLIC, "--message", "m").code == 0
 
 
@@ -172,7 +175,7 @@ def test_a_reshare_is_watched_to_its_end(steps: list[Progress], code: int, monke
     assert quorum.calls[1] == (
         "reshare",
         (KEY, ["a", "b", "d"], 3),
-        {"absent": ["c"], "deletions_required": 2},
+        {"absent": ["c"], "deletions_required": 2, "kits": []},
     )
     assert Ran(monkeypatch, quorum, *words, "--no-watch").out == f"{RID}\n"
 
