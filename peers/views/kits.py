@@ -120,11 +120,15 @@ def _line(kit: KitFile) -> dict[str, Any]:
 class KitFiles(ApiView):
     """GET /kit-files"""
 
-    @refuses("key_id_not_exists", "you_have_to_be_admin")
+    @refuses("not_found", "key_id_not_exists", "you_have_to_be_admin")
     @extend_schema(parameters=[kits.KitPageSerializer], responses=kits.KitFileListAnswer)
     def get(self, request: Request) -> Response:
         """List the kits that you can download here. Users see those of their keys."""
         rows, given = _chosen(request, kits.KitPageSerializer)
+        if "plan_id" in given and not rows.exists():
+            raise ApiError(
+                "not_found", "this vertex has no kit of such a plan: check the id, and that the plan has ended"
+            )
         return paged(request, rows, _line, serializer=kits.KitPageSerializer, **given)
 
 
