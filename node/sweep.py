@@ -44,7 +44,7 @@ def sweep_once() -> None:
         wake.sweep()
     sweep_peers()
     sweep_payments()
-    merge_notes(batches=10)
+    merge_notes(batches=2)  # few, because the next sweep's sessions wait
 
 
 def clean_once() -> bool:

@@ -17,6 +17,7 @@ from console.pages.people import actor, for_each
 from console.pages.webhooks import ManagedAdmin
 from console.toolkit.labels import badge
 from console.toolkit.typed_fields import Name, ServiceForm
+from keys.accounts.sessions import signed_in_recently
 from keys.messages.recipients import channel_create, channel_delete, recipient_test
 from keys.models import Message, Recipient
 from vertex.errors import ApiError
@@ -62,6 +63,7 @@ class RecipientAdmin(ManagedAdmin):
     ) -> HttpResponse:
         if not self.has_add_permission(request):
             raise PermissionDenied(self.who_adds)
+        _require_recent_sign_in(request)
         form = ChannelForm(request.POST if request.method == "POST" else None)
         if form.is_valid():
             name, format_name, url = (form.cleaned_data[each] for each in ("name", "format", "url"))
@@ -81,6 +83,7 @@ class RecipientAdmin(ManagedAdmin):
 
     @admin.action(description="Remove chat channels, with unsent messages", permissions=["manage"])
     def remove(self, request: HttpRequest, chosen: QuerySet[Recipient]) -> None:
+        _require_recent_sign_in(request)
         for_each(request, chosen, lambda row: channel_delete(row, actor=actor(request)), "removed")
 
     @display(description="address")
@@ -94,3 +97,9 @@ class RecipientAdmin(ManagedAdmin):
         if recipient.error:
             return format_html('<span class="vx-summary">{} {}</span>', badge("fails", "bad"), recipient.error)
         return badge("pending" if recipient.has_unsent else "active")
+
+
+def _require_recent_sign_in(request: HttpRequest) -> None:
+    """Keep a stolen session from redirecting or silencing the messages."""
+    if request.method == "POST" and not signed_in_recently(request):
+        raise PermissionDenied("Nothing was changed. Sign in again, and then change the channels within five minutes.")

@@ -76,7 +76,8 @@ def channel_delete(channel: Recipient, *, actor: str) -> None:
     if channel.operator_id is not None:
         raise ApiError("bad_request_params", "this is no chat channel: operators remove their address in their account")
     _locked(channel).delete()
-    audit.record(action="webhook.deleted", actor=actor, subject=str(channel.id), data={"url": channel.server})
+    data = {"url": channel.server, "format": channel.format, "name": channel.name}
+    audit.record(action="webhook.deleted", actor=actor, subject=str(channel.id), data=data)
 
 
 @transaction.atomic

@@ -101,7 +101,7 @@ def _record(recipient: Recipient, messages: Sequence[Message], answer: Answer) -
         fields = {"error": "", "attempts": 0, "sent_at": Now(), "next_at": Now() + QUIET}
     else:
         error = answer.error or f"the chat server answered {answer.status}"
-        pause = webhooks.pause_after(recipient.attempts, answer, longest=LONGEST_PAUSE)
+        pause = min(LONGEST_PAUSE, webhooks.pause_after(recipient.attempts, answer, longest=LONGEST_PAUSE))
         fields = {"error": error[:300], "next_at": Now() + pause}
     if Recipient.objects.filter(id=recipient.id, lease=recipient.lease).update(lease=None, **fields):
         if answer.accepted:

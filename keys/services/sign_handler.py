@@ -252,9 +252,9 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
             permits = [Permit.from_data(key, asked[index]["permit"]) for index in checkpoint.items]
             used = use_permits(permits)
             for index, permit in zip(checkpoint.items, permits, strict=True):
-                if "effects" in asked[index]:
+                approvals = [decision for call, decision in used if call is permit.call]
+                if "effects" in asked[index] or approvals:
                     signers = (bytes(session.share.identity.public), *checkpoint.peers)
-                    approvals = [decision for call, decision in used if call is permit.call]
                     SigningStep(key, asked[index], "released", signers=signers, approvals=approvals).report()
             if checkpoint.peers and any(map(is_banned, queries.find_pairs(key.id, list(checkpoint.peers)))):
                 raise Abort("a signer was banned by another session meanwhile")

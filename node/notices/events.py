@@ -1,4 +1,4 @@
-"""Notices of events: the end of a quorum change, and a sign-in with the emergency account."""
+"""Notices of events: the end of a quorum change, a changed chat channel, and a sign-in with the emergency account."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -54,7 +54,17 @@ def _emergency_login(event: Event) -> Notice:
     return Notice(topic=f"event:{event.seq}", kind=Message.Kind.ALARM, sentence=sentence, page=page)
 
 
+def _channel_changed(event: Event) -> Notice | None:
+    if "format" not in event.data:  # a webhook for programs
+        return None
+    did = "added" if event.action == "webhook.created" else "removed"
+    sentence = f"{quoted(event.actor)} has {did} the chat channel {quoted(event.data['name'])}"
+    return Notice(topic=f"event:{event.seq}", kind=Message.Kind.ALARM, sentence=sentence, page="keys/recipient/")
+
+
 _READERS: dict[str, Callable[[Event], Notice | None]] = {
+    "webhook.created": _channel_changed,
+    "webhook.deleted": _channel_changed,
     "plan.ended": _move_ended,
     "operator.emergency_login": _emergency_login,
     **{f"reshare.{state}": _reshare_ended for state in _OUTCOMES},

@@ -19,7 +19,7 @@ from node.safely import call_safely
 from vertex.errors import is_backend_down
 
 log = structlog.get_logger()
-POLL = 3.0  # seconds
+POLL, RECONSIDER = 3.0, 300  # seconds
 GATHER = timedelta(seconds=5)  # the time for which a first message waits for further ones
 
 
@@ -38,18 +38,22 @@ def queue_messages(alarms: Alarms) -> None:
     now = clock.now()
     lasting = [*alarms.notices(now), *waiting_decisions(now)]
     events, seq = events_after(min(each.seq for each in recipients))
-    standing = {each.topic for each in lasting}
+    # A recipient outside a notice's audience gets its topic with this suffix, and is checked again when that changes.
+    passed = f"@{int(now.timestamp()) // RECONSIDER}"
+    standing = {each.topic + suffix for each in lasting for suffix in ("", passed)}
     topics = {each.id: standing.intersection(each.topics) for each in recipients}  # an ended alarm can come again
     messages: dict[UUID, list[Message]] = defaultdict(list)
     for notice in (*lasting, *events):
         new = [each for each in recipients if notice.is_new_to(each, topics[each.id])]
+        new = [each for each in new if notice.topic + passed not in topics[each.id]]
         if not new or (written := _messages(notice, new)) is None:
             continue
         for message in written:
             messages[message.recipient_id].append(message)
         if notice.seq is None:
+            told = {message.recipient_id for message in written}
             for each in new:
-                topics[each.id].add(notice.topic)
+                topics[each.id].add(notice.topic if each.id in told else notice.topic + passed)
     for each in recipients:
         if topics[each.id] != set(each.topics) or seq > each.seq:
             _store(each, messages[each.id], topics[each.id], seq, now)

@@ -78,6 +78,7 @@ def listed(api, **query):
 
 STEPS = {
     "repeated refusal": ([("refused", {})] * 2, "refused"),
+    "another caller's refusal": ([(None, {}), ("refused", {"peer": "bank"})], "waiting refused"),
     "second attempt": ([("failed", {}), ("done", {})], "signed"),
     "repetition": ([("done", {}), ("done", {}), ("released", {}), ("refused", {})], "signed"),
     "failure after the release": ([("released", {}), ("failed", {})], "may_be_signed"),
@@ -254,3 +255,30 @@ def test_wallets_payment_gets_its_outcome_from_the_chain(scene, monkeypatch, ver
     assert [each["outcome"] for each in listed(scene.api, q=mined if is_upgraded else first)] == [
         expected[-is_upgraded]
     ]
+
+
+def test_approved_payment_that_is_signed_as_a_digest_is_not_listed_as_unsigned(key):
+    decision, waits = Decision(), ApiError("policy_validation_failed", "waits")
+    item = signed_data(key, fields()) | {"permit": Permit(GuardedCall.from_fields(key, "sign", fields())).to_data()}
+    waits.decision_id = decision.id
+    SigningStep(key, item, None, waits).report()
+    assert outcomes() == ["waiting"]
+    del item["effects"]
+    SigningStep(key, item, "released", approvals=[decision, Decision()]).report()
+    assert outcomes() == ["may_be_signed"]
+
+
+def test_refusals_of_one_caller_are_listed_up_to_a_limit(key, monkeypatch):
+    monkeypatch.setattr("wallets.history.notes.REFUSALS_A_DAY", 2)
+    for nonce, outcome in enumerate(["refused"] * 3 + ["done"]):
+        step(key, outcome, nonce=nonce)
+    assert outcomes() == ["refused", "refused", "signed"]
+
+
+def test_final_payment_stays_paid(key):
+    for outcome in ("signed", "paid", "unknown"):
+        note = new_note(key, signed_data(key, fields()), outcome, caller="", sender="")
+        note.is_final, note.wallet_payment_id = True, uuid4()
+        with locked():
+            merge([(timezone.now(), note)])
+    assert outcomes() == ["paid"]

@@ -57,9 +57,12 @@ def merge(notes: Sequence[tuple[datetime, Note]]) -> None:
     for time, note in notes:
         record = _record_for(note, [each for mark in note.marks for each in known[mark] if mark in each.terms])
         if not record.is_released:
-            if note.origin is None:
+            if note.origin is not None:
+                _begin_anew(record, note, note.origin, time)
+            elif note.decision_id and record.terms and record.is_payment:
+                record.outcome, record.reason = note.outcome, ""
+            else:
                 continue
-            _begin_anew(record, note, note.origin, time)
         elif note.outcome in UNSIGNED:
             continue  # a refused repetition or speed-up doesn't undo a signature
         else:
@@ -80,6 +83,8 @@ def _record_for(note: Note, candidates: Sequence[PaymentRecord]) -> PaymentRecor
     """Return the row that a note is about, which may be a new one."""
     same = [each for each in candidates if note.message in each.terms or not set(note.slots).isdisjoint(each.slots)]
     signed = [each for each in same if each.is_released]
+    if note.origin is not None and note.outcome in UNSIGNED:
+        same = [each for each in same if each.caller == note.origin.caller]
     return (
         *(each for each in signed if note.message in each.terms),
         *signed,
@@ -107,6 +112,8 @@ def _advance(record: PaymentRecord, note: Note) -> None:
         record.slots = sorted(set(record.slots or note.slots) & set(note.slots)) or record.slots
     record.decision_id = note.decision_id or record.decision_id
     record.wallet_payment_id = record.wallet_payment_id or note.wallet_payment_id
+    if record.is_final and record.outcome == "paid":
+        return  # a lagging node can give an equal payment the same nonce
     if note.wallet_payment_id if record.outcome in ON_CHAIN else note.outcome != "may_be_signed":
         record.outcome, record.is_final = note.outcome, note.is_final
         record.transaction_hash = note.transaction_hash or record.transaction_hash

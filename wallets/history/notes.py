@@ -5,12 +5,14 @@ runs only one. Its `intent` stands for the caller's id of a payment that may sti
 """
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 from uuid import UUID
 
 import msgspec
+import structlog
+from django.conf import settings
 
 from keys.chains.ethereum import read_ethereum
 from keys.chains.table import family_of
@@ -22,10 +24,12 @@ from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
 from transactions.effects import Effect, Reading, Unreadable
 from transactions.ethereum import keccak256
+from vertex import redis_commands
 from vertex.postgres.rows import insert, new
 from wallets.models import Payment, PaymentNote
 
 INTENT = "intent:"
+REFUSALS_A_DAY = 1_000  # of one caller
 _MAX_REASON = 600
 _OUTCOMES = {None: "waiting", "refused": "refused", "failed": "failed", "released": "may_be_signed", "done": "signed"}
 
@@ -80,11 +84,40 @@ def new_note(key: KeyShare, data: Mapping[str, Any], outcome: str, *, caller: st
 
 
 def note_step(step: SigningStep, **_: Any) -> None:
-    """Append a note about a payment's step, or about any other request that was not signed."""
+    """Append the notes about a step. A fault in making them is only logged, so that it fails no signature."""
+    try:
+        notes = list(_notes_of(step))
+    except Exception:
+        structlog.get_logger().exception("payment_not_noted")
+        return
+    for note in notes:
+        _append(note)
+
+
+def _may_list_refusal(caller: str) -> bool:
+    """Count a refusal, and return whether it is within the limit that keeps a caller from filling the database."""
+    name = f"{settings.VERTEX_NAME}:listed-refusals:{caller}"
+    counted = redis_commands.send(("MULTI",), ("SET", name, 0, "NX", "EX", 86_400), ("INCR", name), ("EXEC",))
+    return int(counted[-1][1]) <= REFUSALS_A_DAY
+
+
+def _notes_of(step: SigningStep) -> Iterator[Note]:
+    """Yield the note about a payment's step, or about any other request that was not signed."""
     pays = is_payment(effects_in(step.item))
     if not pays and step.outcome in ("released", "done"):
+        for each in step.approvals:  # the approval of a payment also lets its bare digest pass
+            approvers = list(filter(None, (each.proposed_by, each.decided_by)))
+            yield Note(
+                outcome="may_be_signed",
+                digest=step.item["digest"],
+                message=str(each.id),
+                decision_id=each.id,
+                approvers=approvers,
+            )
         return
     call = Permit.from_data(step.key, step.item["permit"]).call
+    if step.outcome == "refused" and not _may_list_refusal(call.actor):
+        return
     note = new_note(step.key, step.item, _OUTCOMES[step.outcome], caller=call.actor, sender=call.sender if pays else "")
     if step.signature is not None:  # its release has noted the rest
         note.transaction_hash = call.family.transaction_hash(call.request, call.sender, step.signature)
@@ -99,7 +132,7 @@ def note_step(step: SigningStep, **_: Any) -> None:
     for decision in step.approvals:
         note.approvers += filter(None, (decision.proposed_by, decision.decided_by))
         note.decision_id = decision.id
-    _append(note)
+    yield note
 
 
 def note_versions(versions: Iterable[Payment]) -> None:

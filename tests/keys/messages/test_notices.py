@@ -161,3 +161,12 @@ def test_move_of_several_keys_has_one_message_for_its_decision_and_one_for_its_e
     scene.step(plan)
     assert (queued(), queued()) == ([("ann", "A quorum change has ended: 0 of 2 keys moved.")], [])
     assert_links_open(ann)
+
+
+def test_new_approver_is_told_of_a_decision_that_already_waits(held, monkeypatch):
+    person("vic", "viewer")
+    assert not passes(held, **signing(token_call()))
+    assert queued() == []
+    person("vic", "approver")
+    monkeypatch.setattr(clock, "now", Mock(return_value=timezone.now() + timedelta(minutes=5)))
+    assert (len(queued()), queued()) == (1, [])

@@ -169,7 +169,7 @@ def test_chat_obeys_retry_after_and_the_list_of_hosts(receiver, settings):
     receiver.answers, receiver.headers = [429], {"Retry-After": "7200"}
     deliver()
     assert faults() == ["slack messages to slack wait (1): the chat server answered 429"]
-    assert Recipient.objects.get().next_at > timezone.now() + timedelta(hours=1)
+    assert timedelta(minutes=2) < Recipient.objects.get().next_at - timezone.now() <= timedelta(minutes=5)
     settings.VERTEX_WEBHOOK_HOSTS = []
     deliver()
     assert "VERTEX_WEBHOOK_HOSTS" in faults()[0]

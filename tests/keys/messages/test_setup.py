@@ -1,6 +1,7 @@
 """Tests of the mail server's URL, of operators' addresses, and of chat channels in the console."""
 
 import json
+from unittest.mock import patch
 
 import pytest
 from django.core.management import CommandError, call_command
@@ -9,7 +10,7 @@ from audit.models import Event
 from console.pages import account
 from keys.models import Operator, Recipient
 from node.message_check import advice
-from tests.keys.messages.outbox import browser_of, deliver, person
+from tests.keys.messages.outbox import browser_of, deliver, person, queued
 from vertex import environment
 from vertex.mail_settings import mail_server
 
@@ -82,6 +83,8 @@ def test_only_operators_manage_channels_and_no_page_or_row_shows_a_url(transacti
     olga, vic = browser_of(person("olga", "operator")), browser_of(person("vic", "viewer"))
     form = {"name": "<b>ops", "format": "mattermost", "url": f"{receiver.url}/s3cret"}
     assert vic.post(f"{LIST}add/", form).status_code == 403
+    with patch("console.pages.recipients.signed_in_recently", return_value=False):
+        assert olga.post(f"{LIST}add/", form).status_code == 403
     shown = olga.post(f"{LIST}add/", form | {"url": f"{receiver.url}/s3cret#x"}).text
     assert "without user, fragment" in shown
     shown += olga.post(f"{LIST}add/", form, follow=True).text + olga.post(f"{LIST}add/", form).text
@@ -99,3 +102,4 @@ def test_only_operators_manage_channels_and_no_page_or_row_shows_a_url(transacti
             client.post(LIST, chosen | {"action": action})
         assert Recipient.objects.filter(format="mail", messages__isnull=False).count() == tested
         assert Recipient.objects.count() == left
+    assert [text.split()[-5] for name, text in queued() if name == "vic"] == ["added", "removed"]
