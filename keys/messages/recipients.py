@@ -65,7 +65,7 @@ def channel_create(*, name: str, format_name: str, url: str, actor: str) -> Reci
     channel = _new(format=format_name, name=name, server=server_of(url))
     channel.sealed_url = signing.seal(url.encode(), endpoint=channel.id)
     channel.save(force_insert=True)
-    data = {"url": channel.server, "events": [], "user": None, "format": format_name, "name": name}
+    data: dict[str, Any] = {"url": channel.server, "events": [], "user": None, "format": format_name, "name": name}
     audit.record(action="webhook.created", actor=actor, subject=str(channel.id), data=data)
     return channel
 

@@ -126,7 +126,7 @@ def test_permit_and_sponsored_transaction_have_no_hash(key, alice):
 def test_psbt_shares_its_row_with_its_fee_bump_but_not_with_an_equal_payment(key):
     for changed, rows in (({}, 1), ({"fee": 2_000, "change": 19_000}, 1), ({"seed": 1}, 2)):
         step(key, "released", asked={"psbt": btc.text(btc.psbt(bitcoin_wallet(key), inputs=3, **changed))})
-        assert len(selectors.search(btc.BOB.upper(), 9)) == rows
+        assert len(selectors.page(Filters(q=btc.BOB.upper()), 9)) == rows
 
 
 def test_fee_bumps_share_a_row_only_while_all_spend_one_coin(key):

@@ -25,8 +25,8 @@ from mpc.identity import encode_keygen_id
 from transactions.effects import Effect, Reading, Unreadable
 from transactions.ethereum import keccak256
 from vertex import redis_commands
-from vertex.postgres.rows import insert, new
-from wallets.models import Payment, PaymentNote
+from wallets.history import queries
+from wallets.models import Payment
 
 INTENT = "intent:"
 REFUSALS_A_DAY = 1_000  # of one caller
@@ -181,4 +181,4 @@ def _mark(kind: str, *parts: object) -> str:
 
 
 def _append(note: Note) -> None:
-    insert(new(PaymentNote, data=msgspec.to_builtins(note)))
+    queries.append_note(msgspec.to_builtins(note))

@@ -144,6 +144,8 @@ def test_names_stay_text_in_headers_mail_and_chat(smtp, receiver, key, name, sho
     person("ann", "approver")
     for format_name in ("slack", "mattermost"):
         channel(receiver, format_name)
+    queued()
+    Message.objects.all().delete()  # those about the new channels
     bind(key, rule("operator_approval"))
     KeyShare.objects.update(name=name)
     assert not passes(key)
