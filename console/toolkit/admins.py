@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Mapping
 from functools import reduce
 from operator import or_
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 
 from django.contrib.admin import AllValuesFieldListFilter, ShowFacets
 from django.contrib.admin.exceptions import DisallowedModelAdminLookup
@@ -12,7 +12,8 @@ from django.contrib.admin.options import IncorrectLookupParameters
 from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import PermissionDenied, ValidationError
 from django.core.paginator import Paginator
-from django.db.models import BinaryField, Model, Q, QuerySet
+from django.db.models import BinaryField, Model, OrderBy, Q, QuerySet
+from django.db.models.functions import Coalesce
 from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.utils.functional import cached_property
@@ -209,7 +210,9 @@ class GrowingAdmin(ReadOnlyAdmin):
         """Return the list's pages. The rows that a search has counted are not counted again."""
         pages = super().get_paginator(request, *arguments, **named)
         if "rows_found" in vars(request):
-            vars(pages)["_found"] = vars(request).pop("rows_found")
+            vars(pages)["_found"] = found = vars(request).pop("rows_found")
+            if found <= FirstRows.MOST:
+                pages.object_list = _sorted_without_index(cast("QuerySet[Any]", pages.object_list))
         return pages
 
     def matches(self, text: str) -> Q:
@@ -219,3 +222,12 @@ class GrowingAdmin(ReadOnlyAdmin):
         """
         found = (self._equals(name, each) for name in self.search_fields for each in spellings(text))
         return reduce(or_, filter(None, found), Q(pk__in=rows_of_attempt(text, self.opts.label)))
+
+
+def _sorted_without_index(rows: QuerySet[Any]) -> QuerySet[Any]:
+    """Return the rows in the same order, by an expression that no index has. So PostgreSQL finds them by their ids."""
+    first, *others = rows.query.order_by
+    if not isinstance(first, str):
+        return rows
+    name = first.removeprefix("-")
+    return rows.order_by(OrderBy(Coalesce(name, name), descending=name != first), *others)

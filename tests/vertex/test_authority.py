@@ -75,7 +75,13 @@ AT_THE_CONSOLE = {
     "speed_up_payment",
     "cancel_payment",
 }
-READ_AT_THE_CONSOLE = {"peers.Custodian changelist_view", "audit.Event changelist_view"}
+READ_AT_THE_CONSOLE = {
+    "peers.Custodian changelist_view",
+    "audit.Event changelist_view",
+    "audit.Decision csv_view",
+    "audit.Deletion csv_view",
+    "audit.Event csv_view",
+}
 # Commands that change data. They need no second person, because only people with full access to the host can run them.
 COMMANDS = {
     "audit_seal",
