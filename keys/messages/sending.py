@@ -79,7 +79,7 @@ def _attempt(recipient: Recipient) -> bool:
         answer = Answer(status=None if error else 250, error=error)
     else:
         answer = outbound.run(_post(recipient, lines))
-    _record(recipient, messages, answer)
+    _store_answer(recipient, messages, answer)
     return answer.accepted
 
 
@@ -94,7 +94,7 @@ async def _post(channel: Recipient, lines: Sequence[formats.Line]) -> Answer:
 
 
 @transaction.atomic
-def _record(recipient: Recipient, messages: Sequence[Message], answer: Answer) -> None:
+def _store_answer(recipient: Recipient, messages: Sequence[Message], answer: Answer) -> None:
     """Record the server's answer, unless another sender has taken over."""
     fields: dict[str, Any]
     if answer.accepted:

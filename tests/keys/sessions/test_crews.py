@@ -131,5 +131,6 @@ def test_sessions_ask_alone_if_the_relay_does_not_serve_them_together(
     session.share.identity.public = bytes(32)
     monkeypatch.setattr(relays, "relay", lambda url: client)
     ask = partial(relays.exchange, session, [], after="", wait=0, want=1)
-    assert in_crew(ask, ask) == [client.exchange.return_value] * 2
+    client.exchange.return_value = "alone"  # two threads could each create the default
+    assert in_crew(ask, ask) == ["alone"] * 2
     assert client.exchange_all.call_count == 1
