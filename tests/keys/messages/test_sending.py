@@ -106,7 +106,7 @@ def test_refused_address_and_dead_sender_hold_back_no_mail_but_disabled_operator
     assert [mail["To"] for mail in smtp.mails] == ["ann@alpha.test"]
     Recipient.objects.filter(id=dead.id).update(next_at=timezone.now() - timedelta(days=1))
     deliver(after_pause=False)
-    sending._record(dead, [], webhooks.Answer(error="late"))
+    sending._store_answer(dead, [], webhooks.Answer(error="late"))
     assert (smtp.mails[-1]["To"], Recipient.objects.get(id=dead.id).error) == ("dan@alpha.test", "")
     assert faults() == ["mail messages to unknown wait (1): the mail server answered 550"]
 
