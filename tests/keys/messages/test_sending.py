@@ -2,9 +2,11 @@
 
 import json
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
+from django.db import connection
 from django.utils import timezone
 
 from keys import retention
@@ -79,11 +81,16 @@ def test_webhooks_and_chat_are_sent_while_all_mail_senders_hang(smtp, receiver, 
         recipient_test(each)
     new_endpoint(alice, receiver.url)
     smtp.conduct, hanging = "silent", []
+
+    def send():
+        with closing(connection):  # as a worker does after each task
+            sending.send_messages_task("mail")
+
     with ThreadPoolExecutor(2) as pool:
         try:
             for _ in range(2):
                 smtp.stalls.clear()
-                hanging.append(pool.submit(sending.send_messages_task, "mail"))
+                hanging.append(pool.submit(send))
                 assert smtp.stalls.wait(60)
             deliver(after_pause=False)  # a third sender of mail ends at once
             announce_event(alice)
