@@ -1,5 +1,6 @@
 """Notices of the critical alerts in deploy/monitoring/alerts.yaml that a vertex can find and send by itself."""
 
+from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
@@ -8,9 +9,10 @@ from keys.models import KeyShare, Message, Stop
 from node.health import readiness
 from node.notices.notice import Notice
 from reshare.models import Reshare
+from vertex import metrics
 from wallets.ethereum.payments.states import unmined
 
-READ_EVERY = timedelta(seconds=30)
+READ_EVERY, FAILURES_COUNT_FOR = timedelta(seconds=30), timedelta(minutes=10)
 # Each alarm's sentence, and the minutes for which it must hold.
 ALARMS = {
     "stopped": ("this vertex is stopped, and signs nothing", 0),
@@ -22,6 +24,7 @@ ALARMS = {
     "two_faces": ("a party has signed contradictory receipts", 0),
     "restored": ("the keystore was restored from a copy", 0),
     "old_quorum": ("old or parked shares of a key could still sign", 5),
+    "failing": ("signatures fail", 1),
     "suspended": ("shares don't sign until operators decide", 0),
 }
 
@@ -32,12 +35,16 @@ class Alarms:
     def __init__(self) -> None:
         self._since: dict[tuple[str, str, str], datetime] = {}
         self._read_at: datetime | None = None
+        self._totals: list[tuple[datetime, Counter[str]]] = []  # of signatures, by outcome
 
     def notices(self, now: datetime) -> Iterator[Notice]:
         """Yield a notice for each standing alarm. It is due once the alarm has held for its time."""
         if self._read_at is None or abs(now - self._read_at) >= READ_EVERY:
-            self._since, self._read_at = {each: self._since.get(each, now) for each in _standing()}, now
-        for (name, about, page), since in self._since.items():
+            standing = [*_standing(), *([("failing", "", "")] if self._signatures_fail(now) else [])]
+            self._since, self._read_at = {each: self._since.get(each, now) for each in standing}, now
+        # A stop is read each time, because it can end between two readings of the others.
+        stops = {("stopped", each.stopped_at.isoformat(), "keys/stop/"): self._read_at for each in Stop.objects.all()}
+        for (name, about, page), since in (stops | self._since).items():
             sentence, minutes = ALARMS[name]
             yield Notice(
                 topic=f"{name}:{about}",
@@ -47,11 +54,21 @@ class Alarms:
                 is_due=self._read_at - since >= timedelta(minutes=minutes),
             )
 
+    def _signatures_fail(self, now: datetime) -> bool:
+        """Return whether three or more recent signatures have failed, and over 5 % of those that were not refused."""
+        totals: Counter[str] = Counter()
+        for sample in (each for family in metrics.counts.totals() for each in family.samples):
+            if sample.name == "vertex_signatures_total" and sample.labels["outcome"] != "refused":
+                totals[sample.labels["outcome"]] += int(sample.value)
+        # Totals fall if Redis loses its data.
+        self._totals = [(at, old) for at, old in self._totals if now - at <= FAILURES_COUNT_FOR and old <= totals]
+        self._totals.append((now, totals))
+        recent = totals - self._totals[0][1]
+        return recent["failed"] >= 3 and recent["failed"] > 0.05 * recent.total()
+
 
 def _standing() -> Iterator[tuple[str, str, str]]:
     """Yield each standing alarm's name, the id of its cause, and its page."""
-    for stop in Stop.objects.all():
-        yield "stopped", stop.stopped_at.isoformat(), "keys/stop/"
     for check in readiness.failing():
         if (name := check.partition(" ")[0]) in ALARMS:
             yield name, "", ""

@@ -6,7 +6,7 @@ from dataclasses import replace
 from audit.models import Event
 from audit.names import uuids_in
 from keys.models import Message
-from node.notices.notice import Notice, quoted
+from node.notices.notice import Notice, quoted, unreadable
 from peers.models import Plan
 from reshare.models import Reshare
 
@@ -22,8 +22,15 @@ _OUTCOMES: dict[str, str] = {
 def events_after(seq: int) -> tuple[list[Notice], int]:
     """Return the notices of the next events after the number `seq`, and the number of the last event read."""
     events = list(Event.objects.filter(action__in=list(_READERS), seq__gt=seq).order_by("seq")[:BATCH])
-    notices = [replace(notice, seq=each.seq) for each in events if (notice := _READERS[each.action](each))]
+    notices = [replace(notice, seq=each.seq) for each in events if (notice := _read(each))]
     return notices, events[-1].seq if events else seq
+
+
+def _read(event: Event) -> Notice | None:
+    try:
+        return _READERS[event.action](event)
+    except Exception as error:
+        return unreadable(f"event {event.seq}", error)
 
 
 def _move_ended(event: Event) -> Notice | None:

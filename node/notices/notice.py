@@ -3,10 +3,12 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+import structlog
 from django.utils.text import Truncator
 
 from keys.messages.formats import without_links
 from keys.models import Message, Recipient
+from vertex.errors import is_backend_down
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,3 +42,12 @@ class Notice:
 def quoted(name: str) -> str:
     """Return a name that a caller or a peer has chosen, in quotes that it can't close."""
     return "“" + without_links(Truncator(name).chars(80)).translate(str.maketrans('“”"', "'''")) + "”"
+
+
+def unreadable(what: str, error: Exception) -> Notice:
+    """Log an error, and return an alarm about it, so that it holds back no other notice. Reraise a lost connection."""
+    if is_backend_down(error):
+        raise error
+    structlog.get_logger().error("notice_failed", topic=what, exc_info=error)
+    sentence = f"Alarm: messages about {what} can't be made, and the log of `listen` has the cause"
+    return Notice(topic=f"unreadable:{what}", kind=Message.Kind.ALARM, sentence=sentence, page="")

@@ -1,6 +1,7 @@
 """The thread of `listen` that writes a message to the outbox for each new notice."""
 
 from collections import defaultdict
+from collections.abc import Iterator
 from datetime import datetime, timedelta
 from threading import Event
 from uuid import UUID
@@ -14,7 +15,7 @@ from keys.models import Message, Recipient
 from node.notices.alarms import Alarms
 from node.notices.decisions import waiting_decisions
 from node.notices.events import events_after
-from node.notices.notice import Notice
+from node.notices.notice import Notice, unreadable
 from node.safely import call_safely
 from vertex.errors import is_backend_down
 
@@ -36,7 +37,7 @@ def queue_messages(alarms: Alarms) -> None:
         return
     schedule_due_messages()
     now = clock.now()
-    lasting = [*alarms.notices(now), *waiting_decisions(now)]
+    lasting = [*_read("alarms", alarms.notices(now)), *_read("decisions", waiting_decisions(now))]
     events, seq = events_after(min(each.seq for each in recipients))
     # A recipient outside a notice's audience gets its topic with this suffix, and is checked again when that changes.
     passed = f"@{int(now.timestamp()) // RECONSIDER}"
@@ -57,6 +58,13 @@ def queue_messages(alarms: Alarms) -> None:
     for each in recipients:
         if topics[each.id] != set(each.topics) or seq > each.seq:
             _store(each, messages[each.id], topics[each.id], seq, now)
+
+
+def _read(what: str, notices: Iterator[Notice]) -> Iterator[Notice]:
+    try:
+        yield from notices
+    except Exception as error:
+        yield unreadable(what, error)
 
 
 def _messages(notice: Notice, recipients: list[Recipient]) -> list[Message] | None:

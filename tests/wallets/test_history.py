@@ -282,3 +282,10 @@ def test_final_payment_stays_paid(key):
         with locked():
             merge([(timezone.now(), note)])
     assert outcomes() == ["paid"]
+
+
+def test_note_that_fails_holds_back_no_other_and_is_kept(key):
+    step(key, "done")
+    broken = PaymentNote.objects.create(data={"outcome": 5})
+    step(key, "refused", value=2)
+    assert (outcomes(), list(PaymentNote.objects.all())) == (["signed", "refused"], [broken])

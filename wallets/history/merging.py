@@ -6,15 +6,19 @@ from contextlib import contextmanager
 from datetime import datetime
 
 import msgspec
-from django.db import transaction
+import structlog
+from django.db import OperationalError, transaction
 
 from keys.effects import effects_in
 from keys.names import verified_names
+from vertex.errors import is_backend_down
+from vertex.version import VERSION
 from wallets.history.notes import INTENT, Note, is_payment
 from wallets.models import PaymentCursor, PaymentNote, PaymentRecord, PaymentTerm
 from wallets.models.history import ON_CHAIN, UNSIGNED
 
 BATCH = 500  # notes in one transaction
+_SET_ASIDE = {"failed_in": VERSION}
 _COLUMNS = [each.name for each in PaymentRecord._meta.concrete_fields if not each.primary_key]
 
 
@@ -27,16 +31,32 @@ def locked() -> Iterator[PaymentCursor]:
 
 def merge_notes(batches: int = 1) -> bool:
     """Merge at most so many batches of the oldest notes. Return whether more may be left."""
+    waiting = PaymentNote.objects.exclude(data__contains=_SET_ASIDE).order_by("id")
     for _ in range(batches):
-        if not PaymentNote.objects.exists():
+        if not waiting.exists():
             return False
         with locked():
-            rows = list(PaymentNote.objects.order_by("id")[:BATCH])
-            merge([(row.time, msgspec.convert(row.data, Note)) for row in rows])
-            PaymentNote.objects.filter(id__in=[row.id for row in rows]).delete()
+            _merge_rows(rows := list(waiting[:BATCH]))
         if len(rows) < BATCH:
             return False
     return True
+
+
+def _merge_rows(rows: Sequence[PaymentNote]) -> None:
+    """Merge and delete stored notes. A note that fails is kept for the next release, and holds back no other."""
+    try:
+        with transaction.atomic():
+            merge([(row.time, msgspec.convert(row.data, Note)) for row in rows])
+            PaymentNote.objects.filter(id__in=[row.id for row in rows]).delete()
+    except Exception as error:
+        if is_backend_down(error) or isinstance(error, OperationalError):
+            raise
+        if len(rows) == 1:
+            structlog.get_logger().exception("payment_not_listed", note=rows[0].id)
+            PaymentNote.objects.filter(id=rows[0].id).update(data=rows[0].data | _SET_ASIDE)
+        else:
+            for row in rows:
+                _merge_rows([row])
 
 
 def records_with(marks: Iterable[str]) -> defaultdict[str, list[PaymentRecord]]:

@@ -13,6 +13,7 @@ from audit.services.decisions import DECISION_KINDS
 from keys import clock
 from keys.models import ApiUser, KeyShare, Message, Operator, Stop
 from node.health import readiness
+from node.notices import events
 from node.notices.alarms import Alarms
 from reshare.models import Reshare
 from tests.decided import abort, confirm, decide
@@ -23,6 +24,7 @@ from tests.keys.policed import decide_waiting_call, passes
 from tests.node.test_gauges import ago, new_key, payment
 from tests.peers.plans.scene import scene
 from tests.reshare.requests import reshare
+from vertex import metrics
 
 __all__ = ["held", "scene"]
 pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
@@ -170,3 +172,32 @@ def test_new_approver_is_told_of_a_decision_that_already_waits(held, monkeypatch
     person("vic", "approver")
     monkeypatch.setattr(clock, "now", Mock(return_value=timezone.now() + timedelta(minutes=5)))
     assert (len(queued()), queued()) == (1, [])
+
+
+def test_stop_between_two_readings_of_the_alarms_is_sent():
+    person("vic", "viewer")
+    assert queued(alarms := Alarms()) == []
+    Stop.objects.create(stopped_by="admin")
+    assert queued(alarms) == [("vic", STOPPED)]
+
+
+@pytest.mark.parametrize(("failed", "done", "sent"), [(3, 0, True), (2, 0, False), (3, 60, False)])
+def test_failing_signatures_raise_an_alarm(monkeypatch, failed, done, sent):
+    person("vic", "viewer")
+    assert queued(alarms := Alarms()) == []
+    for outcome, number in {"failed": failed, "done": done, "refused": 100}.items():
+        metrics.signatures.labels("room", outcome).inc(number)
+    for minutes, expected in ((1, []), (3, [("vic", "Alarm: signatures fail.")] * sent)):
+        monkeypatch.setattr(clock, "now", Mock(return_value=timezone.now() + timedelta(minutes=minutes)))
+        assert queued(alarms) == expected
+
+
+def test_source_that_fails_raises_an_alarm_and_holds_back_no_other(monkeypatch):
+    person("vic", "viewer")
+    monkeypatch.setattr("node.notices.decisions._deletions", Mock(side_effect=KeyError))
+    monkeypatch.setitem(events._READERS, "operator.emergency_login", Mock(side_effect=KeyError))
+    browser_of(person("glass", "emergency"))
+    Stop.objects.create(stopped_by="admin")
+    about = [sentence.split()[1:4] for name, sentence in queued() if name == "vic"]
+    assert about == [["messages", "about", "decisions"], ["messages", "about", "event"], STOPPED.split()[1:4]]
+    assert queued() == []
