@@ -65,6 +65,7 @@ def change_quorums(release, old, folder, check):
         with check("after the upgrade of all but c, the move completes, and then the call with its approvals"):
             for name in "ac":
                 key.approve(name, "move")
+            until(lambda: len(key.decisions("d", "move", "void")), 1)  # its terms have changed with the upgrade
             same(key.approve("d", "move")["terms"]["callers"], ["a"])
             until(lambda: move()["state"], "done")
             key.approve("b", "call")
