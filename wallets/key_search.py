@@ -4,12 +4,12 @@ import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
-from django.db.models import Q
+from django.db.models import Case, Q, When
 
 from audit.models import Holding, Kit
 from audit.names import uuids_in
 from audit.searching import bytes_of, has_words, is_plain, stored_id
-from keys.models import ApiUser, PartyIdentity, Scheme
+from keys.models import ApiUser, KeyShare, PartyIdentity, Scheme
 from keys.models.shares import UNUSUAL_NAME
 from keys.shares.address_index import keys_by_address
 from mpc.identity import decode_keygen_id
@@ -17,11 +17,12 @@ from transactions.ethereum import checksum_address
 from wallets.models import Account
 
 _ADDRESS = re.compile(r"[0-9A-Za-z]{26,90}")
+_SAMPLE = 100
 _TITLE = re.compile(r"(\w+) key of (.+)")
 
 
 def shares_for(text: str) -> Q:
-    """Return the condition for the shares that a search names. Each of its parts has an index."""
+    """Return the condition for the shares that a search names. Each part that few shares meet has an index."""
     raw, ids = bytes_of(text), uuids_in([stored_id(text) or ""])
     identities = [*ids, *Holding.objects.filter(id__in=ids).values_list("key_id", flat=True)]
     with suppress(ValueError):
@@ -49,8 +50,16 @@ def _public_keys(text: str) -> list[bytes]:
 def _named(text: str) -> Q:
     """Return the condition for the shares with these words in their name, or with this title in place of a name."""
     found = has_words("name", text) & (Q() if is_plain(text) else UNUSUAL_NAME)
+    if _is_common(found):
+        found = Q(Case(When(found, then=True), default=False))  # no index has this, so a query stops at a full page
     if (title := _TITLE.fullmatch(text.lower())) and title[1] in Scheme.values:
         with suppress(ValueError, OverflowError):
             start = datetime.strptime(title[2], "%Y-%m-%d %H:%M").replace(tzinfo=UTC)
             found |= Q(name="", scheme=title[1], created_at__gte=start, created_at__lt=start + timedelta(minutes=1))
     return found
+
+
+def _is_common(condition: Q) -> bool:
+    """Return whether over a quarter of all shares match. PostgreSQL can't estimate that for a word's beginning."""
+    sample = KeyShare.objects.order_by("id").annotate(matches=condition)[:_SAMPLE]  # ids are random
+    return sum(sample.values_list("matches", flat=True)) > _SAMPLE / 4

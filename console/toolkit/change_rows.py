@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from django.db.models import OuterRef, Q, QuerySet, Subquery
+from django.db.models import Case, OuterRef, Q, QuerySet, Subquery, When
 from django.db.models.lookups import IsNull
 
 from keys.models import KeyShare, ProtocolSession
@@ -93,5 +93,9 @@ def _is_first(rows: QuerySet[Any], column: str) -> Q:
 
 
 def _none_of(rows: QuerySet[Any]) -> Q:
-    """Return the condition that a subquery has no row. For NOT EXISTS, PostgreSQL may read its whole table."""
-    return Q(IsNull(Subquery(rows.values("pk")[:1]), True))
+    """Return the condition that a subquery has no row.
+
+    For NOT EXISTS, PostgreSQL may read the subquery's whole table. For a bare IS NULL it expects so few rows that it
+    sorts the whole list.
+    """
+    return Q(Case(When(IsNull(Subquery(rows.values("pk")[:1]), True), then=True), default=False))

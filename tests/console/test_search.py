@@ -124,6 +124,14 @@ def test_search_that_leaves_keys_out_says_so_and_is_not_exported(monkeypatch: py
         assert (answer.status_code, b"only the newest are searched" in answer.content) == (status, True)
 
 
+def test_word_of_most_keys_is_found_without_the_index(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("wallets.key_search._SAMPLE", 4)
+    common, rare = {named_key(f"Wallet {n}") for n in range(3)}, {named_key("Treasury")}
+    for word, keys, is_hidden in (("wall", common, True), ("treas", rare, False)):
+        rows = KeyShare.objects.filter(shares_for(word))
+        assert (set(rows), "CASE" in str(rows.query)) == (keys, is_hidden)
+
+
 def test_each_role_finds_only_what_its_lists_show() -> None:
     rows = moved_key("Treasury")
     assert Client().get(reverse("search"), {"q": "Treasury"}).status_code == 302
