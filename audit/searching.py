@@ -56,6 +56,7 @@ def terms(text: str) -> list[str]:
 
     An address, hash or public key in hex may be broken by spaces or line ends.
     """
+    text = re.sub(r"\A\s*“(.+)”\s*\Z", r"\1", text)  # as pages and messages quote a name
     listed = [each for each in items(cleaned(text)) if each]
     found = listed if listed and all(stored_id(each) for each in listed) else [cleaned(text)]
     joined = "".join(cleaned(text).split())

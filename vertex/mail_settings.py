@@ -61,7 +61,10 @@ def mail_server(url: str) -> MailServer:
             raise InputError("may have tls=off only with smtp:// and a server on loopback: remove the option tls")
         tls = "off"
     if not is_address(sender := options.get("from", user)):
-        raise InputError("needs the sender's address, without a name: end it with ?from=vertex@example.org")
+        raise InputError(
+            "needs the sender's address, without a name: end it with ?from=vertex@example.org, "
+            "and join further options with &"
+        )
     return MailServer(host, port or _PORTS[tls], tls, sender, user, password)
 
 

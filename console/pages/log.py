@@ -8,7 +8,7 @@ from typing import Any
 from django.contrib import admin
 from django.contrib.admin.views.main import ChangeList
 from django.contrib.auth import get_user_model
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
@@ -17,7 +17,7 @@ from unfold.decorators import display
 from audit import selectors
 from audit.models import AuditHead, Event, Segment
 from audit.models.events import BY_PEOPLE
-from audit.searching import bytes_of, rows_of_attempt, spellings, whole_pattern
+from audit.searching import bytes_of, cleaned, rows_of_attempt, spellings, whole_pattern
 from audit.services.people import OPERATOR
 from console.toolkit.admins import KnownValuesFilter, ReadOnlyAdmin, names_on
 from console.toolkit.exporting import ExportingAdmin, plain
@@ -75,11 +75,17 @@ class EventAdmin(ExportingAdmin):
     def ids_in(self, event: Event) -> Iterable[str]:
         return ids_of(event)
 
+    def get_search_results(self, request: HttpRequest, queryset: QuerySet[Any], search_term: str) -> Any:
+        """Take a number only for an event and those before it, because no index would also serve a name."""
+        if re.fullmatch(r"[0-9]{1,15}", number := cleaned(search_term)):
+            return queryset.filter(seq__lte=int(number)), False
+        return super().get_search_results(request, queryset, search_term)
+
     def matches(self, text: str) -> Q:
         """Return the condition for the events that a search finds.
 
-        `text` is an action, an event's number (to see the events before it too) or hash, a subject, an operator or
-        a peer. The id of a reshare attempt (`rid`) finds the events of the reshare and of its deletions.
+        `text` is an action, an event's hash, a subject, an operator or a peer.
+        The id of a reshare attempt (`rid`) finds the events of the reshare and of its deletions.
         """
         if text.lower() in SENTENCES:
             return Q(action=text.lower())
@@ -87,8 +93,6 @@ class EventAdmin(ExportingAdmin):
 
     @staticmethod
     def _about(text: str) -> Q:
-        if re.fullmatch(r"[0-9]{1,15}", text):
-            return Q(seq__lte=int(text))
         operators = get_user_model().objects.filter(username__regex=whole_pattern(re.sub(f"(?i)^{OPERATOR}", "", text)))
         names = {*spellings(text), OPERATOR + text, *(OPERATOR + each.get_username() for each in operators)}
         if (digest := bytes_of(text)) is None:

@@ -12,6 +12,7 @@ from django.http.response import HttpResponseBase
 from django.template.response import TemplateResponse
 from django.views.decorators.http import require_safe
 
+from audit.models import Event
 from audit.names import names_of
 from console.toolkit.csv_export import csv_response
 from console.toolkit.labels import Text, joined, named
@@ -102,6 +103,7 @@ def payments_page(request: HttpRequest, *, as_csv: bool = False) -> HttpResponse
         found = selectors.page(filters, PAGE + 1)
         older = urlencode(typed | {"after": position_of(found[PAGE - 1])}) if found[PAGE:] else ""
         context |= {"lines": lines_of(found[:PAGE]), "older": older, "filters": filters, "is_behind": is_behind()}
+        context["cut"] = Event.objects.filter(action="audit.cut").order_by("-seq").first()
     status = 400 if "error" in context else 200
     return TemplateResponse(request, "console/payments.html", admin.site.each_context(request) | context, status=status)
 

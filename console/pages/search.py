@@ -15,12 +15,11 @@ from django.urls import reverse
 from django.utils.http import urlencode
 from django.views.decorators.http import require_safe
 
-from audit.searching import MAX_SEARCH, whole_pattern
+from audit.searching import MAX_SEARCH
 from console.pages.payment_list import MAY_VIEW, Line, lines_of
 from console.toolkit.exporting import plain
 from console.toolkit.menu import TITLES
 from console.toolkit.search_terms import TOO_MANY_KEYS, terms_of
-from keys.models import NamedAddress
 from wallets.history import selectors
 from wallets.history.filters import read_filters
 
@@ -107,16 +106,12 @@ def _sections(request: HttpRequest, text: str) -> Iterator[Section]:
 
 
 def _payments(request: HttpRequest, text: str) -> Iterator[Section]:
-    """Yield the payments of each term, those of the addresses with this name, and those of the caller with it."""
+    """Yield the payments of each term."""
     terms = [each.text for each in terms_of(request, text)]
     queries = {f"Payments: {each}" if terms[1:] else "Payments": {"q": each} for each in terms}
-    if request.user.has_perm("keys.view_namedaddress"):
-        named = NamedAddress.objects.filter(name__regex=whole_pattern(terms[0]))
-        queries |= {f"Payments: {each.address}": {"q": each.address} for each in named}
-    queries["Payments of this caller"] = {"caller": terms[0]}
     for title, query in queries.items():
         filters = read_filters(query)
-        if (filters.q or filters.caller) and (found := selectors.page(filters, SHOWN + 1)):
+        if filters.q and (found := selectors.page(filters, SHOWN + 1)):
             yield Section(title, f"{reverse('payments')}?{urlencode(query)}", lines_of(found))
 
 

@@ -14,11 +14,12 @@ from django.http import HttpRequest
 from audit.models import Decision, Deletion, Holding, Kit
 from audit.models.decisions import ABOUT_PLAN, KEY_ID, PLANNED_NAMES
 from audit.names import uuids_in
-from audit.searching import has_words, stored_id, terms
+from audit.searching import has_words, stored_id, terms, whole_pattern
 from audit.services.decisions import DECISION_KINDS
 from console.toolkit.shortened import whole_forms
 from keys.models import KeyShare
-from peers.models import PlannedKey
+from peers.models import Peer, Plan, PlannedKey
+from peers.plans.members import fingerprint
 from reshare.models import MovedKey, Reshare
 from wallets.key_search import shares_for
 
@@ -80,11 +81,14 @@ class Term:
 
     @cached_property
     def requests(self) -> list[str]:
-        """The ids of the keys' moves and plans, and of those that name a key of which this vertex has no share yet."""
+        """The ids of the keys' moves and plans, also before this vertex has a share, and of a company's moves."""
         found = _column(MovedKey.objects.filter(share__in=self.shares), "move")
         found += _column(PlannedKey.objects.filter(share__in=self.shares), "plan")
         if not (self.has_too_many_keys or stored_id(self.text)):
             found += _column(Decision.objects.filter(ABOUT_PLAN, has_words(PLANNED_NAMES, self.text)), "subject")
+            for pem in _column(Peer.objects.filter(name__regex=whole_pattern(self.text)), "identity_key"):
+                moves = Plan.objects.filter(kind="move", text__contains=fingerprint(pem))
+                found += _column(moves.order_by("-created_at")[:MOST_KEYS])
         return uuids_in([str(each) for each in found])
 
     @cached_property

@@ -14,6 +14,7 @@ from keys.shares.address_index import keys_by_address
 from mpc.identity import encode_keygen_id
 
 _SHORTENED = re.compile(r"([0-9a-z-]{6,100}) ?(?:…|\.{2,3}) ?([0-9a-z-]*)", re.ASCII | re.IGNORECASE)
+_BEGINNING = re.compile(r"((?:0x)?[0-9a-f]{8,30})()", re.ASCII | re.IGNORECASE)
 _BATCH = 20  # rows of one query. The next one skips the repetitions of the last value
 _READ = 500  # maximum number of values with the same beginning that are read from one column
 _PUBLIC_KEY = "keys.KeyShare.public_key"
@@ -29,8 +30,8 @@ _COLUMNS = (
 
 
 def whole_forms(text: str) -> list[str]:
-    """Return the known ids and addresses with both ends of a shortened text. Return none for any other text."""
-    if (ends := _SHORTENED.fullmatch(text)) is None:
+    """Return the known ids and addresses with both ends of a shortened text, or with this beginning in hex."""
+    if (ends := _SHORTENED.fullmatch(text) or _BEGINNING.fullmatch(text)) is None:
         return []
     found = {*_beginning_with(ends[1].lower())}
     for start in {ends[1], ends[1].lower().removeprefix("0x")}:  # in base58, the case matters

@@ -18,6 +18,7 @@ _COUNTED: dict[int, tuple[str, str]] = {
     Message.Kind.EXPIRES: ("decision expires soon", "decisions expire soon"),
     Message.Kind.WAITS: ("decision waits", "decisions wait"),
     Message.Kind.ENDED: ("quorum change has ended", "quorum changes have ended"),
+    Message.Kind.CHANNEL: ("chat channel was added or removed", "chat channels were added or removed"),
     Message.Kind.TEST: ("test", "tests"),
 }
 # Mattermost translates <!channel> and <url|text> whatever the options, so these characters become look-alikes.

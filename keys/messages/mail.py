@@ -2,6 +2,7 @@
 
 import smtplib
 import socket
+import ssl
 import time
 from contextlib import suppress
 from email.utils import make_msgid
@@ -87,6 +88,10 @@ def _reason(error: Exception) -> str:
             return "the mail server refused the recipient's address"
         case smtplib.SMTPSenderRefused():
             return f"the mail server refused the sender ({error.smtp_code})"
+        case ssl.SSLError():
+            return "TLS with the mail server failed: smtps:// is for port 465, and smtp:// for port 587"
+        case ConnectionRefusedError() | socket.gaierror():
+            return "the mail server can't be reached: check its host and port"
         case smtplib.SMTPResponseException():
             return f"the mail server answered {error.smtp_code}"
     return f"the connection to the mail server failed ({type(error).__name__})"

@@ -31,6 +31,7 @@ SEND = "keys.messages_send"
 QUIET = timedelta(minutes=1)  # the shortest time between two messages to one recipient
 LONGEST_PAUSE = timedelta(minutes=5)  # a decision can't wait for a day, as a webhook's message can
 BURST = 10_000  # maximum number of messages that are sent as one
+_IN_WORDS = {"ConnectError": "the chat server can't be reached: check the URL's scheme, host and port"}
 _senders = {name: BoundedSemaphore(2) for name in Recipient.Format.values}  # a silent server holds only its format's
 
 
@@ -100,7 +101,7 @@ def _store_answer(recipient: Recipient, messages: Sequence[Message], answer: Ans
     if answer.accepted:
         fields = {"error": "", "attempts": 0, "sent_at": Now(), "next_at": Now() + QUIET}
     else:
-        error = answer.error or f"the chat server answered {answer.status}"
+        error = _IN_WORDS.get(answer.error, answer.error) or f"the chat server answered {answer.status}"
         pause = min(LONGEST_PAUSE, webhooks.pause_after(recipient.attempts, answer, longest=LONGEST_PAUSE))
         fields = {"error": error[:300], "next_at": Now() + pause}
     if Recipient.objects.filter(id=recipient.id, lease=recipient.lease).update(lease=None, **fields):

@@ -37,7 +37,7 @@ class Migration(migrations.Migration):
             name='Message',
             fields=[
                 ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('kind', models.PositiveSmallIntegerField(choices=[(1, 'Alarm'), (2, 'Expires'), (3, 'Waits'), (4, 'Ended'), (5, 'Test')])),
+                ('kind', models.PositiveSmallIntegerField(choices=[(1, 'Alarm'), (2, 'Expires'), (3, 'Waits'), (4, 'Ended'), (5, 'Channel'), (6, 'Test')])),
                 ('sentence', models.TextField()),
                 ('page', models.CharField(max_length=200)),
                 ('occasion', models.CharField(max_length=200, null=True)),

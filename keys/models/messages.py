@@ -53,7 +53,8 @@ class Message(models.Model):
         EXPIRES = 2
         WAITS = 3
         ENDED = 4
-        TEST = 5
+        CHANNEL = 5
+        TEST = 6
 
     recipient = models.ForeignKey(Recipient, on_delete=models.CASCADE, related_name="messages", db_index=False)
     kind = models.PositiveSmallIntegerField(choices=Kind.choices)

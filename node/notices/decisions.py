@@ -20,6 +20,7 @@ from keys.address_book.wording import Wording
 from keys.effects import effects_to_sign
 from keys.messages.formats import without_links
 from keys.models import Message, Operator, Recipient
+from node.notices.moves import move_in_words
 from node.notices.notice import Notice, quoted
 from reshare.models import Reshare
 from vertex.errors import ApiError
@@ -53,7 +54,7 @@ class DecisionNotice(Notice):
 
     def text(self) -> str:
         name = names_of([self.subject]).get(self.subject)
-        about = f" ({quoted(name)})" if name else ""
+        about = f" ({move_in_words(self.subject) or quoted(name)})" if name else ""
         return f"{self.sentence}: {DECISION_KINDS[self.decision_kind].title}{about}{self._effects()}."
 
     def _effects(self) -> str:

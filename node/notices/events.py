@@ -5,9 +5,10 @@ from dataclasses import replace
 
 from audit.models import Event
 from audit.names import uuids_in
+from audit.services.people import OPERATOR
 from keys.models import Message
+from node.notices.moves import move_in_words
 from node.notices.notice import Notice, quoted, unreadable
-from peers.models import Plan
 from reshare.models import Reshare
 
 BATCH = 500
@@ -34,10 +35,11 @@ def _read(event: Event) -> Notice | None:
 
 
 def _move_ended(event: Event) -> Notice | None:
-    if not Plan.objects.filter(id=event.subject, kind="move").exists():
+    if (move := move_in_words(event.subject)) is None:
         return None
-    done, total = event.data["done"], event.data["done"] + event.data["left_out"]
-    sentence = f"A quorum change has ended: {done} of {total} {'key' if total == 1 else 'keys'} moved"
+    done, left = event.data["done"], event.data["left_out"]
+    outcome = f"has moved only {done} of its keys" if done and left else "is complete" if done else "has failed"
+    sentence = f"A quorum change {outcome} ({move})"
     page = f"reshare/move/{event.subject}/change/"
     return Notice(topic=f"move:{event.subject}", kind=Message.Kind.ENDED, sentence=sentence, page=page)
 
@@ -65,8 +67,8 @@ def _channel_changed(event: Event) -> Notice | None:
     if "format" not in event.data:  # a webhook for programs
         return None
     did = "added" if event.action == "webhook.created" else "removed"
-    sentence = f"{quoted(event.actor)} has {did} the chat channel {quoted(event.data['name'])}"
-    return Notice(topic=f"event:{event.seq}", kind=Message.Kind.ALARM, sentence=sentence, page="keys/recipient/")
+    sentence = f"{quoted(event.actor.removeprefix(OPERATOR))} has {did} the chat channel {quoted(event.data['name'])}"
+    return Notice(topic=f"event:{event.seq}", kind=Message.Kind.CHANNEL, sentence=sentence, page="keys/recipient/")
 
 
 _READERS: dict[str, Callable[[Event], Notice | None]] = {

@@ -198,3 +198,8 @@ def test_growth_of_all_four_tables_leaves_few_rows_to_read(operator, scene):
         assert operator.get(f"{LIST}?{query}").context["lines"]
         read[query] = rows.read
     assert max(read.values()) < many, read
+
+
+def test_company_finds_its_moves(operator, scene):
+    scene.waiting("move", "initiator")
+    assert urls(operator, q="D") == urls(operator, kind="move") != []

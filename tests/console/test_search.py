@@ -67,7 +67,7 @@ def test_company_recipient_and_shortened_ids_find_their_rows() -> None:
     entry = NamedAddress.objects.create(name="Exchange", address=address)
     assert pages(rows[Deletion], asked) < hits(client, "beta")
     assert pages(rows[Deletion]) < hits(client, shortened(rows[Deletion].keygen_id))
-    for text in ("exchange", address[2:].upper(), shortened(address)):
+    for text in ("exchange", "“Exchange”", address[:12], address[2:].upper(), shortened(address)):
         assert hits(client, text) == pages(entry, asked), text
 
 
@@ -151,3 +151,8 @@ def test_markup_in_a_name_or_a_search_stays_text() -> None:
     page = client.get(reverse("search"), {"q": name}).content.decode()
     assert "<img src=x" not in page
     assert page.count("&lt;img src=x&gt;") > len(rows)
+
+
+def test_number_finds_only_earlier_events() -> None:
+    event = event_about(named_key("Wallet 0").pk)
+    assert [event in found(client_of("viewer"), Event, text) for text in ("wallet 0", "0")] == [True, False]

@@ -12,9 +12,10 @@ from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision
+from audit.services import record
 from keys.chains.bitcoin import bitcoin_wallet
 from keys.effects import effects_for_log
-from keys.models import KeyShare
+from keys.models import KeyShare, NamedAddress
 from keys.policies.check import Permit
 from keys.policies.request import GuardedCall
 from keys.services.signing import check_request, signed_data
@@ -289,3 +290,19 @@ def test_note_that_fails_holds_back_no_other_and_is_kept(key):
     broken = PaymentNote.objects.create(data={"outcome": 5})
     step(key, "refused", value=2)
     assert (outcomes(), list(PaymentNote.objects.all())) == (["signed", "refused"], [broken])
+
+
+def test_search_finds_what_a_row_shows(key, alice):
+    step(key, "done", peer="bank")
+    NamedAddress.objects.create(name="Landlord", address=TO)
+    found = [len(listed(alice, q=text)) for text in ("landlord", "Bank", f"{TO[:20]} {TO[20:]}", "tenant")]
+    assert found == [1, 1, 1, 0]
+
+
+@pytest.mark.check
+def test_page_warns_after_a_restore(key, operators):
+    client = client_of("viewer")
+    assert b"was restored" not in client.get(PAGE).content
+    with transaction.atomic():
+        record(action="audit.cut", actor="system", subject="alpha", data={})
+    assert b"was restored" in client.get(PAGE).content

@@ -79,7 +79,7 @@ def _outcome(text: str) -> str:
     return outcome
 
 
-def _callers(text: str) -> list[str]:
+def callers_named(text: str) -> list[str]:
     """Return the actors for `peer:NAME` or `user:ID`, or for the bare name or id of a peer or an API user."""
     if text.startswith("peer:"):
         return [text]
@@ -102,7 +102,7 @@ _READERS: dict[str, Callable[[str], Any]] = {
     "key": str,
     "chain": _chain,
     "outcome": _outcome,
-    "caller": _callers,
+    "caller": callers_named,
     "since": lambda text: _span(text)[0],
     "until": lambda text: _span(text)[1],
     "after": _position,

@@ -7,11 +7,11 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from audit.searching import stored_id
-from keys.models import KeyShare
+from audit.searching import stored_id, terms, whole_pattern
+from keys.models import KeyShare, NamedAddress
 from transactions.addresses import canonical_address
 from transactions.effects import Unreadable
-from wallets.history.filters import Filters
+from wallets.history.filters import Filters, callers_named
 from wallets.history.merging import merge_notes
 from wallets.key_search import shares_for
 from wallets.models import PaymentRecord, PaymentTerm
@@ -26,14 +26,21 @@ def page(filters: Filters, limit: int) -> list[PaymentRecord]:
     equal = {name: value for name in ("user_id", "chain", "outcome") if (value := getattr(filters, name))}
     found: set[PaymentRecord] = set()
     of_key = _keys(filters.key, filters) if filters.key else [{}]
-    searched = _keys(filters.q, filters) if filters.q else [{}]
+    searched: list[dict[str, Any]] = [{}]
+    texts: list[str] = []
+    if filters.q:
+        texts = terms(filters.q)
+        searched = [each for text in texts for each in _keys(text, filters)]
+        if not stored_id(texts[-1]):
+            searched += [{"caller": each} for each in callers_named(filters.q)]
+            texts += NamedAddress.objects.filter(name__regex=whole_pattern(filters.q)).values_list("address", flat=True)
     for caller in [{"caller": each} for each in filters.caller] or [{}]:
         for key in of_key:
             conditions = {"is_payment": True, **equal, **caller, **key}
             for named in searched:
                 found.update(_newest(PaymentRecord.objects.filter(**conditions).filter(**named), "id", filters)[:limit])
-            if filters.q:
-                found.update(_with_term(filters, conditions, limit))
+            for text in texts:
+                found.update(_with_term(replace(filters, q=text), conditions, limit))
     return sorted(found, key=lambda each: (each.time, each.id), reverse=True)[:limit]
 
 
@@ -64,8 +71,8 @@ def _with_term(filters: Filters, conditions: dict[str, Any], limit: int) -> list
     with suppress(Unreadable):
         address = canonical_address(filters.q)[1]
         text = text if address.startswith("0x") else address
-    terms = PaymentTerm.objects.filter(text=text, **{f"record__{name}": value for name, value in conditions.items()})
-    return [each.record for each in _newest(terms.select_related("record"), "record_id", filters)[:limit]]
+    rows = PaymentTerm.objects.filter(text=text, **{f"record__{name}": value for name, value in conditions.items()})
+    return [each.record for each in _newest(rows.select_related("record"), "record_id", filters)[:limit]]
 
 
 def _keys(text: str, filters: Filters) -> list[dict[str, Any]]:

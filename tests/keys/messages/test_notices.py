@@ -158,10 +158,10 @@ def test_move_of_several_keys_has_one_message_for_its_decision_and_one_for_its_e
     ann = person("ann", "approver")
     plan = scene.waiting("move", "initiator", keys=2)
     [(_, sentence)] = queued()
-    assert sentence.startswith("A decision waits: Move these keys")
+    assert sentence == "A decision waits: Move these keys (2 keys, “c” leaves, “d” joins)."
     scene.reject(plan)
     scene.step(plan)
-    assert (queued(), queued()) == ([("ann", "A quorum change has ended: 0 of 2 keys moved.")], [])
+    assert (queued(), queued()) == ([("ann", "A quorum change has failed (2 keys, “c” leaves, “d” joins).")], [])
     assert_links_open(ann)
 
 

@@ -38,7 +38,7 @@ def test_password_and_mail_reach_only_a_server_with_the_right_certificate(compan
         (Authority(tmp_path, "stranger").server_context(), "put its authority's certificate into VERTEX_PRIVATE_CA"),
         (company.server_context(address="127.0.0.2"), "it is for another host"),
         (company.server_context(days=-1), "has expired"),
-        (None, "SSLError" if implicit else "offers no STARTTLS"),
+        (None, "TLS with the mail server failed" if implicit else "offers no STARTTLS"),
     ):
         server = start_server(context, implicit=implicit)
         assert cause in attempt()
