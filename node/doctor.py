@@ -73,7 +73,7 @@ def _failed(check: str, error: Exception) -> Fault:
             if name == check:
                 return Fault(what, f"check that the server runs, and {setting}")
             return Fault(f"not checked ({type(error).__name__})", f"first mend what the line `{name}` names")
-    return Fault(what, "check the settings that this needs: docs/operators.md")
+    return Fault(what, "check the settings that this needs: docs/settings.md")
 
 
 def _settings() -> Iterator[Fault]:

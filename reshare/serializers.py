@@ -202,7 +202,7 @@ class ReceivedRuleSerializer(RequestSerializer):
     same_as = StrictCharField(
         required=False,
         max_length=64,
-        help_text="Instead of `parameters`: the SHA-256 hash of those of another rule here, see docs/moving.md.",
+        help_text="Instead of `parameters`: the SHA-256 hash of those of another rule here (docs/quorum-changes.md).",
     )
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:

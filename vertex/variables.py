@@ -1,4 +1,4 @@
-"""The environment variables of a vertex, each with its kind and its default. docs/operators.md describes them."""
+"""The environment variables of a vertex, each with its kind and its default. docs/settings.md describes them."""
 
 from vertex import back_ends, chain_settings, mail_settings, siem_settings
 from vertex.rates import Rate, rate

@@ -56,7 +56,7 @@ def test_protocol_steps_named_in_code_are_documented() -> None:
 
 def test_every_setting_is_documented() -> None:
     read = set(SETTINGS)
-    described = {name.removesuffix("_FILE") for name in SETTING.findall(text("docs/operators.md"))}
+    described = {name.removesuffix("_FILE") for name in SETTING.findall(text("docs/settings.md"))}
     assert len(read) > 20
     assert described == read
 

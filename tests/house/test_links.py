@@ -77,3 +77,9 @@ def test_nothing_cites_a_numbered_decision_record():
 def test_readme_lists_every_page():
     readme = (CHECKOUT / "README.md").read_text()
     assert [page.name for page in CHECKOUT.glob("docs/*.md") if f"({name_of(page)}" not in readme] == []
+
+
+@pytest.mark.parametrize("page", sorted(CHECKOUT.glob("docs/*.md")), ids=name_of)
+def test_title_has_the_words_of_the_file_name(page):
+    title = page.read_text().partition("\n")[0].lower().replace(" ", "")
+    assert [word for word in page.stem.split("-") if word not in title] == []

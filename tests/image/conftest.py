@@ -1,5 +1,5 @@
 """Fixtures with companies and a relay that run from the image, each behind TLS. They are installed with the
-commands of docs/production.md.
+commands of docs/install.md.
 """
 
 import os
@@ -20,10 +20,10 @@ JOINER = "delta"
 
 
 def documented() -> list[str]:
-    """Return six groups of commands from docs/production.md: those that start the companies, configure the client,
+    """Return six groups of commands from docs/install.md: those that start the companies, configure the client,
     reshare a new key, sign after the deletions, propose a policy with callers, and sign through one vertex.
     """
-    text = (CHECKOUT / "docs/production.md").read_text()
+    text = (CHECKOUT / "docs/install.md").read_text()
     blocks = re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
     assert len(blocks) == 6
     return blocks

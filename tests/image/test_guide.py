@@ -1,4 +1,4 @@
-"""Test of docs/production.md: three companies reshare a key. Two exchange cards, and sign through one vertex."""
+"""Test of docs/install.md: three companies reshare a key. Two exchange cards, and sign through one vertex."""
 
 import re
 from pathlib import Path

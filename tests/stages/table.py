@@ -30,16 +30,21 @@ APPS = "audit/ console/ keys/ keystore/ mpc/ node/ peers/ relay/ reshare/ transa
 SESSIONS = "keys/calls/ keys/receipts/ keys/services/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
 PAYMENTS = "wallets/ transactions/ keys/policies/ keys/chains/ keys/effects keys/kits/ peers/signing/"
 STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
-GUIDES = "docs/api docs/openapi docs/audit docs/policies docs/recovery docs/tutorial"
+GUIDES = "docs/api docs/openapi docs/event-log docs/policies docs/recovery docs/tutorial"
 BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"
 PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
 
 # Stages start in this order, so the slowest come first. Those that mostly wait alternate with those that compute.
 STAGES = (
-    Stage("image", "check", "image", f"{PACKAGING} server/ vertex/settings docs/production", real=True, heavy=True),
+    Stage("image", "check", "image", f"{PACKAGING} server/ vertex/settings docs/install", real=True, heavy=True),
     Stage("drill", "long", "drill", f"deploy/ keystore/ wallets/ {BACK_ENDS} docs/recovery", real=True, heavy=True),
     Stage("upgrade", "check", "upgrade", f"{STORED} {SESSIONS} cluster/demo/console", real=True),
-    Stage("console", "test", "console audit node vertex keystore", f"{APPS} server/ docs/op docs/keystore"),
+    Stage(
+        "console",
+        "test",
+        "console audit node vertex keystore",
+        f"{APPS} server/ docs/openapi docs/settings docs/keystore",
+    ),
     Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),
     Stage("keys", "test", "keys wallets", f"{APPS} docs/policies docs/recovery"),
     Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),

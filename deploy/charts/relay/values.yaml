@@ -49,7 +49,7 @@ ingress:
   enabled: false
   className: ""
   tlsSecret: "" # required with an ingress
-  # The controller must wait 75 s, accept 17 MB, and never repeat a call (docs/production.md). For ingress-nginx:
+  # The controller must wait 75 s, accept 17 MB, and never repeat a call (docs/install.md). For ingress-nginx:
   #   nginx.ingress.kubernetes.io/proxy-read-timeout: "75"
   #   nginx.ingress.kubernetes.io/proxy-body-size: 17m
   #   nginx.ingress.kubernetes.io/proxy-next-upstream: "off"

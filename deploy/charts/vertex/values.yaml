@@ -11,7 +11,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names
 
-# Settings of all processes (docs/operators.md), as strings. Secrets are refused here, because they belong in `files`.
+# Settings of all processes (docs/settings.md), as strings. Secrets are refused here, because they belong in `files`.
 settings:
   VERTEX_PROXIES: "1" # your proxies that append to X-Forwarded-For
 
@@ -100,7 +100,7 @@ ingress:
   enabled: false
   className: ""
   tlsSecret: "" # required with an ingress
-  # The controller must wait 75 s, accept 3 MB, and never repeat a call (docs/production.md). For ingress-nginx:
+  # The controller must wait 75 s, accept 3 MB, and never repeat a call (docs/install.md). For ingress-nginx:
   #   nginx.ingress.kubernetes.io/proxy-read-timeout: "75"
   #   nginx.ingress.kubernetes.io/proxy-body-size: 3m
   #   nginx.ingress.kubernetes.io/proxy-next-upstream: "off"
