@@ -16,7 +16,7 @@ export PYTHONPATH := $(CURDIR)/client/src
 WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=redis://localhost \
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0
 
-.PHONY: install demo test check check-long image image-test drill model cluster bench coverage mutants faults soak fuzz load \
+.PHONY: install demo test check check-long release-check image image-test drill model cluster bench coverage mutants faults soak fuzz load \
 	fuzz-readers upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-chains clean
 
 install: $(INSTALLED)
@@ -41,9 +41,13 @@ test: $(INSTALLED)
 check: $(INSTALLED)
 	@exec $(PY) -m tests.stages check
 
-# The tests that are too slow for CI. Run them before a release.
+# The tests that are too slow for CI.
 check-long: $(INSTALLED)
 	@exec $(PY) -m tests.stages long
+
+# All stages, the upgrades from all releases and the package test. A further run does only what has not passed.
+release-check: $(INSTALLED)
+	@exec $(PY) -m tests.stages.release $(ARGS)
 
 # Fills real vertices of a release, upgrades them and uses everything. Without FROM=<commit>, it tests all releases.
 # It needs the repository's history.

@@ -11,19 +11,26 @@ from tests.upgrade.checkout import Unavailable, git, resolve
 
 # All tests depend on the packages, on pytest's settings, and on the code that starts servers and vertices.
 EVERYTHING = re.compile(r"requirements|pyproject|tests/(conftest|servers)\.py|cluster/(locks/|\w+\.py)")
+_DIFF = ("diff", "--name-only", "--no-renames", "-z")
 _IMPORT = re.compile(r"^ *from (tests[\w.]*) import (\([^)]*\)|.*)", re.MULTILINE)
 
 
 def changed_files(base: str, repository: Path = CHECKOUT) -> list[str]:
     """Return the files that differ from where the work tree has left the commit `base`. Raises Unavailable."""
-    differing = ("diff", "--name-only", "--no-renames", "-z", "--merge-base", resolve(base, repository))
-    names = []
-    for command in (differing, ("ls-files", "--others", "--exclude-standard", "-z")):
-        done = git(*command, repository=repository)
-        if done.returncode:
-            raise Unavailable(f"git can't compare with {base}: {done.stderr.decode().strip()}")
-        names += done.stdout.decode(errors="replace").split("\0")[:-1]
-    return names
+    differing = _names(repository, *_DIFF, "--merge-base", resolve(base, repository))
+    return differing + _names(repository, "ls-files", "--others", "--exclude-standard", "-z")
+
+
+def between(first: str, second: str, repository: Path) -> list[str]:
+    """Return the files in which two commits differ. Raises Unavailable."""
+    return _names(repository, *_DIFF, first, second)
+
+
+def _names(repository: Path, *command: str) -> list[str]:
+    done = git(*command, repository=repository)
+    if done.returncode:
+        raise Unavailable(f"git can't compare the files: {done.stderr.decode().strip()}")
+    return done.stdout.decode(errors="replace").split("\0")[:-1]
 
 
 def concerned(names: Iterable[str]) -> dict[Stage, str]:
