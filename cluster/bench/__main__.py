@@ -64,17 +64,7 @@ def main() -> int:
             figure.show()
     if arguments.only != "cpu":
         alone = ALONE.get(arguments.only)
-        modules = ALONE | {
-            "move": move,
-            "peers": peers,
-            "wallet": wallet,
-            "bitcoin": bitcoin,
-            "pause": pause,
-            "refresh": refresh,
-            "generations": generations,
-            "kit-plans": kit_plans,
-        }
-        parties = modules.get(arguments.only, rest).PARTIES
+        parties = getattr((IN_ORDER | ALONE).get(arguments.only), "PARTIES", rest.PARTIES)
         with (
             tempfile.TemporaryDirectory(prefix="vertex-bench-") as temporary,
             Cluster(parties, arguments.run_dir or Path(temporary), say=say) as cluster,

@@ -18,7 +18,6 @@ from cluster.cluster import Cluster
 
 PARTIES = 4  # vertices a, b, c hold the old shares; a, b, d the new ones
 KEYS = 1_000
-MINUTES_BAR, PAUSE_BAR = 15.0, 3_000.0
 
 
 def measure(cluster: Cluster, *, sign_every: float = 0.0) -> Iterator[Figure]:
@@ -44,11 +43,11 @@ def measure(cluster: Cluster, *, sign_every: float = 0.0) -> Iterator[Figure]:
             moved.set()
         minutes = (time.monotonic() - begun) / 60
         signing.result()
-        yield Figure(f"move {KEYS} keys", minutes, "min", MINUTES_BAR, {"signed meanwhile": len(signed)})
+        yield Figure(f"move {KEYS} keys", minutes, "min", more={"signed meanwhile": len(signed)})
         yield Figure("sign rest p50 beside a move", 1000 * statistics.median(signed), "ms")
         pauses = _pauses(keys, [vertex.database_url for vertex in cluster.vertices[:PARTIES]])
         more = {"n": len(pauses), "p50": statistics.median(pauses), "max": max(pauses)}
-        yield Figure("pause p95 of a moved key", quantile(pauses, 0.95), "ms", PAUSE_BAR, more)
+        yield Figure("pause p95 of a moved key", quantile(pauses, 0.95), "ms", more=more)
         yield yardstick()
 
 

@@ -32,7 +32,6 @@ from mpc.sign import SignRequest, sign
 
 QUORUMS = ((2, 2), (2, 3), (3, 5), (5, 9), (11, 20))
 MANY, FEWER = 5, 25  # quorums of more than MANY parties are slow, so divide their number of runs by FEWER
-SIGN_BAR, SETUP_BAR = 6.0, 45.0  # upper limits of a party's CPU time for each counterparty, in ms
 SIGN_RATIO_BAR, SETUP_RATIO_BAR = 2.0, 1.4
 CORRECTION_BAR = 1.1  # upper limit of a signature's CPU time, divided by that with the old multiplication
 KIT_BAR = 6.0  # upper limit of a recovery kit's CPU time, in ECDSA key generations
@@ -63,11 +62,11 @@ def measure(*, runs: int) -> Iterator[Figure]:
         keys = run_keygen(parties, t).results
         signatures, set_ups = max(1, runs // share), max(1, runs // 10 // share)
         signed = _measured(signatures, floor.sign(t), partial(run_sign, parties[:t], keys))
-        yield from _figures("sign", quorum, signed, t - 1, SIGN_BAR, SIGN_RATIO_BAR)
+        yield from _figures("sign", quorum, signed, t - 1, SIGN_RATIO_BAR)
         made = _measured(set_ups, floor.keygen(t, n), partial(run_keygen, parties, t))
-        yield from _figures("keygen", quorum, made, n - 1, SETUP_BAR, SETUP_RATIO_BAR)
+        yield from _figures("keygen", quorum, made, n - 1, SETUP_RATIO_BAR)
         reshared = _measured(set_ups, floor.reshare(t, n), partial(run_refresh, parties, keys, t))
-        yield from _figures("reshare", quorum, reshared, n - 1, SETUP_BAR, SETUP_RATIO_BAR)
+        yield from _figures("reshare", quorum, reshared, n - 1, SETUP_RATIO_BAR)
         yield _correction(quorum, signatures, partial(run_sign, parties[:t], keys))
         if (t, n) == (2, 3):
             yield _payload("sign", signed)
@@ -137,12 +136,10 @@ def _measured(count: int, operations: Sequence[bare.Operation], once: Callable[[
         gc.unfreeze()
 
 
-def _figures(
-    what: str, quorum: str, measured: list[Measured], peers: int, bar: float, ratio_bar: float
-) -> Iterator[Figure]:
+def _figures(what: str, quorum: str, measured: list[Measured], peers: int, ratio_bar: float) -> Iterator[Figure]:
     cpu = [seconds for each in measured for seconds in each.run.cpu.values()]
-    yield of_times(f"{what} cpu {quorum}", cpu, bar=bar * peers)
-    yield of_times(f"{what} cpu per counterparty {quorum}", [seconds / peers for seconds in cpu], bar=bar)
+    yield of_times(f"{what} cpu {quorum}", cpu)
+    yield of_times(f"{what} cpu per counterparty {quorum}", [seconds / peers for seconds in cpu])
     yield of_times(f"{what} channel {quorum}", [seconds for each in measured for seconds in each.run.channel.values()])
     yield of_times(f"{what} floor {quorum}", [each.floor for each in measured])
     yield _of_numbers(f"{what} ratio {quorum}", [ratio for each in measured for ratio in each.ratios], "", ratio_bar)

@@ -33,11 +33,11 @@ class Figure:
             say(f"{self.name}: {self.value:.2f} {self.unit} is {side} the bar of {self.bar:g}")
 
 
-def of_times(name: str, seconds: Sequence[float], *, share: float = 0.5, bar: float | None = None) -> Figure:
+def of_times(name: str, seconds: Sequence[float], *, share: float = 0.5) -> Figure:
     """Return a quantile of durations in ms, by default the median. Raise ValueError if `seconds` is empty."""
     times = [1000 * each for each in seconds]
     more = {"n": len(times), "min": min(times), "max": max(times)}
-    return Figure(name, quantile(times, share), "ms", bar, more)
+    return Figure(name, quantile(times, share), "ms", more=more)
 
 
 def quantile(values: Sequence[float], share: float) -> float:

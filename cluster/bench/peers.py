@@ -31,7 +31,7 @@ DELAY = 50  # ms, one way, between each signer and the relay
 ROUNDS, TURN = 10, 0.75
 BUSY_ROUNDS, BUSY_TURN = 4, 5.0
 LONE_BAR, BUSY_BAR = 1.6, 1.5
-FAR_BAR = 4.0 * DELAY  # a round trip between two vertices passes the relay twice
+ROUND_TRIP = 4.0 * DELAY  # a round trip between two vertices passes the relay twice
 
 
 @dataclass
@@ -84,7 +84,7 @@ def _far_from_the_relay(cluster: Cluster) -> Figure:
         for vertex in signers:
             cluster.destroy_vertex(vertex.name)
     name = f"peers sign p50 extra, {DELAY} ms to the relay"
-    return Figure(name, through.median - room.median, "ms", FAR_BAR, _medians(room, through))
+    return Figure(name, (through.median - room.median) / ROUND_TRIP, "round trips", 1, _medians(room, through))
 
 
 def _medians(room: Turns, through: Turns) -> dict[str, float]:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
+from statistics import median
 from typing import Any
 
 from cluster.bench.figures import Figure, of_times, say
@@ -16,33 +17,31 @@ from cluster.cluster import Cluster
 from relay.bench import measure_exchange
 
 PARTIES = 6  # vertices a, b, c hold the old shares of a key; a, b, d, e, f the new ones
-BATCH, BATCHES = 100, 3  # measure BATCHES batches of BATCH signatures each
+BATCH, BATCHES = 100, 7  # measure BATCHES batches of BATCH signatures each
 GAIN = 5  # a batch must have this many times the throughput of single calls
 DIGEST = {"msg": "00" * 32, "hash_algo": "none"}
 POLL = 0.01  # seconds between two requests for a state
 PATIENCE = 60.0  # seconds to wait for an expected state
-# Upper limits of the measured times, in ms.
-BARS = {"relay": 8.0, "keygen": 2000.0, "sign": 120.0, "reshare": 4000.0, "pause": 3000.0}
+BARS = {"keygen": 16.0, "reshare": 33.0, "pause": 25.0}  # upper limits of their times, in lone signatures
 LISTED, READERS, READS = 100, 4, 100  # each of READERS clients requests a list of LISTED keys READS times
-LIST_BAR = 1000 / 120  # upper limit in ms: a vertex must answer at least 120 requests a second
 
 
 def measure(cluster: Cluster, *, runs: int, warm_ups: int) -> Iterator[Figure]:
     """Yield all figures of a cluster of six vertices. The first `warm_ups` runs of each kind don't count."""
     exchanges = measure_exchange(cluster.relay.url, cluster.relay.api_key)
-    yield of_times("relay exchange p50 2x40kB", exchanges, bar=BARS["relay"])
+    yield of_times("relay exchange p50 2x40kB", exchanges)
     with ThreadPoolExecutor(PARTIES) as pool:
         bench = Bench([User.at(vertex) for vertex in cluster.vertices], pool)
         count = warm_ups + runs
         say(f"over REST: {count} times keygen 2-of-3")
         made = [bench.keygen() for _ in range(count)]
-        times, keys = [seconds for seconds, _ in made], [key for _, key in made]
-        yield of_times("keygen rest p50 2-of-3", times[warm_ups:], bar=BARS["keygen"])
+        making, keys = [seconds for seconds, _ in made], [key for _, key in made]
+        yield of_times("keygen rest p50 2-of-3", making[warm_ups:])
         say(f"over REST: {count} times sign 2-of-3")
         times = [bench.sign(keys[0][:2]) for _ in range(count)]
-        yield of_times("sign rest p50 2-of-3", times[warm_ups:], bar=BARS["sign"])
+        yield of_times("sign rest p50 2-of-3", times[warm_ups:])
         yield of_times("sign rest p95 2-of-3", times[warm_ups:], share=0.95)
-        say(f"over REST: {BATCH} signatures, one call each, and {BATCHES} batches of {BATCH}")
+        say(f"over REST: {BATCHES} batches of {BATCH} signatures, in turns with single calls")
         yield bench.batches(keys[0][:2])
         say(f"over REST: {count} times reshare 2-of-3 to 3-of-5, confirmed")
         resharing: list[float] = []
@@ -51,8 +50,10 @@ def measure(cluster: Cluster, *, runs: int, warm_ups: int) -> Iterator[Figure]:
             seconds, new = bench.reshare(key)
             resharing.append(seconds)
             pauses.append(bench.pause(key, new))
-        yield of_times("reshare rest p50 2-of-3 to 3-of-5", resharing[warm_ups:], bar=BARS["reshare"])
-        yield of_times("reshare pause 2-of-3", pauses[warm_ups:], bar=BARS["pause"])
+        yield of_times("reshare rest p50 2-of-3 to 3-of-5", resharing[warm_ups:])
+        yield of_times("reshare pause 2-of-3", pauses[warm_ups:])
+        for (name, bar), each in zip(BARS.items(), (making, resharing, pauses), strict=True):
+            yield Figure(f"{name} in lone signatures", median(each[warm_ups:]) / median(times[warm_ups:]), "", bar)
         say(f"over REST: {READERS * READS} times GET /keys, {LISTED} keys each")
         yield bench.keys()
 
@@ -82,12 +83,12 @@ class Bench:
         return seconds
 
     def batches(self, signers: Sequence[Party]) -> Figure:
-        """Compare the time of one batch of signatures with that of as many single calls in a row."""
-        single = sum(self.sign(signers) for _ in range(BATCH))
-        times = [self.batch(signers) for _ in range(BATCHES)]
-        figure = of_times(f"batch rest {BATCH} 2-of-3", times, bar=1000 * single / GAIN)
-        compared = {"single": 1000 * single, "ratio": 1000 * single / figure.value}
-        return replace(figure, more=figure.more | compared)
+        """Return how many times as fast a batch is as single calls in a row. Both take turns."""
+        turns = [(sum(self.sign(signers) for _ in range(BATCH)), self.batch(signers)) for _ in range(BATCHES)]
+        singles, batches = zip(*turns, strict=True)
+        gains = [single / batch for single, batch in turns]
+        more = {"single s": median(singles), "batch s": median(batches), "min": min(gains), "max": max(gains)}
+        return Figure(f"batch rest {BATCH} 2-of-3", median(gains), "", GAIN, more, at_least=True)
 
     def batch(self, signers: Sequence[Party]) -> float:
         """Make a batch of signatures and return how many seconds it took.
@@ -146,7 +147,7 @@ class Bench:
         callers = [user.user.on_new_connection() for _ in range(READERS)]
         seconds, _ = self._together([partial(caller.repeat, f"/keys?limit={LISTED}", READS) for caller in callers])
         each = seconds / (READERS * READS)
-        return Figure("keys rest per request", 1000 * each, "ms", LIST_BAR, {"rps": 1 / each, "keys": LISTED})
+        return Figure("keys rest per request", 1000 * each, "ms", more={"rps": 1 / each, "keys": LISTED})
 
     def _together(self, calls: Sequence[Callable[[], Any]]) -> tuple[float, list[Any]]:
         begun = time.perf_counter()

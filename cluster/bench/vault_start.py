@@ -29,7 +29,7 @@ from cluster.vertex import PROCESSES, Vertex
 
 PARTIES = 1  # the partner; `measure` adds the vertex that uses Vault
 SIZE = Size(100_000, 1_000, 1_000)
-BAR = 60.0  # seconds
+BAR = 10.0  # times as long as a start with one key
 PREFIX = "large"
 WRITERS = 32  # Raft stores concurrent writes together
 PATIENCE = 600.0
@@ -44,9 +44,13 @@ def measure(cluster: Cluster, size: Size = SIZE) -> Iterator[Figure]:
             vertex = cluster.add_vertex(vault.role(PREFIX))
             side = Side(vertex, cluster.owner_url(vertex.name), User.at(cluster.vertices[0]), pool)
             vertex.stop()
+            empty = _until_it_signs(vertex, side)
+            vertex.stop()
             _fill(vault, cluster.owner_url(vertex.name), side.key_id, size)
             for name in ("start with Vault", "start with Vault that was just unsealed"):
-                yield Figure(name, _until_it_signs(vertex, side), "s", BAR, {"keys": size.keys})
+                yield Figure(
+                    name, _until_it_signs(vertex, side) / empty, "", BAR, {"keys": size.keys, "one key s": empty}
+                )
                 vertex.stop()
                 vault.post("sys/seal")  # empties its caches
                 vault.unseal()

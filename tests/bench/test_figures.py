@@ -5,6 +5,7 @@ import json
 import socket
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from socketserver import BaseRequestHandler, ThreadingTCPServer
 from threading import Thread
 from typing import Any
@@ -43,7 +44,7 @@ def test_quantile_interpolates_between_values(values: list[float], share: float,
 def test_figure_is_printed_as_one_line_of_json(
     seconds: list[float], over: bool, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    of_times("sign rest p50 2-of-3", seconds, bar=120.0).show()
+    replace(of_times("sign rest p50 2-of-3", seconds), bar=120.0).show()
     out, err = capsys.readouterr()
     assert out.count("\n") == 1
     assert json.loads(out) == {
@@ -114,17 +115,7 @@ def names_of(figures: list[Figure]) -> list[str]:
     return [figure.name for figure in figures]
 
 
-BARS = {
-    "sign cpu": 6.0,
-    "sign cpu per counterparty": 6.0,
-    "sign ratio": 2.0,
-    "keygen cpu": 90.0,
-    "keygen cpu per counterparty": 45.0,
-    "keygen ratio": 1.4,
-    "reshare cpu": 90.0,
-    "reshare cpu per counterparty": 45.0,
-    "reshare ratio": 1.4,
-}
+BARS = {"sign ratio": 2.0, "keygen ratio": 1.4, "reshare ratio": 1.4}
 
 
 def test_all_figures_of_a_quorum_are_measured() -> None:

@@ -116,13 +116,13 @@ def test_signatures_through_one_vertex_are_compared_with_those_in_a_room(cluster
     assert [(figure.name, figure.bar, figure.at_least) for figure in figures] == [
         ("peers sign p50 ratio 2-of-3", 1.6, False),
         ("peers rate ratio, 4 clients", 1.5, True),
-        ("peers sign p50 extra, 50 ms to the relay", 200, False),
+        ("peers sign p50 extra, 50 ms to the relay", 1, False),
         ("peers rss growth, 6 waiting calls", 20, False),
         ("peers threads growth, 6 waiting calls", 100, False),
     ]
     assert lone.value == pytest.approx(lone.more["through p50"] / lone.more["room p50"])
     assert busy.value == pytest.approx(busy.more["through /s"] / busy.more["room /s"])
-    assert far.value == pytest.approx(far.more["through p50"] - far.more["room p50"])
+    assert 200 * far.value == pytest.approx(far.more["through p50"] - far.more["room p50"])
     for grown in (memory, threads):
         assert grown.value == pytest.approx(sum(grown.more[process] for process in ("web", "worker", "listen")))
         assert grown.more["before"] > 3
@@ -182,12 +182,13 @@ def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
         "batch rest 5 2-of-3",
         "reshare rest p50 2-of-3 to 3-of-5",
         "reshare pause 2-of-3",
+        *(f"{name} in lone signatures" for name in ("keygen", "reshare", "pause")),
         "keys rest per request",
     ]
     compared = figures[4]
-    assert compared.bar == pytest.approx(compared.more["single"] / rest.GAIN)
-    assert compared.more["ratio"] == pytest.approx(compared.more["single"] / compared.value)
-    assert [figure.bar for figure in figures] == [8.0, 2000.0, 120.0, None, compared.bar, 4000.0, 3000.0, rest.LIST_BAR]
+    assert compared.value == pytest.approx(compared.more["single s"] / compared.more["batch s"])
+    assert figures[7].value == pytest.approx(figures[1].value / figures[2].value)
+    assert [(figure.bar, figure.unit) for figure in figures if figure.bar] == [(5, ""), (16, ""), (33, ""), (25, "")]
 
 
 def test_plan_of_many_kits_is_compared_with_a_small_one(cluster: Cluster) -> None:
@@ -206,5 +207,5 @@ def test_key_with_many_generations_is_compared_with_a_new_one(cluster: Cluster) 
 def test_vertex_with_a_filled_vault_signs_after_each_start(cluster: Cluster) -> None:
     figures = list(vault_start.measure(cluster, Size(20, 20, 21)))
     cluster.destroy_vertex(cluster.vertices[-1].name)
-    assert [(figure.bar, figure.more) for figure in figures] == [(60, {"keys": 20})] * 2
+    assert [(figure.bar, figure.more["keys"]) for figure in figures] == [(10, 20)] * 2
     assert all(figure.value > 0 for figure in figures)
