@@ -87,10 +87,13 @@ paused: false
 networkPolicy:
   enabled: true
   from: [] # required: peers that may call `web`, such as the ingress controller and Prometheus
-  dns:
+  dns: # replace it if the pods' /etc/resolv.conf names another resolver
     - to:
         - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
           podSelector: { matchLabels: { k8s-app: kube-dns } }
+        - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
+          podSelector: { matchLabels: { k8s-app: node-local-dns } }
+        - ipBlock: { cidr: 169.254.20.10/32 } # NodeLocal DNSCache in the host's network, where no selector matches it
       ports: [{ port: 53, protocol: UDP }, { port: 53, protocol: TCP }]
   servers: [] # required: rules for PostgreSQL and Redis
   outside: [] # required: rules for the relay, and any webhooks, rule servers, chains' nodes, SIEM and OpenID provider

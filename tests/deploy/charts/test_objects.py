@@ -217,3 +217,15 @@ def test_text_of_users_stays_text(text):
     assert worker["spec"]["nodeSelector"][text] == text
     assert release.by_process("Ingress")["web"]["metadata"]["annotations"][text] == text
     assert len(release.objects) == len(render("vault").objects)
+
+
+@pytest.mark.parametrize("name", ["least", "relay"])
+def test_dns_is_allowed_only_to_the_resolvers_of_the_cluster_and_of_the_node(name):
+    system = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "kube-system"}}}
+    pods = [system | {"podSelector": {"matchLabels": {"k8s-app": app}}} for app in ("kube-dns", "node-local-dns")]
+    rule = {
+        "to": [*pods, {"ipBlock": {"cidr": "169.254.20.10/32"}}],
+        "ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}],
+    }
+    policies = render(name).by_process("NetworkPolicy")
+    assert [policy["spec"]["egress"][0] for policy in policies.values()] == [rule] * len(render(name).pods)

@@ -68,6 +68,7 @@ labels:
 {{/*
 The template of a pod. It also takes `command`, `settings`, and `grace` (seconds from SIGTERM to SIGKILL).
 A server has a `port`, a `job` has no probes, and the owner of a keystore's volume has its `claim`.
+`prepare` is a command that runs first, with that volume and without secrets.
 */}}
 {{- define "mpc.pod" -}}
 {{- $values := .root.Values }}
@@ -127,24 +128,22 @@ spec:
           {{- include "mpc.selector" $ | nindent 10 }}
     {{- end }}
   {{- end }}
+  {{- with .prepare }}
+  initContainers:
+    - name: permissions
+      {{- include "mpc.container" $ | nindent 6 }}
+      command: {{ toJson . }}
+      volumeMounts: [{ name: keystore, mountPath: /keystore }]
+  {{- end }}
   containers:
     - name: {{ .process }}
-      {{- with $values.image }}
-      {{- $version := empty .digest | ternary (print ":" (.tag | default $.root.Chart.AppVersion)) (print "@" .digest) }}
-      image: {{ print .repository $version | toJson }}
-      imagePullPolicy: {{ toJson .pullPolicy }}
-      {{- end }}
+      {{- include "mpc.container" . | nindent 6 }}
       command: {{ toJson .command }}
       env:
         {{- /* Kubernetes would replace $(NAME) in a value. It reads $$ as $. */}}
         {{- range $name, $value := $variables }}
         - { name: {{ toJson $name }}, value: {{ replace "$" "$$" $value | toJson }} }
         {{- end }}
-      resources: {{ toJson $own.resources }}
-      securityContext:
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities: { drop: [ALL] }
       {{- if .port }}
       {{- include "mpc.server" . | nindent 6 }}
       {{- else if not .job }}
@@ -171,6 +170,20 @@ spec:
     - name: keystore
       persistentVolumeClaim: { claimName: {{ toJson . }} }
     {{- end }}
+{{- end }}
+
+{{/* The image, resources and privileges of each container. */}}
+{{- define "mpc.container" -}}
+{{- with .root.Values.image }}
+{{- $version := empty .digest | ternary (print ":" (.tag | default $.root.Chart.AppVersion)) (print "@" .digest) -}}
+image: {{ print .repository $version | toJson }}
+imagePullPolicy: {{ toJson .pullPolicy }}
+{{- end }}
+resources: {{ toJson (get .root.Values .process).resources }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
 {{- end }}
 
 {{/*

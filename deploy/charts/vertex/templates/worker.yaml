@@ -7,6 +7,13 @@
   {{- $_ := set $worker "claim" ($keystore.volume.existingClaim | default (print .Release.Name "-keystore")) }}
   {{- /* A directory in the volume, because the group may write the volume's root. */}}
   {{- $_ := set $settings "VERTEX_KEYSTORE" "/keystore/vertex" }}
+  {{- if $keystore.volume.existingClaim }}
+    {{- /* The first mount opens all files to the pod's group, which workers refuse. This undoes only that change. */}}
+    {{- /* The top directory changes last, so an interrupted run is repeated, and a keystore in use is not searched. */}}
+    {{- $isOpen := "find /keystore -maxdepth 1 -name vertex -perm /070 | grep -q ." }}
+    {{- $close := "find /keystore/vertex -depth ! -type l -gid `id -g` -exec chmod g-rwx {} +" }}
+    {{- $_ := set $worker "prepare" (list "sh" "-c" (printf "if %s; then %s; fi" $isOpen $close)) }}
+  {{- end }}
 {{- end }}
 {{ include "mpc.workload" $worker }}
 ---
