@@ -1,4 +1,4 @@
-"""`python -m tests.deploy.charts.programs [lock]`: installs Helm and prints its path, or writes its lock again."""
+"""`python -m tests.deploy.charts.programs [lock]`: installs Helm and prints its path, or writes all locks again."""
 
 import asyncio
 import sys
@@ -7,20 +7,27 @@ from pathlib import Path
 from cluster.programs import Programs, platform
 
 
-class Helm(Programs):
-    """Helm, which Debian lacks. The lock is in this folder, which no wheel has."""
+class ChartPrograms(Programs):
+    """Programs that Debian lacks. Their lock is in this folder, which no wheel has."""
 
     @property
     def lock(self) -> Path:
-        return Path(__file__).resolve().parent / "locks" / f"helm-{platform()}.json"
+        return Path(__file__).resolve().parent / "locks" / f"{self.name}-{platform()}.json"
 
 
-HELM = Helm("helm", "Helm's programs", ("kubernetes-helm",), "Only the tests of the charts need them.")
+HELM = ChartPrograms("helm", "Helm's programs", ("kubernetes-helm",), "Only the tests of the charts need them.")
+KUBERNETES = ChartPrograms(
+    "kubernetes",
+    "Kubernetes and etcd",
+    ("kubernetes-server=1.34", "kubernetes-client=1.34", "etcd"),
+    "Only the long tests of the charts need them.",
+)
 
 if __name__ == "__main__":
     if sys.argv[1:] == ["lock"]:
         from cluster import conda  # py-rattler starts threads, so no test imports it
 
-        asyncio.run(conda.lock(HELM))
+        for programs in (HELM, KUBERNETES):
+            asyncio.run(conda.lock(programs))
     else:
         print(HELM.folder() / "helm")

@@ -143,11 +143,11 @@ def test_every_setting_has_its_place_in_a_chart():
 
 def test_example_of_the_documents_renders(tmp_path, monkeypatch):
     page = (CHECKOUT / "docs/kubernetes.md").read_text()
-    [values] = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
+    values, _ = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
     (tmp_path / "alpha.yaml").write_text(values)
     monkeypatch.chdir(tmp_path)
     assert init(["charts", "charts"]) == 0
-    [arguments] = re.findall(r"^helm install (.*)", page, re.MULTILINE)
+    [arguments] = re.findall(r"^helm install (alpha .*)", page, re.MULTILINE)
     release = Release.of(helm("template", *shlex.split(arguments), cwd=tmp_path))
     created = set(re.findall(r"\w+", re.search(r"--from-file=\S*\{(.*?)\}", page)[1]))
     assert {key for process in release.pods for _, key in release.files(process).values()} == created
@@ -156,8 +156,20 @@ def test_example_of_the_documents_renders(tmp_path, monkeypatch):
 def test_documented_copy_of_a_worker_only_sleeps_has_its_network_policy_and_is_deleted():
     blocks = re.findall(r"```sh\n(.*?)```", (CHECKOUT / "docs/kubernetes.md").read_text(), re.DOTALL)
     [recipe] = [block for block in blocks if "--copy-to" in block]
-    commands = {words[1]: words[2:] for words in map(shlex.split, recipe.splitlines())}
+    commands = {words[1]: words[2:] for words in map(shlex.split, recipe.splitlines()) if words[0] == "kubectl"}
     assert list(commands) == ["debug", "label", "wait", "exec", "delete"]
     assert commands["debug"][-3:] == ["--", "sleep", "infinity"]
     policy = render("least").by_process("NetworkPolicy")["worker"]
     assert dict(label.split("=") for label in commands["label"][2:]) == policy["spec"]["podSelector"]["matchLabels"]
+
+
+@pytest.mark.parametrize(("name", "process"), [("least", "migrate"), ("relay", "relay")])
+def test_documented_resolver_is_allowed(name, process):
+    _, values = re.findall(r"```yaml\n(.*?)```", (CHECKOUT / "docs/kubernetes.md").read_text(), re.DOTALL)
+    [rule] = yaml.safe_load(values)["networkPolicy"]["dns"]
+    assert rule in render(name, values).by_process("NetworkPolicy")[process]["spec"]["egress"]
+
+
+def test_documented_pause_waits_longer_than_any_pod_may_take_to_end():
+    [seconds] = re.findall(r"wait --for=delete .* --timeout=(\d+)s", (CHECKOUT / "docs/kubernetes.md").read_text())
+    assert int(seconds) > max(pod["spec"]["terminationGracePeriodSeconds"] for pod in render("least").pods.values())
