@@ -156,7 +156,7 @@ lock:
 			--generate-hashes --no-header --no-annotate || exit 1; \
 	done
 
-# Updates the locks of PostgreSQL, Valkey, Vault and Helm for this platform.
+# Updates the locks of PostgreSQL, Valkey, Vault, Helm and Kubernetes for this platform.
 lock-servers: $(INSTALLED)
 	$(PY) -m cluster.conda lock servers
 	$(PY) -m cluster.conda lock vault

@@ -43,7 +43,7 @@ def body(db, settings):
     decide("deletion", ready_deletion().pk, f"operator:{operator.username}", proof=proof, acknowledged=True)
     append(1, text="x" * 65_000)
     append(2, head={"seq": 1, "time": "2020-01-02T03:04:05.000006+00:00", "vertex": "b"}, reason="two\r\nlines")
-    depth = chain._MAX_DEPTH - 2  # the data and the innermost value count too
+    depth = chain._MAX_DEPTH - 3  # the line, its data and the innermost value count too
     append(3, deep=json.loads('{"a":' * depth + "1" + "}" * depth))
     return b"".join(_lines([event.entry for event in Event.objects.order_by("seq")], BATCH_BYTES)).decode()
 

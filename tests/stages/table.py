@@ -43,7 +43,7 @@ STAGES = (
         "console",
         "test",
         "console audit node vertex keystore",
-        f"{APPS} server/ docs/openapi docs/settings docs/keystore",
+        f"{APPS} server/ docs/openapi docs/settings docs/keystore docs/event-log",
     ),
     Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),
     Stage("keys", "test", "keys wallets", f"{APPS} docs/policies docs/recovery"),
