@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, Self
 
 from cluster.caller import Refused
@@ -35,6 +36,12 @@ class HeldKey:
         callers = [vertex.name for vertex in self.cluster.vertices]
         for name in at or self.shares:
             allow(self.shares[name], callers, {"transfers": transfers})
+
+    def describe_as_example(self, folder: Path, **more: str) -> None:
+        """Give a folder the `.cluster` of `vertex cluster`, with this key as its example."""
+        share = self.shares["a"]
+        self.cluster.write_description({"api_key": share.api_key, self.scheme: share.public_key, **more})
+        (folder / ".cluster").symlink_to(self.cluster.run_dir)
 
     def ask(self, route: str, body: Any = None) -> Any:
         """Call a route at a with the user's API key. Raise Refused unless the status is 200."""

@@ -50,8 +50,11 @@ PACKAGES = (
     Package("chromium", "chromium", BROWSER, "the pages in a browser"),
     Package("libatomic1", "libatomic.so.1", BROWSER, "the pages in a browser"),  # Playwright's driver needs this
     Package("prometheus", "promtool", frozenset({"monitoring"}), "the alerts", service="prometheus"),
-    Package("curl", "curl", frozenset({"vertices", "image"}), "the documents' commands with curl"),
+    Package(
+        "curl", "curl", frozenset({"vertices", "image", "chains", "ethereum"}), "the documents' commands with curl"
+    ),
     Package("electrum", "electrum", frozenset({"chains"}), "the Bitcoin wallet Electrum"),
+    Package("jq", "jq", frozenset({"chains", "ethereum"}), "the guides for payments"),
 )
 
 

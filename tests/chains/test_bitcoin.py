@@ -30,10 +30,10 @@ EFFECTS = [
 ]
 
 
-def new_key(cluster: Cluster, scheme: str = "ecdsa") -> Key:
+def new_key(cluster: Cluster, project: Project, scheme: str = "ecdsa") -> Key:
     """Return a key with the guide's rule at each vertex."""
     key = Key.generate(cluster, scheme)
-    key.set_rule(**guides.rule("bitcoin"))
+    guides.attach_rule("bitcoin", key, project)
     return key
 
 
@@ -59,7 +59,7 @@ def with_wrong_signature(transaction: str, index: int) -> str:
 @pytest.mark.check
 @pytest.mark.parametrize("scheme", ["ecdsa", "bip340"])
 def test_bdk_spends_before_and_after_a_reshare(scheme: str, cluster: Cluster, project: Project) -> None:
-    key = new_key(cluster, scheme)
+    key = new_key(cluster, project, scheme)
     with bdk_wallet(project, key.described["descriptors"]) as wallet:
         assert wallet.fund(3)[0] == key.described["addresses"]["bitcoin"]
         first = spend(key, wallet, wallet.call("pay", **PAYMENT))
@@ -84,8 +84,8 @@ def test_bdk_spends_before_and_after_a_reshare(scheme: str, cluster: Cluster, pr
 
 def test_electrum_spends_as_in_the_guide_before_and_after_a_reshare(cluster: Cluster, project: Project) -> None:
     packages.need("electrum")
-    key = new_key(cluster)
-    restore, pay = guides.blocks("bitcoin")["sh"]
+    key = new_key(cluster, project)
+    _, restore, pay = guides.blocks("bitcoin")["sh"]
     project.run("sh", "-ec", restore, ZPUB=key.described["zpub"])
     addresses = json.loads(project.run("electrum", "listaddresses", "--receiving"))
     assert addresses[0] == key.described["addresses"]["bitcoin"]
@@ -107,9 +107,9 @@ def test_electrum_spends_as_in_the_guide_before_and_after_a_reshare(cluster: Clu
 
 
 def test_program_of_the_guide_pays_with_bdk(cluster: Cluster, project: Project) -> None:
-    key = new_key(cluster, "bip340")
+    key = new_key(cluster, project, "bip340")
     coins = funding([key.described["addresses"]["bitcoin"]] * 3)
-    [program] = guides.blocks("bitcoin")["python"]
+    _, program, _ = guides.blocks("bitcoin")["python"]
     use = (
         f"coins = bdk.Transaction(bytes.fromhex({coins!r}))\n"
         "wallet.apply_unconfirmed_txs([bdk.UnconfirmedTx(tx=coins, last_seen=1)])\n"
@@ -120,9 +120,14 @@ def test_program_of_the_guide_pays_with_bdk(cluster: Cluster, project: Project) 
     assert outputs_of(transaction)[RECIPIENT] == 2_500_000
 
 
+def test_guide_spends_its_made_up_coin_up_to_the_daily_limit(key: Key, project: Project) -> None:
+    txid = guides.run_until_refused("bitcoin", "".join(guides.blocks("bitcoin")["python"][1:]), project)
+    assert [each["transaction_hash"] for each in key.payments("outcome=signed")] == [txid]
+
+
 @pytest.fixture
-def key(cluster: Cluster) -> Key:
-    return new_key(cluster)
+def key(cluster: Cluster, project: Project) -> Key:
+    return new_key(cluster, project)
 
 
 @pytest.fixture

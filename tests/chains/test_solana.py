@@ -1,6 +1,5 @@
 """Tests in which solana-keychain and hvac sign through one real vertex, and LiteSVM executes the payments."""
 
-import re
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -24,7 +23,7 @@ pytestmark = pytest.mark.long
 
 RULE = guides.rule("solana")
 [RECIPIENT], MINT, MAX_FEE = RULE["recipients"], RULE["assets"][1]["contract"], int(RULE["assets"][0]["max_fee"])
-KEYCHAIN, HVAC = guides.blocks("solana")["python"]
+_, HVAC, KEYCHAIN = guides.blocks("solana")["python"]
 # Lines after the guide's program. They sign each argument, and print its transaction or the status of its refusal.
 SIGN_EACH = """
 import sys
@@ -73,7 +72,7 @@ class Payer:
 @pytest.fixture
 def payer(cluster: Cluster, project: Project) -> Iterator[Payer]:
     key, runtime, authority = Key.generate(cluster, "ed25519"), Runtime(MINT), Authority(project.folder)
-    key.set_rule(**RULE)
+    guides.attach_rule("solana", key, project)
     address = key.described["addresses"]["solana"]
     runtime.fund(address, 10 * SOL, 1_000 * 10**6)
     with tls_proxy(cluster.vertex("a").url, authority) as url:
@@ -105,11 +104,14 @@ def test_keychain_pays_sol_and_a_token_in_each_format(payer: Payer) -> None:
     assert len(payer.key.payments(f"q={ids[0]}")) == 1
 
 
-def test_hvac_logs_in_reads_the_key_and_signs_a_text(payer: Payer) -> None:
-    public_key, signature = payer.project.run("python", "-c", HVAC, **payer.variables).split()
-    assert b64decode(public_key) == samples.raw(payer.address)
-    [text] = re.findall(r'b64encode\(b"(.*?)"\)', HVAC)
-    assert Signature(b64decode(signature.removeprefix("vault:v1:"))).verify(samples.key(payer.address), text.encode())
+def test_hvac_pays_as_in_the_guide_up_to_the_daily_limit(payer: Payer) -> None:
+    assert guides.run_until_refused("solana", HVAC, payer.project) == f"the recipient has {SOL} lamports"
+
+
+def test_rule_of_the_guide_lets_the_key_sign_a_text(payer: Payer) -> None:
+    body = {"input": b64encode(b"Hello").decode()}
+    signature = payer.key.post(f"/wallets/transit/v1/transit/sign/{payer.address}", body).json()["data"]["signature"]
+    assert Signature(b64decode(signature.removeprefix("vault:v1:"))).verify(samples.key(payer.address), b"Hello")
 
 
 @pytest.mark.check

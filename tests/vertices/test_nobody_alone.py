@@ -2,19 +2,17 @@
 
 import hashlib
 import itertools
-import re
 import secrets
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import Any
 
 import psycopg
 import pytest
 from vertex_client import Quorum, QuorumError, Vertex
 
 from cluster import transfers
-from cluster.cluster import CHECKOUT, Cluster
+from cluster.cluster import Cluster
 from cluster.demo.console import Operator
 from cluster.embedded import EmbeddedServers
 from tests.vertices.outside import (
@@ -293,7 +291,7 @@ def test_vertex_with_an_older_database_stops_itself(cluster: Cluster, people: di
     assert not party.admin.ok("GET /admin/stop")["stopped"]
 
 
-# --- the hot wallet of docs/policies.md -------------------------------------------------------------------------------
+# --- a hot wallet that calls each vertex ------------------------------------------------------------------------------
 
 
 NONCES = itertools.count()
@@ -304,13 +302,18 @@ def transfer(ether: float) -> bytes:
     return transfers.transfer(value, nonce=next(NONCES), to=b"\x11" * 20).encode()
 
 
-def test_hot_wallet_of_the_documents_keeps_its_limits(cluster: Cluster, people: dict[str, People]) -> None:
-    """Set up the limits of docs/policies.md: 1 ETH per day, and an operator's approval above 0.5 ETH. They must still
-    apply after a change of the quorum.
-    """
-    [program] = re.findall(r"^```python\n(.*?)^```$", (CHECKOUT / "docs/policies.md").read_text(), re.S | re.M)
-    wallet: dict[str, Any] = {}
-    exec(program, wallet)
+def protect(vertex: Vertex, key_id: str) -> None:
+    rules = {
+        "ethereum": {"chain_ids": [1], "max_value_per_day": str(ETHER * 2 // 3)},
+        "operator_approval": {"actions": ["sign"], "above": str(ETHER // 2)},
+    }
+    made = [vertex.add_built_in_rule(name=f"{kind} {key_id}", kind=kind, parameters=rules[kind]) for kind in rules]
+    policy = vertex.create_policy(f"wallet {key_id}", [rule.rule_id for rule in made])
+    vertex.attach_policy_to_key(policy.policy_id, key_id)
+
+
+def test_hot_wallet_keeps_its_limits_after_a_quorum_change(cluster: Cluster, people: dict[str, People]) -> None:
+    """Each vertex allows two thirds of an ETH a day, and needs an operator's approval above 0.5 ETH."""
     users = {vertex.name: new_party(vertex.url, vertex.admin_token) for vertex in cluster.vertices}
     tokens = {name: people[name].operator._client.headers["Authorization"] for name in users}
     keys = {name: party.user._client.headers["Authorization"] for name, party in users.items()}
@@ -318,21 +321,21 @@ def test_hot_wallet_of_the_documents_keeps_its_limits(cluster: Cluster, people: 
     with Quorum(vertices) as quorum:
         key = quorum.keygen("ecdsa", 2, ["a", "b", "c"])
         for share in key.shares:
-            limits = {"per_day": ETHER, "ask_above": ETHER // 2, "share": 2 / 3}
-            wallet["protect"](vertices[share.vertex], share.key_id, **limits)
+            protect(vertices[share.vertex], share.key_id)
 
         def pay(ether: float, by: str) -> bool:
             try:
-                return bool(wallet["pay"](quorum, key, transfer(ether), by=list(by)))
+                return bool(quorum.sign(key, transfer(ether), by=list(by), hash_algo="keccak256"))
             except QuorumError:
                 return False
 
-        with ThreadPoolExecutor(1) as pool:  # the signing call waits until operators of both vertices have approved it
-            paid = pool.submit(pay, 0.55, "ab")
-            for name in "ab":
-                until(lambda name=name: bool(waiting(people[name])), True)
-                people[name].approve(waiting(people[name])[0])
-            assert paid.result()
+        large = transfer(0.55)
+        with pytest.raises(QuorumError):
+            quorum.sign(key, large, by=["a", "b"], hash_algo="keccak256")
+        for name in "ab":
+            until(lambda name=name: bool(waiting(people[name])), True)
+            people[name].approve(waiting(people[name])[0])
+        assert quorum.sign(key, large, by=["a", "b"], hash_algo="keccak256")
         assert pay(0.1, "ac")
         assert pay(0.1, "bc")
         for by in ("ab", "ac", "bc"):
