@@ -145,16 +145,36 @@ schema: $(INSTALLED)
 	$(WITHOUT_SERVERS) $(PY) -W ignore::RuntimeWarning manage.py spectacular \
 		--validate --fail-on-warn --format openapi-json --file docs/openapi.json
 
+# The manual as a site with search, in build/docs/html. A dead link or anchor fails it. It needs npm.
+DOCS_VENV ?= build/docs-venv
+.PHONY: docs
+docs: $(DOCS_VENV)/.installed
+	rm -rf build/docs
+	$(DOCS_VENV)/bin/python docs/site/pages.py build/docs/pages
+	$(DOCS_VENV)/bin/python -m sphinx --quiet --fail-on-warning --conf-dir docs/site \
+		--doctree-dir build/docs/doctrees build/docs/pages build/docs/html
+	@echo "Open build/docs/html/index.html"
+
+$(DOCS_VENV)/.installed: requirements/docs.lock requirements/mermaid/package-lock.json
+	@command -v npm >/dev/null || { echo "npm is missing, which installs Mermaid. Debian: apt-get install npm" >&2; exit 1; }
+	@$(PYTHON) -I vertex/supported.py
+	$(PYTHON) -m venv $(DOCS_VENV)
+	$(DOCS_VENV)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r $<
+	cp -R requirements/mermaid/. $(DOCS_VENV)
+	cd $(DOCS_VENV) && npm ci --ignore-scripts
+	@touch $@
+
 format: $(INSTALLED)
 	$(PY) -m ruff check --fix .
 	$(PY) -m ruff format .
 
-# Updates the lock files. Only this target needs uv.
+# Updates the lock files. It needs uv and npm.
 lock:
-	for name in requirements requirements/dev requirements/sbom; do \
+	for name in requirements requirements/dev requirements/docs requirements/sbom; do \
 		uv pip compile $$name.txt --output-file $$name.lock --quiet --universal --python-version 3.11 \
 			--generate-hashes --no-header --no-annotate || exit 1; \
 	done
+	cd requirements/mermaid && npm install --package-lock-only
 
 # Updates the locks of PostgreSQL, Valkey, Vault, Helm and Kubernetes for this platform.
 lock-servers: $(INSTALLED)
@@ -171,5 +191,5 @@ lock-chains: $(INSTALLED)
 	$(PY) -m tests.chains.programs lock
 
 clean:
-	rm -rf $(VENV) dist .cluster staticfiles .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis .coverage
+	rm -rf $(VENV) build dist .cluster staticfiles .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis .coverage
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +

@@ -31,6 +31,8 @@ class BackupImport(UserView):
         """Restore a share from its backup. The share is suspended until an operator agrees to its use.
 
         Bans that are newer than the backup are unknown here.
+
+        The vertex refuses a share that it already has, or that it knows to be superseded or erased.
         """
         fields = valid(BackupImportSerializer, request.data)
 
@@ -58,7 +60,10 @@ class AgreeToShare(OperatorDecision):
     )
     def post(self, request: Request, key_id: str) -> Response:
         """Allow the use of a restored share. The call is answered once the share is usable. If two operators must
-        decide, this call only proposes it."""
+        decide, this call only proposes it.
+
+        If the share is suspended because a party equivocated, call `agree` on the reshare instead.
+        """
         fields = valid(DecisionSerializer, request.data)
 
         def start(operation: Operation, deadline: datetime) -> None:

@@ -45,8 +45,17 @@ class ReshareSerializer(ExpectedKeyMixin, IdListMixin, RoomSerializer):
     unsupported = {"policy_id": NO_POLICY}
 
     new_threshold = QuorumField()
-    deletions_required = DeletionsField(required=False, allow_null=True)
-    old_threshold = QuorumField(required=False, allow_null=True)
+    deletions_required = DeletionsField(
+        required=False,
+        allow_null=True,
+        help_text="By default n - t + 1 of the old quorum. Another number applies only if all old parties send it.",
+    )
+    old_threshold = QuorumField(
+        required=False,
+        allow_null=True,
+        help_text="The call fails if the key has another one. An old party checks this and `expected_pubkey` at "
+        "once, a joining party when the room is full.",
+    )
 
 
 class JoiningSerializer(ReshareSerializer):
@@ -123,7 +132,11 @@ class ReshareLineAnswer(serializers.Serializer[Any]):
     public_key = Hex(32, 33, allow_null=True)
     created_at = serializers.DateTimeField()
     completed_at = serializers.DateTimeField(allow_null=True)
-    alarms = serializers.ListField(child=serializers.ChoiceField(choices=[str(alarm) for alarm in Alarm]))
+    alarms = serializers.ListField(
+        child=serializers.ChoiceField(choices=[str(alarm) for alarm in Alarm]),
+        help_text="`hung`: no outcome in time. `deletions_overdue`: old shares remain too long. `two_faces`: a "
+        "party equivocated. `restored`: the keystore is an older copy.",
+    )
 
 
 class SupersedeAnswer(serializers.Serializer[Any]):

@@ -65,6 +65,9 @@ class Existing(ProtocolCall):
         """Take part in a reshare as a party that stays. The answer's `key_id` is that of the new share.
 
         The old share signs until it is erased.
+
+        The room holds the new quorum and the departing parties that take part. While an attempt hangs, a party whose
+        share is superseded or erased can join another attempt, only to receive its new share.
         """
         fields = valid(ReshareSerializer, request.data)
         return self.perform(request, "reshare", after_comparison(start_reshare.existing_request), fields)
@@ -75,7 +78,11 @@ class Joining(ProtocolCall):
 
     @protocol_call(JoiningSerializer, KeyIdAnswer, *_OF_A_RESHARE, "bad_n_and_t_params", *possible_errors("join"))
     def post(self, request: Request) -> Response:
-        """Take part in a reshare as a party that joins. The `key_id` is that of a key made by `create`."""
+        """Take part in a reshare as a party that joins. The `key_id` is that of a key made by `create`.
+
+        If no old party stays, send `expected_pubkey`, because no member of the new quorum can confirm the key. Without
+        it the attempt fails, and the joining parties need new key ids.
+        """
         return self.perform(request, "join", start_reshare.joining_request, valid(JoiningSerializer, request.data))
 
 
@@ -99,7 +106,10 @@ class Delete(UserView):
     def delete(self, request: Request, key_id: str) -> Response:
         """Delete a share. This can't be undone.
 
-        An active share is erased at once. If a reshare replaces the share, this call confirms its deletion.
+        An `active` share is erased once operators have approved. For a `retiring` share, this call is the vertex's vote
+        to delete it. If the share's policy leaves that vote to operators, the answer is `deletion_not_ready`. A
+        `superseded` share is erased at once, or answers `share_superseded` if it must wait. The new share of an
+        incomplete reshare answers `reshare_conflict`.
         """
 
         def start(operation: Operation, deadline: datetime) -> None:

@@ -54,7 +54,7 @@ PACKAGES = (
         "curl", "curl", frozenset({"vertices", "image", "chains", "ethereum"}), "the documents' commands with curl"
     ),
     Package("electrum", "electrum", frozenset({"chains"}), "the Bitcoin wallet Electrum"),
-    Package("jq", "jq", frozenset({"chains", "ethereum"}), "the guides for payments"),
+    Package("jq", "jq", frozenset({"vertices", "chains", "ethereum"}), "the commands of the guides"),
 )
 
 

@@ -93,7 +93,7 @@ class ErrorSerializer(serializers.Serializer[Any]):
     digests = serializers.ListField(
         child=serializers.CharField(),
         required=False,
-        help_text="Perhaps signed already: repeat only the same call.",
+        help_text="The hashes that may be signed already. For Ed25519 and BIP340, each message's SHA-256.",
     )
     peers = PeerOutcomeSerializer(many=True, required=False)
     errors = serializers.ListField(  # type: ignore[assignment]

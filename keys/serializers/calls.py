@@ -76,7 +76,11 @@ class SignSerializer(RoomSerializer):
     room_uuid = StrictUUIDField(required=False, help_text="Without it, this vertex asks its peers to sign.")
     signers = SignersField()
     msg = HexField()
-    derivation_path = PathField(required=False, allow_null=True)
+    derivation_path = PathField(
+        required=False,
+        allow_null=True,
+        help_text="Non-hardened. All signers must send the same path, message and tweak.",
+    )
     # Data for rule servers, deleted when the call ends.
     extra_data = HexField(required=False, allow_null=True)
 
@@ -91,7 +95,9 @@ class EcdsaSignSerializer(EthereumFields, SignSerializer):
         "prehashed": Unsupported("If `msg` is a hash already, set `hash_algo` to `none`.", OFF, ("hash_algo", "none"))
     }
 
-    hash_algo = HashAlgoField(choices=sorted(HASH_ALGOS))
+    hash_algo = HashAlgoField(
+        choices=sorted(HASH_ALGOS), help_text="The vertex hashes `msg` with it. With `none`, `msg` is the hash."
+    )
 
 
 class Ed25519SignSerializer(SignSerializer):
@@ -105,7 +111,12 @@ class Ed25519SignSerializer(SignSerializer):
 
 class Bip340SignSerializer(SignSerializer):
     msg = HexField(max_bytes=MAX_MESSAGE)
-    tweak = TweakField(required=False, allow_null=True)
+    tweak = TweakField(
+        required=False,
+        allow_null=True,
+        help_text="The root of a taproot script tree (32 bytes), or empty for an output without scripts (BIP86). "
+        "Without this field the key signs untweaked.",
+    )
 
 
 SIGNED: dict[str, type[SignSerializer]] = {  # by scheme

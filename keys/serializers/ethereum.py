@@ -48,7 +48,10 @@ class _Payment(RequestSerializer):
     closed = True
 
     id = StrictUUIDField()
-    max_fee = WeiField(error_messages={"null": "Give an amount of wei."})
+    max_fee = WeiField(
+        error_messages={"null": "Give an amount of wei."},
+        help_text="In wei. `msg` must be a transaction within this fee.",
+    )
 
 
 @extend_schema_field(
@@ -75,7 +78,10 @@ _PAYMENT = _Payment()
 # It has no docstring, because the OpenAPI document would show it for each subclass that has none.
 class EthereumFields(RequestSerializer):
     document = DocumentField(
-        required=False, allow_null=True, help_text="With keccak256: the typed data (EIP-712) that hashes to `msg`."
+        required=False,
+        allow_null=True,
+        help_text="With keccak256: the typed data (EIP-712), as an object or a string. "
+        "`msg` must be `1901`, the domain's hash and the struct's hash.",
     )
     recipient_path = RecipientPathField(
         required=False,

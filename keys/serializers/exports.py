@@ -35,7 +35,12 @@ class ImporterSerializer(ImportSerializer):
     key_format = StrictChoiceField(
         choices=["seed", "scalar"], required=False, default="seed", help_text="The form of an Ed25519 `private_key`."
     )
-    chain_code = HexField(max_bytes=32, required=False, allow_null=True)
+    chain_code = HexField(
+        max_bytes=32,
+        required=False,
+        allow_null=True,
+        help_text="BIP32's chain code, which keeps the derived addresses.",
+    )
 
     def validate_chain_code(self, given: bytes | None) -> bytes | None:
         if given is not None and len(given) != 32:

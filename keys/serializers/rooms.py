@@ -85,9 +85,14 @@ class RoomSerializer(RequestSerializer):
     unsupported = {"expected_pubkey": NOT_COMPARED}
 
     key_id = KeyIdField()
-    room_uuid = StrictUUIDField()
+    room_uuid = StrictUUIDField(help_text="All parties send the same one. A room is used once.")
     room_size = RoomSizeField(required=False, allow_null=True, help_text="Makes the room if there is none.")
-    relay_address = StrictCharField(required=False, allow_null=True, max_length=MAX_NAME)
+    relay_address = StrictCharField(
+        required=False,
+        allow_null=True,
+        max_length=MAX_NAME,
+        help_text="Another relay than this vertex's own. It must be in `VERTEX_RELAY_ALLOWED`.",
+    )
 
 
 class ExpectedKeyMixin(RequestSerializer):
@@ -95,7 +100,12 @@ class ExpectedKeyMixin(RequestSerializer):
 
     synonyms = {"expected_pubkey": "public_key pubkey"}
 
-    expected_pubkey = HexField(required=False, allow_null=True)
+    expected_pubkey = HexField(
+        required=False,
+        allow_null=True,
+        help_text="The call fails if the key is another one. 33 bytes for ECDSA, otherwise 32. BIP340 also takes "
+        "the compressed point.",
+    )
 
     def validate_expected_pubkey(self, value: bytes | None) -> bytes | None:
         if value is not None and len(value) not in (32, 33):

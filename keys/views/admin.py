@@ -139,7 +139,10 @@ class RevokeApiKey(AdminView):
     @refuses("api_key_not_found")
     @extend_schema(parameters=[RevokeSerializer], request=RevokeSerializer, responses={200: Empty})
     def delete(self, request: Request) -> Response:
-        """Revoke an API key. Keys that were made with it are revoked too. Fields may be in the body or the query."""
+        """Revoke an API key. Keys that were made with it are revoked too. Fields may be in the body or the query.
+
+        Name the key by its public part, because a whole token in a query can reach logs.
+        """
         fields = valid(RevokeSerializer, body_or_query(request))
         users.api_key_revoke(
             api_key=fields["api_key"], user_id=fields.get("user_id"), actor=principal_in(request).actor
@@ -177,7 +180,10 @@ class ListSystemKeys(ReaderView):
 
     @extend_schema(responses=KeysByUserAnswer)
     def get(self, request: Request) -> Response:
-        """List all keys, by user."""
+        """List all keys, by user.
+
+        This list has no pages.
+        """
         by_user: dict[str, list[dict[str, Any]]] = defaultdict(list)
         for key in KeyShare.objects.only("user_id", *_LISTED).order_by("created_at", "id").iterator():
             by_user[str(key.user_id)].append(_line(key))

@@ -46,7 +46,12 @@ class ExportFull(ProtocolCall):
     )
     @extend_schema(request=ExportSerializer, parameters=[IDEMPOTENCY_KEY], responses=ExportAnswer)
     def post(self, request: Request) -> Response:
-        """Export the whole private key to one party. `export_to` names it. The key is never used for MPC again."""
+        """Export the whole private key to one party. `export_to` names it. The key is never used for MPC again.
+
+        It needs `VERTEX_EXPORT=1` and at least t parties, whose shares can then only be deleted or exported again. The
+        shares of absent parties still sign, so delete them. The call is never asynchronous, and a retry with its
+        `Idempotency-Key` is answered without the secret.
+        """
         fields, answer_key = valid(ExportSerializer, request.data), AnswerKey()
         fields["answer_to"] = answer_key.public
         return self.perform(request, "export", after_comparison(export_request), fields, answer_key=answer_key)
@@ -57,7 +62,11 @@ class KeyImporter(ProtocolCall):
 
     @protocol_call(ImporterSerializer, Empty, *_IMPORT_REFUSALS)
     def post(self, request: Request) -> Response:
-        """Import a private key and deal shares of it to all parties. The call is answered once the key is `active`."""
+        """Import a private key and deal shares of it to all parties. The call is answered once the key is `active`.
+
+        The key has 32 bytes. For Ed25519 it is a seed, unless `key_format` is `scalar`. Send `expected_pubkey`, because
+        a wrong format gives another valid key.
+        """
         return self.perform(request, "import", importer_request, valid(ImporterSerializer, request.data))
 
 
@@ -83,7 +92,11 @@ class BackupExport(UserView):
     @extend_schema(parameters=[IDEMPOTENCY_KEY], responses=BackupAnswer)
     def get(self, request: Request, key_id: str) -> Response:
         """Export a backup of this party's key share. This vertex's settings say whether it is encrypted. The export is
-        recorded before it is answered."""
+        recorded before it is answered.
+
+        It needs `VERTEX_BACKUP`. The call is never asynchronous, and a retry with its `Idempotency-Key` is answered
+        without the secret.
+        """
         answer_key = AnswerKey()
 
         def start(operation: Operation, deadline: datetime) -> None:

@@ -47,7 +47,10 @@ class Create(UserView):
 
     @protocol_call(None, NewKeyAnswer, "executor_result", "too_many_unused_keys", query=[NewKeySerializer])
     def get(self, request: Request) -> Response:
-        """Create an identity for a new key. Send its `keygen_id` to the other parties, then generate the key."""
+        """Create an identity for a new key. Send its `keygen_id` to the other parties, then generate the key.
+
+        An unused identity is deleted after `VERTEX_UNUSED_KEY_LIFE`.
+        """
         arguments = {"scheme": self.scheme, **valid(NewKeySerializer, request.query_params.dict())}
 
         def start(operation: Operation, deadline: datetime) -> None:

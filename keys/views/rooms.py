@@ -22,7 +22,10 @@ class CreateRoom(ApiView):
     @refuses("room_creation_problem")
     @extend_schema(request=CreateRoomSerializer, parameters=[IDEMPOTENCY_KEY], responses={200: RoomAnswer})
     def post(self, request: Request) -> Response:
-        """Create a room for one protocol. Exactly `room_size` parties meet there."""
+        """Create a room for one protocol. Exactly `room_size` parties meet there.
+
+        Sending `room_size` with the protocol's call is faster, because it saves this one.
+        """
         size = valid(CreateRoomSerializer, request.data)["room_size"]
 
         def make() -> tuple[dict[str, Any], dict[str, Any]]:

@@ -1,4 +1,4 @@
-"""Tests that both kinds of client, blocking and asynchronous, have the same method for every route of docs/api.md."""
+"""Tests that both kinds of client, blocking and asynchronous, have the same method for every route of the API."""
 
 import asyncio
 import inspect
@@ -17,8 +17,7 @@ from vertex_client.routes import Routes
 from keys.kits.files import KIT, block
 from tests.client.vertices import ADMIN_TOKEN, API_KEY, URL, Memory, key_share, ok
 
-DOCUMENT = Path(__file__).resolve().parent.parent.parent / "docs" / "api.md"
-OPENAPI = json.loads((DOCUMENT.parent / "openapi.json").read_text())
+OPENAPI = json.loads((Path(__file__).resolve().parents[2] / "docs/openapi.json").read_text())
 TO_SIGN = ToSign("K", b"\x00\xff", "R", "sha256", [0, 1], None, b"\x01")
 TAPROOT = ToSign("K", b"", "R", tweak=b"")
 PART: dict[str, Any] = {"keygen_ids": ["i"], "new_threshold": 2, "room_uuid": "R"}
@@ -408,19 +407,8 @@ def normal(line: str) -> str:
 
 
 def documented() -> set[str]:
-    """Return each route in docs/api.md as `METHOD /path`."""
-    found = set()
-    for row in re.findall(r"^\| (.*?) \|", DOCUMENT.read_text(), re.MULTILINE):
-        methods: list[str] = []
-        fresh = True
-        for method, path in re.findall(r"\b(GET|POST|DELETE)\b|`(/[^`]*)`", row):
-            if method:
-                methods = [method] if fresh else [*methods, method]
-                fresh = False
-            else:
-                fresh = True
-                found |= {normal(f"{each} {path}") for each in methods}
-    return found
+    """Return each route of the API as `METHOD /path`."""
+    return {normal(f"{method.upper()} {path}") for path, methods in OPENAPI["paths"].items() for method in methods}
 
 
 def test_every_documented_route_has_a_method() -> None:
@@ -431,7 +419,7 @@ def test_every_documented_route_has_a_method() -> None:
     assert len(documented()) > 40
     for_wallets = {"POST /wallets/ethereum/{}", "POST /wallets/ethereum/{}/geth"}
     for_wallets |= {route for route in documented() if "/wallets/transit/" in route}  # Vault's clients call these
-    assert documented() - ours - other_names == for_wallets
+    assert documented() - ours - other_names - {"GET /schema"} == for_wallets
 
 
 def public(kind: type) -> set[str]:

@@ -95,7 +95,7 @@ def npm_install(files: list[Path], folder: Path, lock: int) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     for file in files:
         shutil.copy(file, folder)
-    run_installer(["npm", "ci", "--ignore-scripts"], lock, cwd=folder, env=_env_of_npm())
+    run_installer(["npm", "ci", "--ignore-scripts"], lock, cwd=folder, env=env_of_npm())
 
 
 def _install_packages(folder: Path, lock: int) -> None:
@@ -120,7 +120,7 @@ def _build_contracts(folder: Path, lock: int) -> None:
     run_installer(["forge", "build"], lock, cwd=folder, env=env)
 
 
-def _env_of_npm() -> dict[str, str]:
+def env_of_npm() -> dict[str, str]:
     """Return the user's environment, which may name a registry or a proxy, with the locked Node first in PATH."""
     # Node trusts only its own list of authorities, but a company's proxy has one of the system's.
     trusted = {"NODE_EXTRA_CA_CERTS": system} if (system := ssl.get_default_verify_paths().cafile) else {}
@@ -132,7 +132,7 @@ def write_locks() -> None:
     from cluster import conda  # py-rattler starts threads, so no test imports it
 
     asyncio.run(conda.lock(NODE))
-    subprocess.run(["npm", "install", "--package-lock-only"], cwd=LOCKS, env=_env_of_npm(), check=True)
+    subprocess.run(["npm", "install", "--package-lock-only"], cwd=LOCKS, env=env_of_npm(), check=True)
     lock_environment(LOCKS / "web3.lock")
 
 

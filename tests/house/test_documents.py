@@ -1,5 +1,6 @@
 """Tests that the documents agree with the code: cited sections, routes, settings and error types."""
 
+import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -86,12 +87,19 @@ def normal(route: str) -> str:
 
 
 def test_every_route_is_documented() -> None:
-    described = {normal(route) for route in re.findall(r"`(/[^`?]*)", text("docs/api.md"))}
-    assert described == {normal(route) for route in routes(get_resolver())}
+    described = {normal(route) for route in json.loads(text("docs/openapi.json"))["paths"]}
+    assert described | {"/docs"} == {normal(route) for route in routes(get_resolver())}
+
+
+def test_map_of_the_api_guide_covers_exactly_the_routes() -> None:
+    beginnings = tuple(re.findall(r"`(/[^`]+)", text("docs/api.md").partition("## Conventions")[0]))
+    there = {normal(route) for route in routes(get_resolver())}
+    assert [route for route in there if not route.startswith(beginnings)] == []
+    assert [each for each in beginnings if not any(route.startswith(each) for route in there)] == []
 
 
 def test_documented_error_types_exist() -> None:
-    section = text("docs/api.md").partition("## Error types")[2]
+    section = text("docs/api.md").partition("## Error types")[2].partition("\n## ")[0]
     described = set(re.findall(r"`([a-z_]+)`", section))
     assert len(described) > 15
     assert described <= ERROR_STATUS.keys()

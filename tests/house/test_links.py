@@ -10,6 +10,7 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 MANUAL = sorted([*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/**/*.md"), CHECKOUT / "client/README.md"])
 DOCUMENTS = [*MANUAL, *sorted(CHECKOUT.glob("tests/**/*.md"))]
 PACKAGES = sorted(path.parent for path in CHECKOUT.glob("*/__init__.py"))
+WITH_DEAD_LINKS = {"test_links.py", "test_site.py"}
 TEXT = {".py", ".html", ".css", ".js", ".lua", ".sh", ".cfg", ".yaml", ".toml", ".txt", ""}
 
 
@@ -33,12 +34,12 @@ def exists(path, anchor):
 
 @cache
 def code():
-    """Return the text of each file that can have comments, except this one."""
+    """Return the text of each file that can have comments, except those with examples of dead links."""
     files = [
         *CHECKOUT.iterdir(),
         *(path for folder in (*PACKAGES, CHECKOUT / "client/src") for path in folder.rglob("*")),
     ]
-    wanted = [path for path in files if path.is_file() and path.suffix in TEXT and path.name != Path(__file__).name]
+    wanted = [path for path in files if path.is_file() and path.suffix in TEXT and path.name not in WITH_DEAD_LINKS]
     return {name_of(path): path.read_text(errors="replace") for path in wanted if not path.name.startswith(".")}
 
 

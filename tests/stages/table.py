@@ -50,7 +50,7 @@ STAGES = (
     Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
     Stage("reshare", "test", "reshare peers", APPS),
     Stage("ethereum", "check", "ethereum", f"{PAYMENTS} README docs/ethereum docs/policies docs/wallets", real=True),
-    Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware", real=True),
+    Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware docs/site/", real=True),
     Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ docs/bitcoin docs/solana", real=True),
     Stage("monitoring", "check", "monitoring", "*metrics *gauges *alarms *monitoring server/counts", real=True),
     Stage("model", "check", "reshare/model", "reshare/rule/ docs/lifecycle"),

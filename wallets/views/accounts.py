@@ -44,7 +44,11 @@ class Accounts(UserView):
     @refuses("key_id_not_exists", *possible_errors("derive"))
     @extend_schema(parameters=[AccountPageSerializer], responses=AccountListAnswer)
     def get(self, request: Request, key_id: str) -> Response:
-        """List the Ethereum accounts of an ECDSA key. The key's own address is first, then the registered paths."""
+        """List the Ethereum accounts of an ECDSA key. The key's own address is first, then the registered paths.
+
+        `eth_accounts` lists only a user's oldest 1,000 ECDSA keys and oldest 1,000 registered paths. The other accounts
+        can still sign.
+        """
         key = _ecdsa_key(request, key_id)
         page = paged(request, accounts.accounts_of(key), _shown, serializer=AccountPageSerializer)
         page.data["results"] = [

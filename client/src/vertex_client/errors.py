@@ -61,7 +61,7 @@ class Unreachable(VertexError):
 
 
 class BadAnswer(VertexError):
-    """An answer that does not have the form of docs/api.md."""
+    """An answer that does not have the form of docs/openapi.json."""
 
     def __init__(self, err_msg: str, status: int = 0) -> None:
         super().__init__(BAD_ANSWER, err_msg, status)

@@ -1,4 +1,4 @@
-"""Types of a vertex's answers, which docs/api.md describes.
+"""Types of a vertex's answers, which docs/openapi.json describes.
 
 Bytes are strings of hex digits without `0x`. Times have a time zone.
 
