@@ -17,7 +17,7 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0
 
 .PHONY: install demo test check check-long release-check image image-test drill model cluster bench coverage mutants faults soak fuzz load \
-	fuzz-readers upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-chains clean
+	fuzz-readers screenshots upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-chains clean
 
 install: $(INSTALLED)
 
@@ -74,6 +74,10 @@ model: $(INSTALLED)
 # Vertices and a relay until Ctrl-C. .cluster/cluster.json describes them, and their logs stay in .cluster/.
 cluster: $(INSTALLED)
 	@exec $(PY) -m cluster --parties $(PARTIES)
+
+# The pictures in docs/pictures/, from real vertices. It needs Chromium.
+screenshots: $(INSTALLED)
+	@exec $(PY) -m tests.browser.screenshots
 
 # The figures of docs/performance.md, as JSON lines.
 bench: $(INSTALLED)

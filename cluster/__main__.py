@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import shlex
 import signal
 import sys
 import time
@@ -10,7 +11,15 @@ from types import FrameType
 
 from cluster.caller import Refused
 from cluster.cluster import MAX_PARTIES, Cluster, check_settings, lock_run_dir
-from cluster.example import ETHEREUM_NODES, HOLDERS, make_example, signing_command, wallet_variables
+from cluster.example import (
+    ETHEREUM_NODES,
+    HOLDERS,
+    VARIABLES_FILE,
+    make_example,
+    signing_command,
+    wallet_variables,
+    write_variables,
+)
 from cluster.peers import introduce
 from cluster.process import StartError
 from vertex_input.values import switch
@@ -104,7 +113,8 @@ def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, p
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, _interrupt)
         try:
-            (run_dir / "cluster.json").unlink(missing_ok=True)
+            for stale in ("cluster.json", VARIABLES_FILE):
+                (run_dir / stale).unlink(missing_ok=True)
             if given := {name: os.environ[name] for name in TUNABLE if name in os.environ}:
                 check_settings(given, run_dir)
             settings = {"VERTEX_ETHEREUM_NODES": ETHEREUM_NODES} | given
@@ -115,6 +125,7 @@ def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, p
                 if example:
                     _say(f"to sign: {signing_command(run_dir)}")
                     _say(f"for Ethereum programs: {wallet_variables(example)}")
+                    _say(f"for the tutorial: . {shlex.quote(str(write_variables(cluster, example)))}")
                 _watch(cluster)
         except KeyboardInterrupt:
             _say("stopped")

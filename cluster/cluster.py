@@ -245,11 +245,14 @@ class Cluster:
             "vertices": [vertex.describe() for vertex in self.vertices],
             **({"example": dict(example)} if example else {}),
         }
+        return self.write_private("cluster.json", json.dumps(description, indent=2) + "\n")
+
+    def write_private(self, name: str, text: str) -> Path:
+        """Write a file with secrets (mode 600) atomically and return its path. It is deleted when the cluster stops."""
         descriptor, temporary = tempfile.mkstemp(dir=self.run_dir)  # only the owner can read it
         with os.fdopen(descriptor, "w") as file:
-            json.dump(description, file, indent=2)
-            file.write("\n")
-        path = self.run_dir / "cluster.json"
+            file.write(text)
+        path = self.run_dir / name
         Path(temporary).replace(path)
         self._stack.callback(path.unlink, missing_ok=True)
         return path

@@ -14,6 +14,7 @@ from cluster.vertex import Vertex
 from transactions.ethereum import address_of
 
 HOLDERS = 3
+VARIABLES_FILE = "env.sh"
 CHAIN_ID = 31337  # that of Anvil and Hardhat
 ETHEREUM_NODES = f"{CHAIN_ID}=http://127.0.0.1:8545"  # where both listen by default
 # The rules of each key. A key without rules gets the waiver, and signs any message.
@@ -63,6 +64,22 @@ def _sign(share: Share, scheme: str) -> None:
 def wallet_variables(example: Mapping[str, str]) -> str:
     """Return a shell command that sets the variables which the documents' Ethereum programs read."""
     return shlex.join(["export", f"WALLET_URL={example['wallet_url']}", f"ADDRESS={example['address']}"])
+
+
+def write_variables(cluster: Cluster, example: Mapping[str, str]) -> Path:
+    """Write a shell script that sets the variables which the manual's commands read, and return its path."""
+    url, api_key = cluster.vertices[0].url, example["api_key"]
+    variables = {"VERTEX": url, "API_KEY": api_key, "PUBLIC_KEY": example["ecdsa"]}
+    variables |= {"ED25519_KEY": example["ed25519"], "BIP340_KEY": example["bip340"]}
+    for vertex in cluster.vertices:
+        variables[f"CONSOLE_{vertex.name.upper()}"] = f"{vertex.url}/console/"
+        variables[f"PASSWORD_{vertex.name.upper()}"] = vertex.admin_password
+    lines = [
+        shlex.join(["export", f"VERTEX_CLIENT_URL={url}", f"VERTEX_CLIENT_TOKEN={api_key}"]),
+        wallet_variables(example),
+        *(f"{name}={shlex.quote(value)}" for name, value in variables.items()),
+    ]
+    return cluster.write_private(VARIABLES_FILE, "\n".join(lines) + "\n")
 
 
 def signing_command(run_dir: Path) -> str:

@@ -1,6 +1,5 @@
 """Fixtures for tests in a browser: a small cluster of real vertices, and Chromium."""
 
-import shutil
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -12,23 +11,12 @@ from playwright.sync_api import Browser, expect, sync_playwright
 from cluster.cluster import Cluster
 from cluster.embedded import Servers
 from tests import packages
+from tests.browser.chromium import HOST, launch
 from tests.keys.authority import Authority
 from tests.keys.messages.mail_server import MailServer
 from tests.vertices.outside import Party, new_party
 
 expect.set_options(timeout=60_000)  # only a hang should fail an expectation
-HOST = "vertex.test"  # the browser resolves this name to 127.0.0.1
-# These options prevent requests by the browser itself, so that only the tested pages send requests.
-QUIET = (
-    f"--host-resolver-rules=MAP {HOST} 127.0.0.1",
-    "--no-sandbox",
-    "--disable-gpu",
-    "--disable-quic",
-    "--no-first-run",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-sync",
-)
 
 
 @pytest.fixture(scope="session")
@@ -76,7 +64,7 @@ def browser() -> Iterator[Browser]:
     """Debian's Chromium, headless."""
     packages.need("chromium", "libatomic1")
     with sync_playwright() as playwright:
-        started = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=list(QUIET))
+        started = launch(playwright)
         yield started
         started.close()
 

@@ -20,7 +20,7 @@ from django.template.loader import render_to_string
 from playwright.sync_api import Browser, Page, Route
 
 from tests.browser.axe import violations
-from tests.browser.conftest import HOST
+from tests.browser.chromium import HOST
 from tests.browser.widths import misfits
 from tests.console.routes import page_routes
 from tests.servers import without_embedded_servers

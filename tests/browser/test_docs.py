@@ -9,7 +9,7 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from cluster.cluster import Cluster
-from tests.browser.conftest import HOST
+from tests.browser.chromium import HOST
 
 pytestmark = pytest.mark.long
 

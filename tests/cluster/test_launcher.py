@@ -307,6 +307,14 @@ class TestExampleKeys:
         assert (url, address) == (four.description["example"]["wallet_url"], four.description["example"]["address"])
         assert httpx.post(url, json={"jsonrpc": "2.0", "id": 1, "method": "eth_accounts"}).json()["result"] == [address]
 
+    def test_printed_script_is_private_and_sets_the_variables_of_the_tutorial(self, four: Launched) -> None:
+        assert eventually(lambda: "for the tutorial: " in four.log.read_text())
+        command = four.log.read_text().partition("for the tutorial: ")[2].splitlines()[0]
+        show = f"{command}; stat -c %a {command[2:]}; printenv VERTEX_CLIENT_TOKEN; echo $PUBLIC_KEY $PASSWORD_D"
+        example, d = four.description["example"], four.description["vertices"][3]
+        shown = subprocess.check_output(show, shell=True, text=True).split()
+        assert shown == ["600", example["api_key"], example["ecdsa"], d["admin_password"]]
+
     def test_printed_command_signs(self, four: Launched) -> None:
         assert eventually(lambda: "to sign: " in four.log.read_text())
         command = four.log.read_text().partition("to sign: ")[2].splitlines()[0]

@@ -13,8 +13,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from playwright.sync_api import Browser
 
+from tests.browser.chromium import QUIET
 from tests.browser.companies import Access, Mail, Program, company, run
-from tests.browser.conftest import QUIET
 from tests.image.conftest import COMPANIES, JOINER
 from tests.image.installation import Installation, until_holds
 

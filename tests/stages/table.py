@@ -30,7 +30,7 @@ APPS = "audit/ console/ keys/ keystore/ mpc/ node/ peers/ relay/ reshare/ transa
 SESSIONS = "keys/calls/ keys/receipts/ keys/services/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
 PAYMENTS = "wallets/ transactions/ keys/policies/ keys/chains/ keys/effects keys/kits/ peers/signing/"
 STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
-GUIDES = "docs/api docs/openapi docs/event-log docs/policies docs/recovery docs/tutorial"
+GUIDES = "docs/api docs/openapi docs/event-log docs/policies docs/recovery docs/rooms docs/tutorial"
 BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"
 PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
 

@@ -1,65 +1,61 @@
-"""Test of the curl commands of docs/tutorial.md, which are run without any change."""
+"""Tests of the commands in docs/tutorial.md and docs/rooms.md, which are run without any change."""
 
 import json
-import os
-import re
-import subprocess
-from pathlib import Path
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 from coincurve import PublicKey
 
-from cluster.cluster import CHECKOUT
 from cluster.example import make_example
-from cluster.peers import call
+from cluster.peers import approve_plan, call, wait_until
 from tests import packages
+from tests.tutorial import Shell, blocks_of
 from tests.vertices.outside import until
-from tests.vertices.peers.companies import Companies
 from transactions.ethereum import keccak256
 
 pytestmark = pytest.mark.long
 
-BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.DOTALL | re.MULTILINE)
-BETWEEN = "--- next block ---"
+
+def approve_everywhere(cluster, api_key):
+    """Approve the user's only move with admin tokens. `make screenshots` does it in the consoles."""
+    moves = partial(call, cluster.vertex("a"), "GET /moves", token=api_key)
+    until(lambda: len(moves()["results"]), 1)
+    [move] = moves()["results"]
+    for vertex in cluster.vertices:
+        wait_until(partial(approve_plan, vertex, move["move_id"]), f"the decision at {vertex.name}", every=0.2)
 
 
-def outputs_in(folder: Path) -> list[str]:
-    """Run the tutorial's blocks in one shell. Return the output of each, and last the values of `TX` and `KEY`."""
-    blocks = [*BLOCK.findall((CHECKOUT / "docs" / "tutorial.md").read_text()), "echo $TX $KEY"]
-    walk = f"\necho '{BETWEEN}'\n".join(blocks)
-    environment = {name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ}
-    ran = subprocess.run(
-        ["sh"], input=walk, cwd=folder, env=environment, capture_output=True, text=True, timeout=120, check=False
-    )
-    assert ran.stderr == ""
-    return [part.strip() for part in ran.stdout.split(BETWEEN)]
-
-
-def answers(output: str) -> list[dict[str, str]]:
-    """Return the answers in an output. Simultaneous calls may print theirs on one line."""
-    return [json.loads(each) for each in re.findall(r"\{.*?\}", output)]
-
-
-def test_commands_of_the_tutorial_work(cluster: Companies, tmp_path: Path) -> None:
-    packages.need("curl")
+def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, tmp_path):
     cluster.forget_failures()
     example = make_example(cluster)
-    (tmp_path / ".cluster").symlink_to(cluster.write_description(example).parent)
-    paid, consoles, paid_with_d, signed, reshared, confirmed, variables = outputs_in(tmp_path)
-    transaction, key_in_room = map(bytes.fromhex, variables.split())
+    shell = Shell(tmp_path, cluster, example)
+    variables, sign, passwords, reshare, sign_with_d, audit = blocks_of("tutorial.md")
 
-    for [answer] in map(answers, (paid, paid_with_d)):
-        assert "der" in answer, answer
-        assert PublicKey(bytes.fromhex(example["ecdsa"])).verify(bytes.fromhex(answer["der"]), transaction, keccak256)
-    assert consoles.count("/console/ as operator, password ") == 4
-    share = call(cluster.vertex("a"), f"GET /keys/{example['ecdsa']}", token=example["api_key"])
-    assert sorted(share["party_names"].values()) == ["a", "b", "d"]
-    ledger = "SELECT state FROM audit_deletion WHERE statement->'key'->>'public_key' = %s"
-    until(lambda: cluster.sql("a", ledger, example["ecdsa"]), [("erased",)] * 3)
+    _, transaction, signed, consoles = shell.run(variables, "echo $TX", sign, passwords)
+    assert all(f"{each.url}/console/" in consoles and each.admin_password in consoles for each in cluster.vertices)
+    with ThreadPoolExecutor() as pool:
+        moving = pool.submit(shell.run, variables, reshare, sign_with_d)
+        approve_everywhere(cluster, example["api_key"])
+        ledger = "SELECT state FROM audit_deletion WHERE statement->'key'->>'public_key' = %s"
+        until(lambda: cluster.sql("a", ledger, example["ecdsa"]), [("erased",)] * 3)
+        _, report = shell.run(variables, audit)
+        _, moved, signed_with_d = moving.result()
 
-    assert [answer["err_type"] for answer in answers(reshared)] == ["reshare_not_complete"]
-    *signed_with_d, refused = answers(confirmed)
-    for first, second in (answers(signed), signed_with_d):
+    assert f"public_key {example['ecdsa']}" in moved
+    for output in (signed, signed_with_d):
+        der = bytes.fromhex(dict(line.split() for line in output.splitlines())["der"])
+        assert PublicKey(bytes.fromhex(example["ecdsa"])).verify(der, bytes.fromhex(transaction), keccak256)
+    assert "1 of 1 keys have moved, and all their old shares are erased" in report
+    assert "Left: c. Joined: d." in report
+
+
+def test_walk_with_rooms_replaces_c_by_d(cluster, tmp_path):
+    packages.need("curl", "jq")
+    _, public_key, *outputs = Shell(tmp_path, cluster).run(*blocks_of("rooms.md"))
+    signed, [early], [*signed_with_d, late] = (list(map(json.loads, each.splitlines())) for each in outputs)
+
+    for first, second in (signed, signed_with_d):
         assert first == second
-        assert PublicKey(key_in_room).verify(bytes.fromhex(first["der"]), b"hello")
-    assert refused["err_type"] == "share_erased"
+        assert PublicKey(bytes.fromhex(public_key)).verify(bytes.fromhex(first["der"]), b"hello")
+    assert (early["err_type"], late["err_type"]) == ("reshare_not_complete", "share_erased")

@@ -1,0 +1,125 @@
+"""`make screenshots`: the pictures in docs/pictures/, from four real vertices. It also prints the tutorial's output."""
+
+import shutil
+import signal
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from playwright.sync_api import Page, sync_playwright
+from vertex_client import Quorum
+from vertex_client.config import load
+
+from cluster.cluster import CHECKOUT, Cluster
+from cluster.example import make_example
+from cluster.peers import introduce, wait_until
+from cluster.vertex import WORKER, Vertex
+from tests.browser.chromium import launch
+from tests.tutorial import Shell, blocks_of
+
+PICTURES = CHECKOUT / "docs" / "pictures"
+WIDTH = 1100  # pixels; the text stays legible in a README's column
+MARGIN = 8
+
+
+def sign_in(page: Page, vertex: Vertex) -> None:
+    page.goto(f"{vertex.url}/console/")
+    page.fill("input[name=username]", vertex.admin_user)
+    page.fill("input[name=password]", vertex.admin_password)
+    page.click("button[type=submit]")
+    page.wait_for_selector("h1:has-text('Overview')")
+
+
+def reload_until(page: Page, selector: str, count: int = 1) -> None:
+    def is_shown() -> bool:
+        page.reload()
+        return page.locator(selector).count() >= count
+
+    wait_until(is_shown, f"{selector} on {page.url}", every=0.5)
+
+
+def save(page: Page, name: str, down_to: str) -> None:
+    """Save the page from its top to the end of the element `down_to`."""
+    page.wait_for_load_state()
+    page.mouse.move(0, 0)
+    box = page.locator(down_to).bounding_box()
+    assert box is not None, f"{down_to} is not visible"
+    height = box["y"] + box["height"] + MARGIN
+    page.screenshot(path=PICTURES / f"{name}.png", clip={"x": 0, "y": 0, "width": WIDTH, "height": height})
+
+
+def approve(page: Page, vertex: Vertex) -> None:
+    """Approve the open decision, as the tutorial describes it."""
+    button = "[aria-labelledby=decide-now] .vx-line a.vx-button"
+    sign_in(page, vertex)
+    reload_until(page, button)
+    page.click(button)
+    if vertex.name == "c":
+        save(page, "decision", "dt:text-is('Can leave in a day') + dd")
+    page.fill("textarea[name=reason]", "d replaces c")
+    page.fill("input[name=password]", vertex.admin_password)
+    page.click("button[value=confirm]")
+    page.wait_for_selector("#decision")
+
+
+def tutorial(page: Page, cluster: Cluster, shell: Shell) -> None:
+    """Follow the tutorial, and save its pictures."""
+    variables, sign, _, reshare, *afterwards = blocks_of("tutorial.md")
+    with ThreadPoolExecutor() as pool:
+        moving = pool.submit(shell.run, variables, sign, reshare)
+        for vertex in cluster.vertices:
+            approve(page, vertex)
+        print(*moving.result(), sep="\n\n")
+    page.goto(f"{cluster.vertex('a').url}/console/")
+    for link in ("Quorum changes", "Old shares"):
+        page.get_by_role("link", name=link, exact=True).first.click()
+        page.wait_for_load_state()
+    reload_until(page, "#result_list .vx-badge:text-is('erased')", 3)
+    save(page, "ledger", "#result_list")
+    print(*shell.run(variables, *afterwards), sep="\n\n")
+
+
+@contextmanager
+def paused(vertex: Vertex) -> Iterator[None]:
+    vertex.children[WORKER].send(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        vertex.children[WORKER].send(signal.SIGCONT)
+
+
+def quorum_change(page: Page, cluster: Cluster) -> None:
+    """Save the README's picture. The erasures take only a moment, so two workers are paused before theirs."""
+    with Quorum(load(cluster=cluster.run_dir)) as quorum:
+        key = quorum.keygen("ecdsa", 2, ["a", "b", "c"], name="Treasury")
+        rid = quorum.reshare(key, ["a", "b", "d"], 2).rid
+        page.goto(f"{cluster.vertex('a').url}/console/reshare/reshare/")
+        page.locator("#result_list tbody a").first.click()
+        page.wait_for_selector("#live")
+        reload_until(page, "h1:has-text('c leaves and d joins')")
+        quorum.confirm(rid, ["c"], reason="d replaces c").all("confirm")
+        reload_until(page, "meter[aria-label=confirmed][value='1']")
+        with paused(cluster.vertex("b")), paused(cluster.vertex("c")):
+            quorum.confirm(rid, ["a"], reason="d replaces c").all("confirm")
+            reload_until(page, "meter[aria-label=erased][value='1']")
+            save(page, "quorum-change", "table[aria-label=Parties]")
+
+
+def main() -> None:
+    if shutil.which("chromium") is None:
+        sys.exit("Chromium is not installed. Debian: apt-get install chromium libatomic1")
+    with TemporaryDirectory() as folder, Cluster(4, Path(folder, "run"), say=print) as cluster:
+        introduce(cluster)
+        shell = Shell(Path(folder), cluster, make_example(cluster))
+        with sync_playwright() as playwright, launch(playwright) as browser:
+            page = browser.new_page(viewport={"width": WIDTH, "height": 1100}, reduced_motion="reduce")
+            tutorial(page, cluster, shell)
+            quorum_change(page, cluster)
+    print(f"\nthe pictures are in {PICTURES}")
+
+
+if __name__ == "__main__":
+    main()
