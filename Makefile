@@ -165,7 +165,7 @@ $(DOCS_VENV)/.installed: requirements/docs.lock requirements/mermaid/package-loc
 	$(PYTHON) -m venv $(DOCS_VENV)
 	$(DOCS_VENV)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r $<
 	cp -R requirements/mermaid/. $(DOCS_VENV)
-	cd $(DOCS_VENV) && npm ci --ignore-scripts
+	cd $(DOCS_VENV) && npm ci --ignore-scripts --loglevel=error
 	@touch $@
 
 format: $(INSTALLED)

@@ -40,6 +40,7 @@ def add_index(app: Sphinx, error: Exception | None) -> None:
 
 
 def setup(app: Sphinx) -> None:
+    app.add_crossref_type("route", "route")  # the search finds these by any part of their path
     app.add_lexer("mermaid", TextLexer)
     app.connect("html-page-context", add_mermaid)
     app.connect("build-finished", add_index)

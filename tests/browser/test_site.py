@@ -52,7 +52,7 @@ def test_search_finds_a_route_that_links_to_its_fields(page, shots):
     found.wait_for()
     page.screenshot(path=shots / "search.png")
     found.click()
-    body = page.locator(":target").get_by_role("link", name="ReshareRequest")
+    body = page.locator("section:has(> :target)").get_by_role("link", name="ReshareRequest")
     body.hover()
     page.screenshot(path=shots / "reference.png")
     body.click()
