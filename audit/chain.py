@@ -67,7 +67,8 @@ class Entry:
                 "data": self.data,
                 "previous": self.previous.hex(),
                 "hash": self.hash.hex(),
-            }
+            },
+            depth=_MAX_DEPTH + 1,  # the line adds a level around the data
         )
 
     @classmethod
@@ -144,12 +145,12 @@ def _check_claims(seq: int, digest: bytes, claimed: dict[int, list[Claim]]) -> N
             raise Broken(seq, f"its hash differs from that in {claim.source}")
 
 
-def canonical(value: Any) -> str:
+def canonical(value: Any, *, depth: int = _MAX_DEPTH) -> str:
     """Return a value as JSON with sorted keys and no spaces, so that equal values always have equal text and hashes.
 
     Raise ValueError for values that the database might alter: floats, NUL, lone surrogates, keys that are not text.
     """
-    _check(value, _MAX_DEPTH)
+    _check(value, depth)
     return _CANONICAL.encode(value)
 
 

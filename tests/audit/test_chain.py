@@ -154,3 +154,12 @@ def test_head_is_signed_again_only_after_a_new_event(events: list[Event]) -> Non
 
 def test_exported_lines_parse_to_the_same_entries(events: list[Event]) -> None:
     assert [chain.Entry.from_line(line) for line in list(log.export())] == [event.entry for event in events]
+
+
+@pytest.mark.django_db
+def test_deepest_data_that_an_event_can_have_are_exported() -> None:
+    data = json.loads('{"in":' * 15 + "0" + "}" * 15)
+    with pytest.raises(ValueError, match="nested too deeply"):
+        record(action="key.created", actor="admin", subject="x", data={"in": data})
+    record(action="key.created", actor="admin", subject="x", data=data)
+    assert chain.Entry.from_line(Event.objects.get().entry.to_line()).data == data
