@@ -119,6 +119,11 @@ def _backup() -> Iterator[Fault]:
         yield Fault(what, mend)
 
 
+def _backup_advice() -> str:
+    unused = "no copy was checked, because the service `backup` is not in use: check your own backups"
+    return unused if queries.report_of_copies() is None else ""
+
+
 def _redis() -> Iterator[Fault]:
     yield from starmap(Fault, server_checks.redis_faults())
 
@@ -246,4 +251,8 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "multiplication": _multiplication,
 }
 # Further advice of checks that have found no fault.
-ADVICE: dict[str, Callable[[], str]] = {"messages": message_check.advice, "multiplication": multiplication_check.advice}
+ADVICE: dict[str, Callable[[], str]] = {
+    "backup": _backup_advice,
+    "messages": message_check.advice,
+    "multiplication": multiplication_check.advice,
+}

@@ -3,7 +3,9 @@
 from datetime import UTC, datetime
 
 import pytest
+from django.core.management import call_command
 
+from node import doctor
 from node.copies_check import wrong_copies
 
 NOW = datetime(2026, 12, 17, 12, tzinfo=UTC)
@@ -31,3 +33,13 @@ def test_missing_copies_are_a_fault_with_a_remedy(report, what, mend):
     [found] = wrong_copies(report, NOW)
     assert what in found[0]
     assert mend in found[1]
+
+
+@pytest.mark.django_db
+def test_doctor_says_that_it_has_checked_no_copy_without_the_service(settings, monkeypatch, capsys):
+    settings.VERTEX_MASTER_KEY = ""
+    monkeypatch.setattr(doctor, "CHECKS", {name: doctor.CHECKS[name] for name in ("backup", "messages")})
+    call_command("doctor")
+    _, advice, *others = capsys.readouterr().out.splitlines()
+    assert "no copy was checked" in advice
+    assert others == ["messages: ok", "nothing is wrong"]
