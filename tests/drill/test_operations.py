@@ -73,12 +73,14 @@ def test_calls_are_refused_while_a_server_is_stopped_and_succeed_afterwards(
         assert party.user.call("POST /ecdsa/sign", body).error == (503, "not_ready")
         time.sleep(1)
     call("start", container)
-    _assert_recovered(signing, alpha.name)
+    _assert_recovered(signing, alpha)
 
 
-def test_signing_continues_after_the_relay_lost_its_data(signing: Signing, relay: Installation) -> None:
+def test_signing_continues_after_the_relay_lost_its_data(
+    signing: Signing, alpha: Installation, relay: Installation
+) -> None:
     call("restart", relay.containers("redis")[0])
-    _assert_recovered(signing, "alpha")
+    _assert_recovered(signing, alpha)
 
 
 def test_no_call_fails_while_the_secret_key_is_replaced(signing: Signing, alpha: Installation) -> None:
@@ -113,7 +115,9 @@ def test_lost_database_is_restored_with_its_newest_key_while_other_companies_sig
     time.sleep(1)
     processes = [each for service in ("web", "worker", "listen") for each in alpha.containers(service)]
     call("stop", *processes)
-    call("exec", postgres, "sh", "-c", "rm -rf $PGDATA/base")  # simulates the loss of the disk
+    call(
+        "exec", postgres, "sh", "-c", "mv $PGDATA/base $PGDATA/lost && rm -rf $PGDATA/lost"
+    )  # simulates the loss of the disk
     call("kill", postgres)
     print(alpha.compose("run", "--rm", "restore"))
     call("start", postgres)
@@ -126,15 +130,18 @@ def test_lost_database_is_restored_with_its_newest_key_while_other_companies_sig
     assert signing.signed(begun) > 0
 
 
-def _assert_recovered(signing: Signing, company: str) -> None:
+def _assert_recovered(signing: Signing, company: Installation) -> None:
     """Wait until the latest calls at a company have all succeeded."""
     back = time.monotonic()
 
     def recovered() -> bool:
-        errors = [call.error for call in signing.calls if call.party == company and call.begun >= back]
+        errors = [call.error for call in signing.calls if call.party == company.name and call.begun >= back]
         return errors[-IN_A_ROW:] == [""] * IN_A_ROW
 
-    until_holds(recovered)
+    try:
+        until_holds(recovered)
+    except AssertionError:
+        pytest.fail(f"{signing.signed(back)} calls succeeded. Failed: {signing.failed(back)[-10:]}{company.logs()}")
 
 
 def _restart_in_turn(alpha: Installation, *services: str) -> None:
