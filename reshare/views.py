@@ -64,7 +64,7 @@ class Existing(ProtocolCall):
     def post(self, request: Request) -> Response:
         """Take part in a reshare as a party that stays. The answer's `key_id` is that of the new share.
 
-        The old share signs until it is erased.
+        The old share signs until it is superseded or erased.
 
         The room holds the new quorum and the departing parties that take part. While an attempt hangs, a party whose
         share is superseded or erased can join another attempt, only to receive its new share.

@@ -338,3 +338,7 @@ class MetricsTokenScheme(TokenScheme):
 
     target_class = "node.metrics.MetricsTokenAuthentication"
     name = "metrics"
+
+    def get_security_definition(self, auto_schema: Any) -> dict[str, str]:
+        text = "`Bearer`, followed by the value of `VERTEX_METRICS_TOKEN`."
+        return super().get_security_definition(auto_schema) | {"description": text}

@@ -81,7 +81,7 @@ class DeletionAdmin(ExportingAdmin):
     list_display = ["key", "generation", "state_badge", "whose", "decided", "created_at", "erased_at"]
     list_filter = [CompanyFilter, "state", RemainingFilter, "own", CreationFilter]
     search_fields = ["id", "attempt", "key_id"]
-    search_help_text = "Key, company, or id of a reshare (rid)"
+    search_help_text = "Key, company or rid"
     ordering = ["-own", "-created_at"]
     list_before_template = "console/parts/whole_ledger.html"
     csv_name = "old-shares"

@@ -92,11 +92,11 @@ def planned_move_summary(case: Case) -> Summary:
 
 def _final(plan: Statement) -> Text:
     one = len(plan["keys"]) == 1
-    shares, are, keys = ("share", "is", "this key") if one else ("shares", "are", "these keys")
+    shares, keys = ("share", "this key") if one else ("shares", "these keys")
     if plan["role"] == "joins":
         return f"This vertex gets a share of {keys}, and the old shares are erased, which can't be undone."
     if plan["role"] == "leaves":
-        return f"This vertex's {shares} {are} erased, and it no longer signs with {keys}, which can't be undone."
+        return f"The move erases this vertex's {shares}, so it no longer signs with {keys}, which can't be undone."
     gets = "gets" if len(plan["joining"]) == 1 else "get"
     joiners = format_html(", and {} {} one too", listed(plan["joining"]), gets) if plan["joining"] else ""
     erased = "The old shares are erased, which can't be undone."

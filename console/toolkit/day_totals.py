@@ -38,7 +38,7 @@ def totals_of_move(
     if totals:
         more = [f"Likewise under {len(totals) - _LISTED} more limits."] if len(totals) > _LISTED else []
         why = f"That day has {that_day[0]} holders, each with its own count. Holders with higher limits allow more."
-        yield "can leave in a day", " ".join([*list(totals)[:_LISTED], *more, why])
+        yield "can be spent in a day", " ".join([*list(totals)[:_LISTED], *more, why])
 
 
 def _daily_limits(rule: Mapping[str, Any], book: Book) -> Iterator[tuple[int, Callable[[int], str]]]:

@@ -83,7 +83,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.vertex }} is stopped, and signs nothing."
-          description: The console's page Stop has the reason. Remove the cause, then let two operators start it.
+          description: The console's page Emergency stop has the reason. Remove the cause, then let two operators start it.
       - alert: VertexKeystoreDown
         expr: |
           min by (vertex) (
@@ -182,7 +182,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A payment of {{ $labels.vertex }} on chain {{ $labels.chain }} is stuck, and blocks its account."
-          description: The console shows the cause. Speed it up or cancel it, and don't pay anew.
+          description: The console shows the cause. Speed it up or cancel it, and don't pay again.
       - alert: VertexDecisionWaits
         expr: max by (vertex) (vertex_oldest_decision_seconds) > 4 * 3600
         labels: { severity: warning }

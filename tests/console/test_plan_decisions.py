@@ -43,7 +43,7 @@ SENTENCES = {
     ),
     ("move", "leaving"): (
         "The peer b asks to move 2 keys: a (this vertex) leaves and d joins.",
-        "This vertex's shares are erased, and it no longer signs with these keys, which can't be undone.",
+        "The move erases this vertex's shares, so it no longer signs with these keys, which can't be undone.",
     ),
     ("move", "joining"): (
         "The peer b asks to move 2 keys: d leaves and a (this vertex) joins.",

@@ -73,7 +73,7 @@ def test_page_shows_the_total_of_all_of_todays_holders_and_what_is_left(scene, o
     joined = {"role": "joining", "moved": MovedKey.objects.get(), "completed_at": timezone.now() - timedelta(days_ago)}
     Reshare.objects.create(user=share.user, identity=share.identity, new_share=share, **quorums, **joined)
     text = visible(operator.get(page_url(share)))
-    assert f"Can leave in a day {total} ETH in all" in text
+    assert f"Can be spent in a day {total} ETH in all" in text
     assert "Today at this vertex: 9 ETH spent, 1 ETH left" in text
 
 
