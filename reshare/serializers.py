@@ -48,7 +48,7 @@ class ReshareSerializer(ExpectedKeyMixin, IdListMixin, RoomSerializer):
     deletions_required = DeletionsField(
         required=False,
         allow_null=True,
-        help_text="By default n - t + 1 of the old quorum. Another number applies only if all old parties send it.",
+        help_text="By default n - t + 1 of the old quorum. The reshare fails unless all old parties agree on it.",
     )
     old_threshold = QuorumField(
         required=False,

@@ -106,10 +106,11 @@ class Delete(UserView):
     def delete(self, request: Request, key_id: str) -> Response:
         """Delete a share. This can't be undone.
 
-        An `active` share is erased once operators have approved. For a `retiring` share, this call is the vertex's vote
-        to delete it. If the share's policy leaves that vote to operators, the answer is `deletion_not_ready`. A
-        `superseded` share is erased at once, or answers `share_superseded` if it must wait. The new share of an
-        incomplete reshare answers `reshare_conflict`.
+        To erase an `active` share, repeat this call after operators have approved it.
+
+        For a `retiring` share, this call is the vertex's vote to delete it. If the share's policy leaves that vote to
+        operators, the answer is `deletion_not_ready`. A `superseded` share is erased at once, or answers
+        `share_superseded` if it must wait. The new share of an incomplete reshare answers `reshare_conflict`.
         """
 
         def start(operation: Operation, deadline: datetime) -> None:

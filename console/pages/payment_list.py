@@ -27,6 +27,7 @@ from wallets.history import selectors
 from wallets.history.described import described
 from wallets.history.filters import NAMES, Filters, position_of, read_filters
 from wallets.history.from_log import is_behind
+from wallets.history.merging import has_failed_notes
 from wallets.models import Payment, PaymentRecord
 from wallets.models.history import ON_CHAIN, OUTCOMES
 
@@ -104,6 +105,7 @@ def payments_page(request: HttpRequest, *, as_csv: bool = False) -> HttpResponse
         older = urlencode(typed | {"after": position_of(found[PAGE - 1])}) if found[PAGE:] else ""
         context |= {"lines": lines_of(found[:PAGE]), "older": older, "filters": filters, "is_behind": is_behind()}
         context["cut"] = Event.objects.filter(action="audit.cut").order_by("-seq").first()
+        context["has_failed_notes"] = has_failed_notes()
     status = 400 if "error" in context else 200
     return TemplateResponse(request, "console/payments.html", admin.site.each_context(request) | context, status=status)
 

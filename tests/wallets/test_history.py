@@ -292,11 +292,12 @@ def test_note_that_fails_holds_back_no_other_and_is_kept(key):
     assert (outcomes(), list(PaymentNote.objects.all())) == (["signed", "refused"], [broken])
 
 
-def test_search_finds_what_a_row_shows(key, alice):
+def test_search_finds_what_a_row_shows(key, alice, admin):
     step(key, "done", peer="bank")
     NamedAddress.objects.create(name="Landlord", address=TO)
-    found = [len(listed(alice, q=text)) for text in ("landlord", "Bank", f"{TO[:20]} {TO[20:]}", "tenant")]
+    found = [len(listed(admin, q=text)) for text in ("landlord", "Bank", f"{TO[:20]} {TO[20:]}", "tenant")]
     assert found == [1, 1, 1, 0]
+    assert [len(listed(alice, q=text)) for text in ("landlord", TO)] == [0, 1]
 
 
 @pytest.mark.check
@@ -306,3 +307,11 @@ def test_page_warns_after_a_restore(key, operators):
     with transaction.atomic():
         record(action="audit.cut", actor="system", subject="alpha", data={})
     assert b"was restored" in client.get(PAGE).content
+
+
+@pytest.mark.check
+def test_page_warns_of_a_note_that_has_failed(key, operators):
+    client = client_of("viewer")
+    assert b"payment_not_listed" not in client.get(PAGE).content
+    PaymentNote.objects.create(data={"outcome": 5})
+    assert b"payment_not_listed" in client.get(PAGE).content

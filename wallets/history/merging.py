@@ -42,6 +42,11 @@ def merge_notes(batches: int = 1) -> bool:
     return True
 
 
+def has_failed_notes() -> bool:
+    """Return whether the list lacks a note that this release can't merge."""
+    return PaymentNote.objects.filter(data__contains=_SET_ASIDE).exists()
+
+
 def _merge_rows(rows: Sequence[PaymentNote]) -> None:
     """Merge and delete stored notes. A note that fails is kept for the next release, and holds back no other."""
     try:

@@ -33,7 +33,9 @@ def page(filters: Filters, limit: int) -> list[PaymentRecord]:
         searched = [each for text in texts for each in _keys(text, filters)]
         if not stored_id(texts[-1]):
             searched += [{"caller": each} for each in callers_named(filters.q)]
-            texts += NamedAddress.objects.filter(name__regex=whole_pattern(filters.q)).values_list("address", flat=True)
+            if filters.user_id is None:  # API users must not learn the names in the address book
+                entries = NamedAddress.objects.filter(name__regex=whole_pattern(filters.q))
+                texts += entries.values_list("address", flat=True)
     for caller in [{"caller": each} for each in filters.caller] or [{}]:
         for key in of_key:
             conditions = {"is_payment": True, **equal, **caller, **key}
