@@ -19,7 +19,7 @@ def export_figure(console: httpx.Client, path: str, *, pid: int, rows: int) -> F
     with console.stream("GET", path) as answer:
         for count, _ in enumerate(csv.DictReader(answer.raise_for_status().iter_lines()), 1):
             first_row = first_row or time.perf_counter() - begun
-            if count % 100 == 0:
+            if count % 100 == 0 or count == rows:
                 sizes.append(_megabytes(pid))
     if count != rows:
         raise RuntimeError(f"{path} has {count} rows instead of {rows}")

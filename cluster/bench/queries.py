@@ -284,7 +284,7 @@ class _Copier:
                SELECT i, rare, now() - i * interval '28 days' / %(keys)s AS at, sha256(('old' || i)::bytea) AS hash,
                       CASE WHEN rare THEN %(key)s::uuid ELSE md5('share' || i)::uuid END AS share
                  FROM generate_series(1, %(keys)s::int) AS i,
-                      LATERAL (SELECT mod(i, %(keys)s / 100) = 1 AS rare) AS _""",
+                      LATERAL (SELECT mod(i, greatest(%(keys)s / 100, 2)) = 1 AS rare) AS _""",
             """INSERT INTO keys_keyaddress (address, network, public_key, share_id, changed_at)
                SELECT '0x' || left(encode(sha256(('address' || i)::bytea), 'hex'), 40), 'main',
                       %(public)s, share, now()

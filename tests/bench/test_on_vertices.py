@@ -157,8 +157,9 @@ def test_time_of_a_psbt_is_compared_with_that_of_a_plain_batch(cluster: Cluster)
         assert (ratio.value, ratio.bar) == pytest.approx((ratio.more["psbt ms"] / ratio.more["batch ms"], 1.5))
 
 
-def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster) -> None:
+def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster, request) -> None:
     measured = [cluster.add_vertex() for _ in range(2)]  # the copied rows break a vertex's event log
+    request.addfinalizer(lambda: [cluster.destroy_vertex(vertex.name) for vertex in measured])
     three = SimpleNamespace(vertices=[*measured, cluster.vertices[0]], owner_url=cluster.owner_url)
     shorter = {"SMALL": Size(10, 10, 30), "LARGE": Size(20, 20, 60), "RUNS": 1, "SIGNATURES": 1, "SWEEPS": 1}
     requests = {caller: paths[-1:] for caller, paths in growth.REQUESTS.items()}
@@ -166,9 +167,7 @@ def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster)
         names = names_of(list(growth.measure(three)))  # type: ignore[arg-type]
     assert names[:2] == ["growth sweep", "growth sign"]
     assert names[-1] == "growth reconcile"
-    assert len(names) == 3 + len(requests)
-    for vertex in measured:
-        cluster.destroy_vertex(vertex.name)
+    assert [name.startswith("growth memory") for name in names[2:-1]] == [False] * len(requests) + [True] * 4
 
 
 def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
