@@ -292,3 +292,10 @@ def test_example_key_of_a_cluster_is_changed_as_its_owner(
     cluster = Cluster(a={"/operations/0a": NO_SUCH, "/moves/0a": NO_SUCH})
     assert run(cluster, "--cluster", str(tmp_path), *command.split()).exit_code == 0
     assert {request.headers["Authorization"] for request in owner.requests} == {"the-owner"}
+
+
+def test_last_progress_of_a_reshare_says_that_the_key_has_moved(run):
+    done = operation(state="done", result=MADE | {"rid": "0a"})
+    moves = {"/moves/m": [planned_move("running", "moving"), planned_move("done", "moved")]}
+    ran = run(Cluster(a=vertex(operation(move_ids=["m"]), done, **moves)), *RESHARE.split())
+    assert ran.stderr.splitlines()[-2:] == ["keys: 1 moving", "keys: 1 moved"]

@@ -1,8 +1,12 @@
 """Tests of the client's configuration file, which must not contain tokens."""
 
+import json
+import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from types import SimpleNamespace
 
 import pytest
 from typer.testing import CliRunner
@@ -11,7 +15,7 @@ from vertex_client.cli.app import app
 from vertex_client.config import ConfigError, load, write_private
 
 from deploy import init
-from tests.client.vertices import Memory, ok
+from tests.client.vertices import ADMIN_TOKEN, API_KEY, Memory, ok
 
 GOOD = """
 [vertices.a]
@@ -150,3 +154,17 @@ def test_private_files_are_private_and_never_replaced(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="File exists"):
         write_private(tmp_path / "new", "other")
     assert (tmp_path / "new").read_text() == "token\n"
+
+
+def test_two_first_uses_of_a_cluster_create_one_user(tmp_path, monkeypatch):
+    def create_user(vertex, name):
+        made.append(name)
+        time.sleep(0.05)
+        return SimpleNamespace(api_key=API_KEY)
+
+    made, described = [], {"name": "a", "url": "https://a.example", "admin_token": ADMIN_TOKEN}
+    (tmp_path / "cluster.json").write_text(json.dumps({"vertices": [described]}))
+    monkeypatch.setattr(Vertex, "create_user", create_user)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda _: load(cluster=tmp_path), range(2)))
+    assert len(made) == 1

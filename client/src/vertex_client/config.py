@@ -14,6 +14,7 @@ import json
 import os
 import re
 import shlex
+import sys
 import tomllib
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
@@ -27,6 +28,9 @@ from vertex_input.errors import InputError
 from vertex_input.files import read_text, read_value
 from vertex_input.names import near_miss
 from vertex_input.values import unquoted
+
+if sys.platform != "win32":
+    import fcntl
 
 FOLDER = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config")
 DEFAULT = FOLDER / "vertex-client.toml"
@@ -253,7 +257,11 @@ def _of_cluster(path: Path) -> dict[str, Vertex]:
     with _describing(path):
         described = json.loads(read_text(path))["vertices"]
         found = {each["name"]: (each["url"], each["admin_token"]) for each in described}
-    return {name: Vertex(url, _cluster_user(path.parent, url, admin), admin) for name, (url, admin) in found.items()}
+    with path.open("rb") as lock:  # two first uses must not both create the user
+        if sys.platform != "win32":
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        api_keys = {name: _cluster_user(path.parent, url, admin) for name, (url, admin) in found.items()}
+    return {name: Vertex(url, api_keys[name], admin) for name, (url, admin) in found.items()}
 
 
 def _cluster_user(folder: Path, url: str, admin_token: str) -> str:

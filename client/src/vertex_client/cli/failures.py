@@ -137,6 +137,8 @@ def report_failures(as_json: bool) -> Iterator[None]:
         raise typer.Exit(TIMEOUT) from error
     except OSError as error:  # a file that can't be read or written
         console.print(f"{error.filename}: {error.strerror}" if error.filename else error.strerror or str(error))
+        if isinstance(error, FileExistsError):
+            console.print("→ name a new file, because this command overwrites none")
         raise typer.Exit(USAGE) from error
     except VertexError as error:
         print_failures(console, {"": error}, as_json)

@@ -54,6 +54,8 @@ class Follower:
                         self._say(f"operation {operation_id} goes on, also if you end this command", *advice)
                         self._say(*([NEEDS_ALL] if last.operation.action.endswith(".refresh") else []))
                     self._show(_operation_data(last))
+                elif last.moves and "rid" in (last.operation.result or ()) and not self.session.json:
+                    self._show(_operation_data(last))  # the result of one key's reshare lacks the count
             if last is not None and last.operation.action.endswith(".refresh") and last.operation.result:
                 advice = advice[:1]  # it can't be cancelled any more
                 last = replace(last, operation=self._wait_for_new_share(last.operation, started))
@@ -178,7 +180,7 @@ def _steps(error: VertexError) -> list[str]:
     if "reports it as done" in error.err_msg:
         return ["see the present quorum: vertex-client keys"]
     condition = "if you still want it" if "cancelled by" in error.err_msg else "once the cause is removed"
-    return [f"the request has ended: {condition}, ask again, without its --idempotency-key"]
+    return [f"the request has ended: {condition}, ask again, without reusing an --idempotency-key"]
 
 
 def _code(vertices: Iterable[PeerOutcome], moves: Sequence[Move]) -> int:
