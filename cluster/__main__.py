@@ -26,6 +26,8 @@ from vertex_input.values import switch
 
 # Environment variables that a user can set for all vertices. The cluster sets all others itself.
 TUNABLE = (
+    "VERTEX_BACKUP",
+    "VERTEX_BACKUP_PUBLIC_KEY",
     "VERTEX_BITCOIN_NETWORK",
     "VERTEX_CLEAN_BY",
     "VERTEX_COMPLETE_BY",
