@@ -27,7 +27,7 @@ AT_ONCE = 10  # maximum number of a move's keys between commit and completion
 LIFE = timedelta(days=30)  # time after the approval in which reshares can begin
 # Seconds after which a vote no longer counts as one of the `AT_ONCE`, if the other parties have not voted.
 UNANSWERED = 60
-CHANGED = "the key has changed since operators were shown it: ask again"
+CHANGED = "the key has changed since operators were shown it (its share, policies, copies or kits): ask again"
 _AT_REST = (KeyShare.State.CREATED, KeyShare.State.ACTIVE)
 _USABLE = (*_AT_REST, KeyShare.State.RETIRING)
 
@@ -101,11 +101,15 @@ def own_facts(shares: Iterable[UUID | None]) -> dict[UUID | None, dict[str, Any]
     return facts
 
 
+def changed_among(keys: Sequence[MovedKey]) -> list[int]:
+    """Return the ids of the keys that have changed since operators were shown them."""
+    now = own_facts(key.share_id for key in keys)
+    return [key.pk for key in keys if _has_changed(key.facts, now.get(key.share_id))]
+
+
 def leave_out_changed(keys: Sequence[MovedKey]) -> list[int]:
     """Leave out the keys that have changed since operators were shown them. Return their ids."""
-    now = own_facts(key.share_id for key in keys)
-    changed = [key.pk for key in keys if _has_changed(key.facts, now.get(key.share_id))]
-    if changed:
+    if changed := changed_among(keys):
         MovedKey.objects.filter(pk__in=changed).update(refused=CHANGED)
     return changed
 

@@ -7,7 +7,7 @@ from django.test import Client
 from pytest_django import Settings
 
 from audit.models import Decision
-from keys.models import ApiUser, Policy
+from keys.models import ApiUser, KeyShare, Policy
 from peers.models import Peer, Plan, StandingApproval
 from peers.plans import facts, offer
 from peers.plans.content import parse
@@ -66,6 +66,14 @@ def test_decision_begins_with_what_it_means_here(operator: Client, scene: Scene,
         set_terms(operator, plan, no_callers="on")
     confirm(operator, plan)
     assert unfolded(operator, plan).startswith(f"Decision {heading.replace(' asks ', ' asked ')}")
+
+
+def test_open_move_warns_of_a_key_whose_policy_was_replaced(operator, scene):
+    plan = scene.waiting("move", "leaving", keys=2, passed_on=JUDGING)
+    assert "will not move" not in unfolded(operator, plan)
+    KeyShare.objects.filter(id=plan.move.keys.first().share_id).update(policy=policy("another"))
+    assert "1 key will not move" in unfolded(operator, plan)
+    assert not plan.move.keys.exclude(refused="").exists()
 
 
 WARNINGS = {

@@ -75,7 +75,7 @@ def test_rule_added_after_the_reshare_keeps_the_old_share(vertex: Vertex, monkey
     moves.confirm_deletions(move.keys.get().id)
     assert Deletion.objects.get(own=True, key_id=old[0].key_id).state == "pending"
     reason = move_detail(move)["keys"][0]["reason"]
-    assert reason.startswith("the key has changed since operators were shown it. Its reshare is still open")
+    assert "were shown it (its share, policies, copies or kits). Its reshare is still open" in reason
 
 
 def test_approval_for_a_joining_key_does_not_cover_its_later_share(vertex: Vertex) -> None:
