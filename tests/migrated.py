@@ -13,7 +13,8 @@ from django.core import management
 from django.db import connection
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from cluster.cluster import Cluster
+from cluster import cluster as launcher
+from cluster.cluster import CHECKOUT, Cluster
 from cluster.server_programs import server_programs
 from tests.servers import EMBEDDED_FLAG
 from tests.stages.running import SHARED_FOLDER
@@ -50,6 +51,9 @@ def shared_migrations() -> Iterator[None]:
     migrate = Cluster._migrate
 
     def of_cluster(cluster: Cluster) -> None:
+        if launcher.CHECKOUT != CHECKOUT:  # a stand-in has other tables
+            migrate(cluster)
+            return
         migrate_once(cluster.databases.template_url, cluster.databases.role, lambda: migrate(cluster))
 
     with patch.object(Cluster, "_migrate", of_cluster):
