@@ -266,7 +266,8 @@ def payment(value: int, *, nonce: int = 0, chain_id: int = 31337, fee: int = 10*
 
 class TestExampleKeys:
     @pytest.fixture(scope="class")
-    def four(self, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Launched]:
+    @classmethod
+    def four(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Launched]:
         with launched(tmp_path_factory.mktemp("four"), 4) as started:
             yield started
 

@@ -20,11 +20,13 @@ from nacl.bindings import crypto_scalarmult_ed25519_base_noclamp
 from pytest_django import Settings
 
 from keys.calls.sealed_secrets import AnswerKey
+from keys.kits import custodians
 from keys.models import BoxKey, KeyShare, Node, Operation, PartyIdentity
 from keys.sessions import relays, rooms, services
 from keys.views import rooms as views
 from keys.views.request_check import declared
 from mpc.identity import encode_keygen_id
+from peers.models.kits import CustodianChallenge
 from reshare.models import Reshare
 from tests import contract
 from tests.api import Api, error_of
@@ -82,6 +84,18 @@ WALLETS = [name for name, (_, path) in WITH_BODY.items() if path.startswith("/wa
 WAYS = [(name, way) for name, at in WITH_BODY.items() if name not in WALLETS for way in range(len(ways_of(*at)))]
 
 
+def new_custodian() -> dict[str, Any]:
+    """Return the fields that enrol a custodian whose challenge is open."""
+    key = AnswerKey().public
+    return {
+        "name": key.hex(),
+        "public_key": custodians.public_text(key),
+        "fingerprint": custodians.fingerprint(key),
+        "code": CustodianChallenge.objects.create(key=key, code=custodians.new_code()).code,
+        "owner": None,
+    }
+
+
 class World:
     """Database rows that requests can refer to: active and new keys, a reshare, and an operation."""
 
@@ -133,6 +147,7 @@ class World:
             "parties": [configured.VERTEX_NAME, "gamma"],
             "from": configured.VERTEX_NAME,
             "to": "gamma",
+            **(new_custodian() if path in ("/custodians", "/custodian-challenges") else {}),
         }
 
 
@@ -219,6 +234,8 @@ def test_body_with_invalid_values_is_refused(world: World, alice: Api, admin: Ap
         )
     if "room_uuid" in base:  # the calls above may have used the room, so make a new one
         base["room_uuid"] = world.relay.create_room(3)
+    if path == "/custodians":  # they may also have enrolled the custodian
+        base |= new_custodian()
     response = caller.call(route, base, prefer="respond-async")
     complaint = "" if response.status_code < 300 else response.json()["err_msg"]
     assert not complaint.startswith(tuple(f"{field}: " for field in schema["properties"])), (base, complaint)
