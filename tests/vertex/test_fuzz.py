@@ -147,6 +147,7 @@ class World:
             "parties": [configured.VERTEX_NAME, "gamma"],
             "from": configured.VERTEX_NAME,
             "to": "gamma",
+            "all_keys": True,
             **(new_custodian() if path in ("/custodians", "/custodian-challenges") else {}),
         }
 
@@ -217,7 +218,7 @@ def test_body_with_invalid_values_is_refused(world: World, alice: Api, admin: Ap
     route = f"{method.upper()} {fill(path, good)}"
     base = {field: good.get(field, value) for field, value in example(schema, way).items()}
     fields = [field for field in schema["properties"] if field in (ways_of(method, path)[way] or schema["properties"])]
-    base |= {field: good[field] for field in ("key_id", "room_uuid") if field in fields}
+    base |= {field: good[field] for field in ("key_id", "room_uuid", "all_keys") if field in fields}
     assert validator.is_valid(base), base
     for field in fields:
         for value in VALUES:
