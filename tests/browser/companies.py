@@ -189,6 +189,7 @@ class _Company:
     def _decide_and_watch(self, name: str, link: str, end: str) -> Program:
         """Decide in a second tab. The page of progress must show each step by itself, and keep what is typed."""
         page = self._page
+        expect(page.locator("main")).to_contain_text("Cancel this request", timeout=30_000)  # a failure shows the page
         page.click("text=Cancel this request")
         page.fill("#reason", "typed, and not sent")
         page.locator("#reason").blur()

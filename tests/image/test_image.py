@@ -92,6 +92,7 @@ def test_doctor_finds_nothing_wrong(companies: list[Installation]) -> None:
 
 
 def test_two_parties_generate_a_key_and_sign_behind_tls(companies: list[Installation]) -> None:
-    parties = [new_party(each.url, each.secret("admin_token")) for each in (companies[0], companies[-1])]
+    holders = (companies * 2)[:2]  # never gamma, because a later test moves all its keys
+    parties = [new_party(each.url, each.secret("admin_token")) for each in holders]
     public_key = PublicKey(bytes.fromhex(keygen(parties, 2)))
     assert public_key.verify(bytes.fromhex(sign(parties, msg=b"hello".hex())["der"]), b"hello")
