@@ -221,9 +221,11 @@ def test_watch_takes_an_operation_and_explains_an_unknown_id(run: Any) -> None:
     assert (ran.exit_code, "needs --admin" in ran.stderr) == (failures.FAILED, True)
 
 
-def test_moves_are_listed_with_the_names_of_peers(run: Any) -> None:
-    cluster = Cluster(a={"/moves": {"results": [planned_move("done")], "next": None}})
-    assert run(cluster, "moves").stdout.splitlines()[1].split() == ["m", "2026-11-25", "12:00", "approved", "a,", "c"]
+def test_moves_are_listed_with_the_names_of_peers_and_the_stages_of_their_keys(run: Any) -> None:
+    move = planned_move("failed", "refused", "failed", "refused")
+    cluster = Cluster(a={"/moves": {"results": [move], "next": None}, "/moves/m": move})
+    row = run(cluster, "moves").stdout.splitlines()[1]
+    assert " ".join(row.split()) == "m 2026-11-25 12:00 approved a, c 1 failed, 2 refused"
     assert json.loads(run(cluster, "--json", "moves").stdout)[0]["move_id"] == "m"
 
 

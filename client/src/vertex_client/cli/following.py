@@ -225,8 +225,12 @@ def _move_data(move: Move) -> dict[str, Any]:
     }
 
 
+def stage_counts(stages: Mapping[str, int]) -> str:
+    return ", ".join(f"{number} {stage}" for stage, number in sorted(stages.items())) or "none"
+
+
 def _counts(stages: Mapping[str, int]) -> str:
-    return "keys: " + (", ".join(f"{number} {stage}" for stage, number in sorted(stages.items())) or "none")
+    return f"keys: {stage_counts(stages)}"
 
 
 def _progress_text(data: Mapping[str, Any]) -> str:

@@ -8,10 +8,10 @@ from typing import Annotated, Any
 import typer
 from rich.table import Table
 
-from vertex_client.answers import MoveLine
+from vertex_client.answers import Move
 from vertex_client.calls import Call
 from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
-from vertex_client.cli.following import PLAN_PEER_STEPS, Follower
+from vertex_client.cli.following import PLAN_PEER_STEPS, Follower, stage_counts
 from vertex_client.cli.plans import names
 from vertex_client.cli.session import NAMES, AtOne, Seconds, Session, Watch, typed_id
 from vertex_client.cli.show import as_json, text_table, utc
@@ -34,7 +34,7 @@ def moves(context: typer.Context, at: AtOne = None, admin: Admin = False) -> Non
         if session.json:
             session.line(as_json(lines))
         elif lines:
-            session.console.print(_table(lines))
+            session.console.print(_table(chosen.vertex.move(line.move_id) for line in lines))
         else:
             session.line("no moves" if admin else "this user has no moves; --admin lists those of all users")
 
@@ -125,9 +125,11 @@ def _finds(vertex: Vertex, call: Call[Any]) -> bool:
     return True
 
 
-def _table(lines: Iterable[MoveLine]) -> Table:
-    def row(line: MoveLine) -> tuple[str, ...]:
+def _table(lines: Iterable[Move]) -> Table:
+    def row(line: Move) -> tuple[str, ...]:
         vertices = ", ".join(sorted(line.peer_names.get(name, name) for name in line.vertices))
-        return line.move_id, utc(line.created_at), line.state, vertices
+        return line.move_id, utc(line.created_at), line.state, vertices, stage_counts(line.stages)
 
-    return text_table(("move", "asked (UTC)", "state here", "vertices"), map(row, lines))
+    table = text_table(("move", "asked (UTC)", "state here", "vertices", "keys"), map(row, lines))
+    table.columns[0].no_wrap = True  # people copy the id
+    return table
