@@ -8,6 +8,7 @@ It is 3 instead of 0 if a recovery kit stands.
 import sys
 from argparse import ArgumentParser
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -45,9 +46,10 @@ def check(
     if key is not None and unquoted(key).lower().removeprefix("0x") not in evidence.keys:
         raise Failed(visible(f"the proof is about another key than {key}: it has {', '.join([*evidence.keys][:3])}"))
     report = report_of(evidence, known)
-    yield from as_lines(report)
+    shown = _unverified(report) if cards and report.unproven else report
+    yield from as_lines(shown)
     if page is not None:
-        _write_page(report, page)
+        _write_page(shown, page)
     if not (report.is_settled or report.only_kits_stand):
         raise Failed(f"the proof is incomplete: {report.verdict}")
     if not cards:
@@ -57,6 +59,13 @@ def check(
         raise Failed(visible(f"your cards don't prove who is behind {', '.join(report.unproven[:10])}. {causes}"))
     if report.only_kits_stand:
         raise Failed("the old shares are erased, but the custodians of a recovery kit can still recover a key", 3)
+
+
+def _unverified(report: Report) -> Report:
+    """Return the report under a failing verdict, because whoever reads its page doesn't see the exit status."""
+    verdict = "NOT verified: some parties match none of your cards"
+    warnings = [*report.warnings, f"If the parties are real, {report.verdict}."]
+    return replace(report, verdict=verdict, warnings=warnings, is_settled=False, only_kits_stand=False)
 
 
 def _write_page(report: Report, path: Path) -> None:

@@ -53,6 +53,13 @@ def test_names_come_from_cards_and_never_from_the_file(run):
     assert (code, "Left: [bank) (x]. Joined: [d]." in printed, "No company was verified" in printed) == (0, True, True)
 
 
+def test_verdict_claims_no_success_if_a_card_is_missing(run, tmp_path):
+    code, printed = run(cards=EACH_CARD[:3], options=["--page", str(tmp_path / "page")])
+    verdict = "NOT verified: some parties match none of your cards"
+    assert (code, printed.splitlines()[0]) == (1, verdict)
+    assert f'"verdict unsettled">\n<strong>{verdict}' in (tmp_path / "page").read_text()
+
+
 def test_saved_proofs_and_cards_give_the_same_report(run):
     clean = run()
     for form, proof in saved_forms(PROOF).items():
