@@ -277,7 +277,8 @@ def test_operators_name_the_vertices_behind_a_keys_parties() -> None:
     client.post(page, {"change": "names", first: "custodian B"})
     client.post(page, {"change": "names", first: ""})
     assert not PartyName.objects.exists()
-    assert [event.data["name"] for event in Event.objects.filter(action="party.named")] == ["custodian B", ""]
+    named = Event.objects.filter(action="party.named").order_by("seq")
+    assert [event.data["name"] for event in named] == ["custodian B", ""]
 
 
 def test_console_has_a_strict_content_security_policy(settings: Any) -> None:

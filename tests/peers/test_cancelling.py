@@ -41,7 +41,7 @@ def shown(caller: Api, operation: Operation) -> Any:
 
 
 def events() -> list[tuple[str, str, str]]:
-    found = Event.objects.filter(action="operation.cancelled")
+    found = Event.objects.filter(action="operation.cancelled").order_by("seq")
     return [(event.actor, event.subject, event.data["reason"]) for event in found]
 
 

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
+from functools import cache
 from typing import Any
 from uuid import UUID, uuid4
 
@@ -19,7 +20,7 @@ from tests.audit.shown import statement
 
 FIRST = [("keys", "0011_labels"), ("audit", "0002_decision"), ("reshare", "0002_alarms_and_orders")]
 KEY, RULE, ROOM = UUID(int=1), UUID(int=2), str(UUID(int=3))
-NOW = timezone.now()
+now = cache(timezone.now)  # read at first use: approvals last an hour, and a stage may take longer
 SHOWN = chain.digest("deletion", chain.canonical(statement()).encode())
 
 
@@ -146,4 +147,4 @@ def _add_proposals(models: Any) -> None:
 
 
 def ago(minutes: int) -> Any:
-    return NOW - timedelta(minutes=minutes)
+    return now() - timedelta(minutes=minutes)

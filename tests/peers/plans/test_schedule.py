@@ -44,7 +44,7 @@ def started(**later):
     Plan.objects.update(created_at=F("created_at") - passed, ended_at=F("ended_at") - passed)
     RefreshTry.objects.update(again_at=F("again_at") - passed)
     starting.start_due()
-    return list(Plan.objects.exclude(id__in=before))
+    return list(Plan.objects.exclude(id__in=before).order_by("created_at"))
 
 
 def refuse(scene, plan):

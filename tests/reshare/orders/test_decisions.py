@@ -51,7 +51,7 @@ def test_decision_needs_approval_by_a_second_operator(attempt: Attempt) -> None:
     [decision] = Decision.objects.all()
     assert (decision.state, decision.proposed_by) == ("taken", "operator:operator")
     assert decision.decided_by == "operator:approver"
-    events = Event.objects.filter(action__startswith="decision.").values_list("action", flat=True)
+    events = Event.objects.filter(action__startswith="decision.").order_by("seq").values_list("action", flat=True)
     assert list(events) == ["decision.proposed", "decision.taken"]
 
 

@@ -107,9 +107,10 @@ def test_flood_of_rooms_stops_no_signature_with_the_same_key(liar: TakenOver) ->
 
 def test_peer_that_refuses_its_own_rooms_cannot_store_calls_without_end(liar: TakenOver) -> None:
     calls, _, _ = liar.stored()
-    for _ in range(MAX_UNSIGNED // MAX_SHARED):
+    for sent in range(MAX_SHARED, MAX_UNSIGNED + 1, MAX_SHARED):
         liar.refuse(invitation := liar.invitation(*(asked() for _ in range(MAX_SHARED))))
         liar.send(invitation)
+        until(lambda: liar.stored()[0], calls + sent)  # a letter that waits too long in the queue is dropped
     too_many = [Reply("refused", "too_many_requests")]
     until(lambda: (liar.stored()[0], liar.open_sessions()), (calls + MAX_UNSIGNED, 0))
     until(lambda: liar.invite(liar.invitation(room=False)), too_many)
