@@ -172,12 +172,14 @@ format: $(INSTALLED)
 	$(PY) -m ruff check --fix .
 	$(PY) -m ruff format .
 
-# Updates the lock files. It needs uv and npm.
+# Upgrades all locked packages to the newest versions that the .txt files allow. It needs uv and npm.
+# ARGS="--upgrade-package NAME" upgrades only that package. The tests get the same versions as the image.
+COMPILE = uv pip compile $(or $(ARGS),--upgrade) --quiet --universal --python-version 3.11 --generate-hashes --no-header --no-annotate
 lock:
-	for name in requirements requirements/dev requirements/docs requirements/sbom; do \
-		uv pip compile $$name.txt --output-file $$name.lock --quiet --universal --python-version 3.11 \
-			--generate-hashes --no-header --no-annotate || exit 1; \
-	done
+	$(COMPILE) requirements.txt --output-file requirements.lock
+	$(COMPILE) requirements/dev.txt --constraint requirements.lock --output-file requirements/dev.lock
+	$(COMPILE) requirements/docs.txt --output-file requirements/docs.lock
+	$(COMPILE) requirements/sbom.txt --output-file requirements/sbom.lock
 	cd requirements/mermaid && npm install --package-lock-only
 
 # Updates the locks of PostgreSQL, Valkey, Vault, Helm and Kubernetes for this platform.

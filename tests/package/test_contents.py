@@ -86,7 +86,7 @@ def test_declared_dependencies_are_the_imported_packages(wheel: ZipFile, declare
 
 def test_lock_of_the_image_has_the_tested_version_of_each_dependency(declared: dict[str, Requirement]) -> None:
     pins = locked("requirements.lock")
-    assert {pin for pin in pins if pin[0] in declared} <= locked("requirements/dev.lock")
+    assert pins <= locked("requirements/dev.lock")
     assert {name for name, each in declared.items() if not each.marker} <= {name for name, _ in pins}
     assert [pin for pin in pins if pin[0] in declared and pin[1] not in declared[pin[0]].specifier] == []
 
