@@ -48,6 +48,7 @@ RELEASES = (
     ),
     Release("15820cbd", dialect="Decisions", protocol=2),
     Release("c41db5d5", dialect="Decisions", protocol=2, has_peers=True),
+    Release("5fced2a8", dialect="Decisions", protocol=2, has_peers=True),
 )
 
 
