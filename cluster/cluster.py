@@ -1,4 +1,4 @@
-"""The cluster: servers, a relay and n vertices that start and stop together."""
+"""The cluster: servers, relays and n vertices that start and stop together."""
 
 import fcntl
 import json
@@ -62,6 +62,7 @@ class Cluster:
 
     * `run_dir`: the folder for keystores and logs. Keystores and logs of an earlier cluster are deleted.
     * `settings`: environment variables for all vertices.
+    * `relays`: the number of relays. All vertices may use all of them, and the first is their default.
     * `operators`: whether the consoles get accounts. Without them, vertices start a third faster.
     * `say`: a function that prints a line about the progress.
     """
@@ -77,6 +78,7 @@ class Cluster:
         *,
         servers: Servers | None = None,
         settings: Mapping[str, str] | None = None,
+        relays: int = 1,
         operators: bool = True,
         say: Callable[[str], None] = lambda _: None,
     ) -> None:
@@ -84,7 +86,8 @@ class Cluster:
             raise ValueError(f"parties must be 1 to {MAX_PARTIES}")
         self.run_dir = run_dir.resolve()
         self.vertices: list[Vertex] = []
-        self._parties = parties
+        self.relays: list[Relay] = []
+        self._parties, self._relay_count = parties, relays
         self._existing_servers = servers
         self._extra = dict(settings or {})
         self._operators = operators
@@ -115,9 +118,12 @@ class Cluster:
         if self._existing_servers is not None or not self.servers.ephemeral:
             self._stack.callback(self.databases.drop_all)
         self.databases.prepare()
-        self.relay = self.relay_type(self.servers.redis_url(0), self.run_dir, CHECKOUT)
-        self._stack.callback(self.relay.stop)
-        self.relay.start()
+        for number in range(self._relay_count):
+            name = f"relay{number + 1}" if number else "relay"
+            self.relays.append(self.relay_type(self.servers.redis_url(number), self.run_dir, CHECKOUT, name))
+            self._stack.callback(self.relays[-1].stop)
+            self.relays[-1].start()
+        self.relay = self.relays[0]
         self._say(f"{time.monotonic() - begun:5.1f} s  servers and relay are up")
         self._migrate()
         self._say(f"{time.monotonic() - begun:5.1f} s  database migrated")
@@ -152,7 +158,7 @@ class Cluster:
             name=name,
             directory=self.run_dir / "vertices" / name,
             database_url=self.databases.create(name),
-            redis_url=self.servers.redis_url(self._made),
+            redis_url=self.servers.redis_url(len(self.relays) - 1 + self._made),
             settings=self._settings() | self.settings_of(name) | dict(settings or {}),
             checkout=CHECKOUT,
         )
@@ -167,7 +173,9 @@ class Cluster:
         return {}
 
     def _settings(self) -> dict[str, str]:
+        further = ",".join(f"127.0.0.1:{relay.port}={relay.api_key}" for relay in self.relays[1:])
         return {
+            **({"VERTEX_RELAY_ALLOWED": further} if further else {}),
             "VERTEX_RELAY_URL": self.relay.url,
             "VERTEX_RELAY_API_KEY": self.relay.api_key,
             "VERTEX_APP_ROLE": self.databases.role,
@@ -223,8 +231,8 @@ class Cluster:
     @property
     def dead(self) -> list[Child]:
         """All processes that ended unexpectedly."""
-        relay = [self.relay.child] if self.relay.child and not self.relay.child.running else []
-        return relay + [child for vertex in self.vertices for child in vertex.dead]
+        relays = [relay.child for relay in self.relays if relay.child and not relay.child.running]
+        return relays + [child for vertex in self.vertices for child in vertex.dead]
 
     def _stop_vertices(self) -> None:
         for vertex in self.vertices:

@@ -14,11 +14,12 @@ from cluster.process import Child, StartError, base_env, python, spawn
 class Relay:
     """A relay on a loopback port, with one API key. It stores its data in one Redis database."""
 
-    def __init__(self, redis_url: str, log_dir: Path, checkout: Path) -> None:
+    def __init__(self, redis_url: str, log_dir: Path, checkout: Path, name: str = "relay") -> None:
+        self.name = name
         self.api_key = secrets.token_hex(24)
         self.metrics_token = secrets.token_hex(32)
         self.port = reserve_port()
-        self._log = log_dir / "relay.log"
+        self._log = log_dir / f"{name}.log"
         self._checkout = checkout
         self._env = base_env() | {
             "RELAY_REDIS_URL": redis_url,
@@ -35,7 +36,7 @@ class Relay:
         """Start the relay. A restart uses the same port, because vertices know it."""
         # Shut down after one second, even if requests still wait for messages.
         command = self.command(python("-m", "server", "relay", "--port", str(self.port), "--patience", "1"))
-        self.child = spawn("relay", command, log=self._log, env=self._env, cwd=self._checkout)
+        self.child = spawn(self.name, command, log=self._log, env=self._env, cwd=self._checkout)
         try:
             until(lambda: ready(self.url), self.child)
         except StartError:

@@ -11,7 +11,7 @@ from django.conf import settings
 
 from keys.models import ProtocolSession
 from keys.sessions import services as sessions
-from keys.sessions.relays import relay, resolve
+from keys.sessions.relays import relay, urls
 from node.safely import call_safely
 from peers.letters.arrivals import Arrivals
 from peers.letters.letterboxes import register
@@ -26,9 +26,9 @@ PAUSE, BUSY_PAUSE = 0.05, 0.25
 
 
 def relay_urls() -> list[str]:
-    """Return the URLs of all relays that requests may name or that open sessions use."""
+    """Return the URLs of all relays that this vertex may use, or that open sessions use."""
     used = ProtocolSession.objects.filter(finished_at=None).values_list("relay", flat=True).distinct()
-    return sorted({resolve(None), *map(resolve, settings.VERTEX_RELAY_ALLOWED), *used})
+    return sorted({*urls(), *used})
 
 
 def keep_letterboxes(url: str, stop: Event) -> None:

@@ -2,11 +2,13 @@
 
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 from urllib.parse import urlsplit
 
+import redis
 from django.conf import settings
 
 from keys.models import Inbox, ProtocolSession
@@ -14,9 +16,11 @@ from keys.models.node import new_address
 from keys.sessions.crews import step_aside, together
 from mpc.hashing import TH
 from relay.client import MAX_WAIT, Exchanged, ExchangeQuery, Message, Relay, RoomExchange
-from vertex import metrics
+from vertex import metrics, redis_commands
 from vertex.errors import ApiError
 from vertex.outbound import relay_authorities
+
+PREFERRED_FOR = 600  # seconds after which new work tries the default relay again
 
 
 def api_keys() -> dict[str, str]:
@@ -45,6 +49,31 @@ def resolve(address: str | None) -> str:
             "this vertex may not use the relay in relay_address: its operators can add it to VERTEX_RELAY_ALLOWED",
         )
     return url
+
+
+def urls() -> list[str]:
+    """Return the URLs of all relays that this vertex may use, in the order of its settings. The default is first."""
+    return list(dict.fromkeys(map(resolve, (None, *settings.VERTEX_RELAY_ALLOWED))))
+
+
+def ranked() -> list[str]:
+    """Return `urls` in the order in which new work tries them. The relay that was last given to `prefer` is first."""
+    found = urls()
+    if len(found) > 1:
+        with suppress(redis.RedisError):  # the order only saves time
+            [preferred] = redis_commands.send(("GET", _preferred()))
+            found.sort(key=lambda url: url.encode() != preferred)
+    return found
+
+
+def prefer(url: str) -> None:
+    """Let new work begin with this relay for `PREFERRED_FOR` seconds, because it has worked where another has not."""
+    with suppress(redis.RedisError):
+        redis_commands.send(("SET", _preferred(), url, "EX", PREFERRED_FOR))
+
+
+def _preferred() -> str:
+    return f"{settings.VERTEX_NAME}:preferred-relay"
 
 
 @lru_cache(maxsize=16)
