@@ -5,7 +5,6 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from oidc_provider_mock import User, run_server_in_thread
 from playwright.sync_api import Browser, expect, sync_playwright
 
 from cluster.cluster import Cluster
@@ -14,6 +13,7 @@ from tests import packages
 from tests.browser.chromium import HOST, launch
 from tests.keys.authority import Authority
 from tests.keys.messages.mail_server import MailServer
+from tests.openid import openid_provider
 from tests.vertices.outside import Party, new_party
 
 expect.set_options(timeout=60_000)  # only a hang should fail an expectation
@@ -37,9 +37,7 @@ def cluster(
 ) -> Iterator[Cluster]:
     """Three running vertices, and an OpenID provider."""
     run_dir = tmp_path_factory.mktemp("cluster")
-    with run_server_in_thread(
-        user_claims=[User(sub="people-4711", claims={"groups": ["operator", "approver"]})]
-    ) as provider:
+    with openid_provider({"people-4711": {"groups": ["operator", "approver"]}}) as provider:
         settings = {
             "VERTEX_ALLOWED_HOSTS": f"127.0.0.1,localhost,{HOST}",
             "VERTEX_WEBHOOK_HOSTS": "hooks.example",

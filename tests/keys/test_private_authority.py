@@ -14,7 +14,6 @@ import pytest
 import redis
 from django.test import Client
 from django.utils.html import escape
-from oidc_provider_mock import User, run_server_in_thread
 
 from keys.accounts import provider
 from keys.accounts.operators import groups_ensure
@@ -28,6 +27,7 @@ from tests.keys.authority import Authority
 from tests.keys.policies.test_external import OURS, Server, call, pem, server, signed
 from tests.keys.webhooks.receiver import Receiver
 from tests.keys.webhooks.test_sending import announce_event, new_endpoint
+from tests.openid import openid_provider
 from vertex import liveness, redis_commands
 
 __all__ = ["call", "server"]
@@ -90,8 +90,7 @@ def openid(company: Authority, settings: Any) -> Iterator[Called]:
             page = browser.get(re.sub(r"^http://[^/]+", "", form.headers["Location"]), follow=True)
         return "" if browser.get("/console/").status_code == 200 else page.content.decode()
 
-    rita = User(sub="1", claims={"preferred_username": "rita", "groups": ["viewer"]})
-    with run_server_in_thread(user_claims=[rita]) as running:
+    with openid_provider({"1": {"preferred_username": "rita", "groups": ["viewer"]}}) as running:
         running.ssl_context = Mock()  # makes the provider name its own URLs with https
         settings.VERTEX_OIDC_URL = f"https://127.0.0.1:{running.server_port}"
         settings.VERTEX_OIDC_CLIENT, settings.VERTEX_OIDC_SECRET, settings.VERTEX_PASSWORDS = "vertex", "secret", False

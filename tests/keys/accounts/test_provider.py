@@ -10,13 +10,13 @@ import httpx
 import pytest
 import requests
 from django.test import Client
-from oidc_provider_mock import User, run_server_in_thread
 
 from audit.models import Decision, Event
 from keys.accounts import provider, sessions
 from keys.accounts.operators import groups_ensure
 from keys.models import Operator
 from tests.api import PASSWORD
+from tests.openid import openid_provider
 
 pytestmark = pytest.mark.check
 
@@ -25,8 +25,8 @@ PEOPLE = {"1001": ("rita", ["viewer", "crypto"]), "1002": ("", ["viewer"]), "100
 
 @pytest.fixture(autouse=True)
 def _provider(db: None, settings: Any) -> Iterator[None]:
-    known = [User(sub=sub, claims={"preferred_username": n, "groups": g}) for sub, (n, g) in PEOPLE.items()]
-    with run_server_in_thread(user_claims=known) as server:
+    known = {sub: {"preferred_username": name, "groups": groups} for sub, (name, groups) in PEOPLE.items()}
+    with openid_provider(known) as server:
         settings.VERTEX_OIDC_URL = f"http://localhost:{server.server_port}"
         settings.VERTEX_OIDC_CLIENT, settings.VERTEX_OIDC_SECRET = "vertex", "secret"
         settings.VERTEX_OIDC_GROUPS = ["crypto=approver"]
