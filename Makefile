@@ -180,7 +180,7 @@ lock:
 	$(COMPILE) requirements/dev.txt --constraint requirements.lock --output-file requirements/dev.lock
 	$(COMPILE) requirements/docs.txt --output-file requirements/docs.lock
 	$(COMPILE) requirements/sbom.txt --output-file requirements/sbom.lock
-	cd requirements/mermaid && npm install --package-lock-only
+	cd requirements/mermaid && npm $(if $(ARGS),install,update) --package-lock-only
 
 # Updates the locks of PostgreSQL, Valkey, Vault, Helm and Kubernetes for this platform.
 lock-servers: $(INSTALLED)

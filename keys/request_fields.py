@@ -104,7 +104,8 @@ class StrictChoiceField(serializers.ChoiceField):
         super().__init__(choices, **kwargs)
         self._words = {str(word).casefold(): word for word in self.choices}
         listed = f"It must be one of {', '.join(map(str, self.choices))}."
-        self.error_messages |= {"invalid_choice": listed, "required": f"This field is required. {listed}"}
+        required = f"This field is required. {listed}"
+        self.error_messages = {**self.error_messages, "invalid_choice": listed, "required": required}
 
     def to_internal_value(self, data: Any) -> Any:
         word = self._words.get(data.strip().casefold()) if isinstance(data, str) else None

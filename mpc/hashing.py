@@ -69,7 +69,8 @@ def encode_rows(tag: str, *parts: bytes | Bytes) -> list[bytes]:
         at += _LENGTH + width
         if isinstance(part, np.ndarray):
             buffer[:, at - width : at] = part
-    return buffer.view(f"V{len(template)}").ravel().tolist()
+    inputs: list[bytes] = buffer.view(f"V{len(template)}").ravel().tolist()
+    return inputs
 
 
 def th_rows(tag: str, *parts: bytes | Bytes) -> Bytes:

@@ -44,7 +44,7 @@ def pooler_faults() -> Iterator[tuple[str, str]]:
 
 def _lacking_keepalives(parameters: dict[str, Any]) -> str:
     """Return the settings that PgBouncer lacks. Return "" for other poolers, and if this role may not see them."""
-    console = {"dbname": "pgbouncer", "target_session_attrs": "any", "autocommit": None}
+    console: dict[str, Any] = {"dbname": "pgbouncer", "target_session_attrs": "any", "autocommit": None}
     try:
         with closing(connect_briefly(make_conninfo(**parameters | console))) as made:
             found = queries.pgbouncer_settings(made)

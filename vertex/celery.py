@@ -17,7 +17,8 @@ class Connection(kombu.Connection):
     """A connection that retries every two seconds if the broker is down. Kombu's own pauses grow to half a minute."""
 
     def ensure_connection(self, *args: Any, **kwargs: Any) -> kombu.Connection:  # type: ignore[override]
-        return super().ensure_connection(*args, **kwargs | {"interval_step": 0})
+        kwargs["interval_step"] = 0
+        return super().ensure_connection(*args, **kwargs)
 
 
 class Broker(AMQP):

@@ -80,5 +80,5 @@ class KitForm(RequestForm):
 
     def ask(self, caller: Caller) -> Asked:
         """Make the request of a valid form. Raise ApiError if no key can get a kit."""
-        given = self.cleaned_data | {"custodians": self.cleaned_data["custodians"] or None}
+        given: dict[str, Any] = self.cleaned_data | {"custodians": self.cleaned_data["custodians"] or None}
         return Asked(*kit_request(caller, shares=self._shares, every=True, **given))

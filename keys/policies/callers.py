@@ -56,9 +56,9 @@ def effective_callers(policy: Policy, rules: Iterable[Rule]) -> list[str]:
 
 def callers_by_share(shares: Collection[KeyShare]) -> dict[UUID, set[str]]:
     """Return the peers that may ask for signatures with each share, by its id. The shares must have their users."""
-    ids = {share.id: {share.policy_id, share.user.default_policy_id} for share in shares}
+    ids = {share.id: set(filter(None, (share.policy_id, share.user.default_policy_id))) for share in shares}
     policies = Policy.objects.filter(id__in=set().union(*ids.values())).exclude(callers=[]).prefetch_related("rules")
-    granted: dict[UUID | None, list[str]] = {each.id: effective_callers(each, each.rules.all()) for each in policies}
+    granted = {each.id: effective_callers(each, each.rules.all()) for each in policies}
     return {share: {name for each in own for name in granted.get(each, ())} for share, own in ids.items()}
 
 

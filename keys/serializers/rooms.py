@@ -60,7 +60,7 @@ class IdListMixin(RequestSerializer):
     keygen_ids = IdListField(required=False)
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        given = [name for name in ("others_keygen_ids", "keygen_ids") if name in attrs]
+        given: list[str] = [name for name in ("others_keygen_ids", "keygen_ids") if name in attrs]
         if len(given) != 1:
             raise serializers.ValidationError("send either others_keygen_ids or keygen_ids")
         ids = attrs.pop(given[0])

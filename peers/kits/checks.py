@@ -84,7 +84,8 @@ def check_keys(state: PlanState) -> None:
 
 def _follow_refresh(state: PlanState, key: KeyState) -> None:
     """Go on with the key's present share, if it has the parties and the threshold that operators have read."""
-    old = KeyShare.objects.filter(id__in=[key.row.share_id]).values_list("identity", flat=True).first()
+    share_id = key.row.share_id
+    old = KeyShare.objects.filter(id=share_id).values_list("identity", flat=True).first() if share_id else None
     share, quorum = old and present_share(old), (state.content.keys[key.index].parties, state.content.old_threshold)
     if not share or share.state in KeyShare.ENDED or (sorted(share.parties), share.threshold) != quorum:
         state.leave_out(key, state.own_refusal("changed", "the key has got another quorum, or was deleted: ask again"))

@@ -86,7 +86,8 @@ def store_key_facts(state: PlanState, *, with_outlook: bool = False) -> None:
     rules = RepeatedRules(policy for policies in received for policy in policies)
     rows, kits = [], facts_about_kits(state.content)
     for key in state.keys:
-        facts = _public_facts(state, key, holders) | {"received_policies": list(map(rules.once, received[key.index]))}
+        facts = _public_facts(state, key, holders)
+        facts["received_policies"] = list(map(rules.once, received[key.index]))
         if (share := shares.get(key.row.share_id)) is None:
             facts |= {"key_id": str(uuid4()), **_NO_SHARE}
         else:

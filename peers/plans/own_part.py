@@ -100,8 +100,10 @@ def _grants_initiator(state: PlanState) -> bool:
         state.members.name(state.content.initiator),
         {key.row.policy_id for key in state.keys if not key.refusal},
     )
-    default = ApiUser.objects.filter(id__in=[state.plan.owner_id]).values_list("default_policy", flat=True).first()
-    policies = Policy.objects.filter(id__in=[*ids, default], callers__contains=[name]).prefetch_related("rules")
+    owner = state.plan.owner_id
+    default = ApiUser.objects.filter(id=owner).values_list("default_policy", flat=True).first() if owner else None
+    named = [each for each in (*ids, default) if each]
+    policies = Policy.objects.filter(id__in=named, callers__contains=[name]).prefetch_related("rules")
     granting = {policy.id for policy in policies if effective_callers(policy, policy.rules.all())}
     return default in granting or ids <= granting
 

@@ -119,7 +119,8 @@ def make_parties(state: PlanState) -> None:
     if not lacking:
         return
     state.lock_peers()
-    owner = ApiUser.objects.select_for_update(no_key=True).filter(id__in=[state.plan.owner_id]).first()
+    owner_id = state.plan.owner_id
+    owner = ApiUser.objects.select_for_update(no_key=True).filter(id=owner_id).first() if owner_id else None
     unused = KeyShare.objects.filter(user=owner, gid=None, state=KeyShare.State.CREATED).count()
     names = _Names(state, owner)
     hashes: dict[UUID | None, str] = {}

@@ -44,7 +44,7 @@ def waiver_condition(callers: Sequence[str]) -> str:
 
 def lock_terms(state: PlanState, *terms: Terms) -> None:
     """Lock the peers, owners and policies of these terms, in the order in which a signature locks them."""
-    policies = Policy.objects.filter(id__in=[each.policy_id for each in terms]).order_by("name")
+    policies = Policy.objects.filter(id__in=[each.policy_id for each in terms if each.policy_id]).order_by("name")
     named = [*(each.callers or () for each in terms), *policies.values_list("callers", flat=True)]
     state.lock_peers(name for each in named for name in each)
     owners = Q(id__in=[each.user_id for each in terms]) | Q(name=state.members.name(state.content.initiator))

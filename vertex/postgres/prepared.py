@@ -65,12 +65,14 @@ class Connection(psycopg.Connection[Any]):
         PgBouncer tells libpq the state in which it first found its server, so ask the session too.
         """
         must_write = options.get("target_session_attrs") == "read-write"
+        connecting: dict[str, Any] = options | {"autocommit": True}
         try:
-            made = super().connect(conninfo, **options | {"autocommit": True})
+            made = super().connect(conninfo, **connecting)
         except psycopg.OperationalError as error:
             if not must_write or "session is read-only" not in str(error):
                 raise
-            made = super().connect(conninfo, **options | {"autocommit": True, "target_session_attrs": "any"})
+            connecting["target_session_attrs"] = "any"
+            made = super().connect(conninfo, **connecting)
         try:
             for_libpq = {name: value for name, value in options.items() if name not in PSYCOPGS_OPTIONS}
             made._watch.start(made, {"conninfo": conninfo, **for_libpq})

@@ -66,8 +66,10 @@ class Payments(ApiView):
         """List the Ethereum payments that have a nonce. Users see their own, admins see all."""
         query, rows = valid(PaymentsQuery, request.query_params.dict()), states.origins()
         kept = {"state": query["state"]} if "state" in query else {}
-        if kept:  # the last payment of the previous page may have another state now
-            rows = states.in_state(rows, **kept) | Payment.objects.filter(id__in=[query.get("after")])
+        if kept:
+            rows = states.in_state(rows, **kept)
+        if kept and "after" in query:  # the last payment of the previous page may have another state now
+            rows |= Payment.objects.filter(id=query["after"])
         seen = seen_by(principal_in(request), rows).only("original")
         page = paged(request, seen, lambda row: {"row": row}, serializer=PaymentsQuery, **kept)
         listed = [each["row"] for each in page.data["results"]]

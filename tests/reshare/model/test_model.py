@@ -142,8 +142,8 @@ def test_search_on_arrays_agrees_with_the_rule(size: Size) -> None:
             expected -= {lattice.state(key) for key in seen}
             level = lattice.following(keys, seen)
             assert {lattice.state(key) for key in level.keys} == expected
-            for key, parent in zip(level.keys, level.parents, strict=True):
-                assert lattice.state(key) in {after for _, after in world.successors(states[parent])}
+            for packed, parent in zip(level.keys, level.parents, strict=True):
+                assert lattice.state(packed) in {after for _, after in world.successors(states[parent])}
             suspects = lattice.suspects(lattice.unpack(level.keys))
             violated = [judge.violated(lattice.state(key)) is not None for key in level.keys]
             assert list(suspects) == violated

@@ -185,7 +185,7 @@ def sign(
     idempotency_key: str | None,
 ) -> Signature:
     """Sign through the key's vertex. `fields` are those of ToSign. If that fails, print the next steps and exit."""
-    only_ecdsa = {} if key.scheme == "ecdsa" else {"hash_algo": None}
+    only_ecdsa: dict[str, Any] = {} if key.scheme == "ecdsa" else {"hash_algo": None}
     request = ToSign(key.key_id, signers=signer_names(signers), **{**fields, **only_ecdsa})
     return send(
         session, key, lambda name: Vertex.sign(key.scheme, request, idempotency_key=name), wait, idempotency_key
