@@ -1,8 +1,10 @@
 """Fixtures of the client's tests."""
 
+from types import SimpleNamespace
+
 import pytest
 from typer.testing import CliRunner
-from vertex_client import Vertex, waiting
+from vertex_client import Vertex, exchange, vertex, waiting, watching
 from vertex_client.cli import session
 from vertex_client.cli.app import app
 
@@ -14,11 +16,25 @@ def run(monkeypatch):
     def run(cluster, *words, **how):
         clients = {name: memory.client(retries=0) for name, memory in cluster.memories.items()}
         twins = {clients[name]: memory.async_client(retries=0) for name, memory in cluster.memories.items()}
-        monkeypatch.setattr(Vertex, "asynchronous", lambda vertex: twins[vertex])
+        monkeypatch.setattr(Vertex, "asynchronous", lambda client: twins[client])
         monkeypatch.setattr(session, "load", lambda *_: clients)
         return CliRunner().invoke(app, list(words), catch_exceptions=False, **how)
 
     return run
+
+
+@pytest.fixture
+def pauses(monkeypatch):
+    """The client's pauses, in seconds. They take no time, and only they advance the client's clock."""
+    kept = []
+
+    async def later(seconds):
+        kept.append(seconds)
+
+    for module in (exchange, vertex, waiting, watching):
+        monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: sum(kept), sleep=kept.append))
+    monkeypatch.setattr(vertex, "asyncio", SimpleNamespace(sleep=later))
+    return kept
 
 
 @pytest.fixture

@@ -85,6 +85,7 @@ BAD_OPTIONS = {
     "allow_http": ["never", "", 2, ["false"]],
     "timeout": ["soon", "1,5", 0, -1, float("nan"), True, None],
     "retries": [-1, "many", 1.5, True],
+    "retry_for": ["long", -1, float("nan"), True],
     "ca_file": ["", 5],
 }
 

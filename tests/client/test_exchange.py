@@ -45,21 +45,12 @@ REPEATED: dict[str, tuple[Call[Any], list[Answer], int, list[float]]] = {
     "always busy": (READS, [BUSY], 4, [7.0, 7.0, 7.0]),
     "busy for a day": (READS, [refusal(503, "not_ready", Retry_After="86400"), KEY], 2, [30.0]),
     "busy, Retry-After is not a number": (READS, [refusal(503, "not_ready", Retry_After="soon"), KEY], 2, [0.2]),
+    "a proxy has lost the vertex": (CREATES, [refusal(502, "not_ready"), ROOM], 2, [0.2]),
+    "a proxy's page of a time-out": (CREATES, [httpx.Response(504, text="<html>"), ROOM], 2, [0.2]),
+    "a vote, a proxy has lost the vertex": (VOTES, [refusal(502, "not_ready")], 1, []),
     "a refusal": (READS, [refusal(400, "key_id_not_exists")], 1, []),
     "an internal problem": (CREATES, [refusal(500, "internal_problem")], 1, []),
 }
-
-
-@pytest.fixture
-def pauses(monkeypatch: pytest.MonkeyPatch) -> list[float]:
-    kept: list[float] = []
-
-    async def later(seconds: float) -> None:
-        kept.append(seconds)
-
-    monkeypatch.setattr(vertex_module.time, "sleep", kept.append)
-    monkeypatch.setattr(vertex_module.asyncio, "sleep", later)
-    return kept
 
 
 def quietly(send: Any) -> None:
@@ -75,9 +66,9 @@ def test_calls_are_repeated_only_without_a_second_effect(name: str, kind: str, p
     call, answers, times, expected = REPEATED[name]
     memory = Memory(answers)
     if kind == "blocking":
-        quietly(lambda: memory.client().send(call))
+        quietly(lambda: memory.client(retries=3).send(call))
     else:
-        quietly(lambda: asyncio.run(memory.async_client().send(call)))
+        quietly(lambda: asyncio.run(memory.async_client(retries=3).send(call)))
     assert len(memory.requests) == times
     assert pauses == expected
     assert len({request.headers.get("Idempotency-Key") for request in memory.requests}) == 1
@@ -248,7 +239,7 @@ def test_asynchronous_client_warns_of_a_transport_that_it_cannot_use() -> None:
 
 def test_tokens_are_never_printed(pauses: list[float]) -> None:
     memory = Memory([REFUSED])
-    client = memory.client()
+    client = memory.client(retries=3)
     shown = [repr(client), repr(client.access), repr(client.asynchronous())]
     shown += [repr(memory.requests), repr(VOTES), repr(NewApiKey("u", API_KEY))]
     shown += [repr(PrivateKey(API_KEY)), repr(Backup(ADMIN_TOKEN, "plaintext"))]

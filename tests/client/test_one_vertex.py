@@ -6,12 +6,13 @@ from uuid import UUID
 
 import httpx
 import pytest
-from vertex_client import AsyncVertex, Progress, StillPending, ToSign, Unreachable, Vertex, VertexError, waiting
-from vertex_client import vertex as vertex_module
+from vertex_client import AsyncVertex, Progress, StillPending, ToSign, Unreachable, Vertex, VertexError
 from vertex_client.answers import KeyShare, PeerOutcome, Policy, Problem, Reshare, SchnorrSignature
 from vertex_client.decoding import read
 
 from tests.client.vertices import Memory, accepted, key_share, ok, operation, party, refusal, reshare
+
+pytestmark = pytest.mark.usefixtures("pauses")
 
 PUBLIC = "11" * 32
 REQUEST = ToSign(PUBLIC, b"m")
@@ -33,20 +34,6 @@ PEERS = (
     PeerOutcome("c", "refused", "vertex_stopped"),
     PeerOutcome("d", "asleep"),
 )
-
-
-@pytest.fixture(autouse=True)
-def pauses(monkeypatch: pytest.MonkeyPatch) -> list[float]:
-    """The pauses of both clients. They take no time, but they move the clock of `waiting`."""
-    kept: list[float] = []
-
-    async def later(seconds: float) -> None:
-        kept.append(seconds)
-
-    monkeypatch.setattr(vertex_module.time, "sleep", kept.append)
-    monkeypatch.setattr(vertex_module.asyncio, "sleep", later)
-    monkeypatch.setattr(waiting, "time", type("Clock", (), {"monotonic": lambda: sum(kept)}))
-    return kept
 
 
 @pytest.fixture(params=["blocking", "asynchronous"])

@@ -37,6 +37,7 @@ class Access:
     retries: int = RETRIES
     allow_http: bool = False
     ca_file: str | PathLike[str] | None = None
+    retry_for: float = 0.0
 
     def __post_init__(self) -> None:
         allow_http = arguments.switch("allow_http", self.allow_http)
@@ -46,6 +47,7 @@ class Access:
             "admin_token": _token("admin_token", self.admin_token),
             "timeout": arguments.seconds("timeout", self.timeout),
             "retries": arguments.count("retries", self.retries),
+            "retry_for": arguments.seconds("retry_for", self.retry_for),
             "allow_http": allow_http,
             "ca_file": None if self.ca_file is None else arguments.file("ca_file", self.ca_file).absolute(),
         }

@@ -46,6 +46,12 @@ class Call(Generic[T]):
         """True if the request can be sent again without a second effect."""
         return self.creates or self.idempotent
 
+    @property
+    def has_room(self) -> bool:
+        """True if other vertices wait for this call in a room."""
+        body = self.body or {}
+        return any("room_uuid" in each for each in (body, *body.get("sign_requests", ())))
+
 
 class Blocking(ABC):
     """A client whose methods return answers."""

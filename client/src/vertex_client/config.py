@@ -36,9 +36,8 @@ FOLDER = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config")
 DEFAULT = FOLDER / "vertex-client.toml"
 CLUSTER_USER = "vertex-client"
 ONLY_VERTEX = "vertex"  # the name of the vertex in $VERTEX_CLIENT_URL
-FIELDS = frozenset(
-    {"url", "token_env", "token_file", "admin_token_env", "admin_token_file", "allow_http", "timeout", "ca_file"}
-)
+_OPTIONS = ("allow_http", "timeout", "retries", "retry_for")
+FIELDS = frozenset({"url", "token_env", "token_file", "admin_token_env", "admin_token_file", "ca_file", *_OPTIONS})
 # Errors don't repeat a name of a variable or file that could be a token, pasted in its place.
 LIKE_A_TOKEN = re.compile(r"(?i:bearer .*)|(?=.*[0-9])[\w+=-]{24,}|[A-Za-z0-9+/=]{32,}")
 
@@ -165,7 +164,7 @@ def _check_fields(place: str, names: Collection[str]) -> None:
 
 
 def _vertex(folder: Path, table: Mapping[str, Any], new_tokens: bool) -> Vertex:
-    options = {each: table[each] for each in ("allow_http", "timeout") if each in table}
+    options = {each: table[each] for each in _OPTIONS if each in table}
     if "ca_file" in table:
         options["ca_file"] = folder / arguments.file("ca_file", table["ca_file"])
     admin_token = _token(folder, table, "admin_token")

@@ -3,18 +3,27 @@
 The generator `exchange` yields each request, and the client sends it. A failed request is repeated in two cases:
 
 * There was no connection, so the vertex has not received the request.
-* The connection broke or the vertex was busy (429, 503), and the call is idempotent or has an Idempotency-Key.
+* The connection broke, or the vertex or its proxy answered 429, 502, 503 or 504, and the call is idempotent or has an
+  Idempotency-Key.
+
+It is repeated `retries` times, and then until `retry_for` seconds after the call's start.
 """
 
+import logging
+import math
 import re
+import socket
+import time
 from collections.abc import Generator
 from dataclasses import dataclass
+from itertools import count
 from typing import Any, TypeVar
 
 import httpx
 
 from vertex_client import access as _access
 from vertex_client.answers import PeerOutcome
+from vertex_client.arguments import printable
 from vertex_client.calls import Call
 from vertex_client.decoding import decode
 from vertex_client.errors import UNTRUSTED, BadAnswer, Unreachable, VertexError, request_id_notes
@@ -25,8 +34,12 @@ Access = _access.Access  # programs import it from here
 
 FIRST_PAUSE = 0.2  # seconds before a call is repeated for the first time; each further pause is twice as long
 LONGEST_PAUSE = 30.0  # seconds; a longer Retry-After is shortened to this
+STEADY_PAUSE = 2.0  # seconds; after the `retries`, pauses grow no further, so that a call ends soon after an outage
+ROOM_RETRY_FOR = 30.0  # seconds; the other parties of a room wait for 60 by default, and the protocol needs time too
 NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
-BUSY = frozenset({429, 503})
+BUSY = frozenset({429, 502, 503, 504})
+
+log = logging.getLogger("vertex_client")
 
 
 @dataclass(frozen=True)
@@ -39,13 +52,15 @@ class Pause:
 Exchange = Generator[httpx.Request | Pause, Any, T]
 
 
-def exchange(access: Access, call: Call[T]) -> Exchange[T]:
+def exchange(access: Access, call: Call[T], deadline: float = math.inf) -> Exchange[T]:
     """Yield the HTTP requests and pauses of a call, and return its answer. Raises VertexError if the call fails.
 
-    After each request, pass the response or the httpx.TransportError to the generator's `send`."""
+    After each request, pass the response or the httpx.TransportError to the generator's `send`.
+    `deadline` is a time of `time.monotonic` that shortens the option `retry_for`."""
     request = access.request(call)
+    retry_for = min(access.retry_for, ROOM_RETRY_FOR) if call.has_room else access.retry_for
     try:
-        return (yield from _attempts(access, call, request))
+        return (yield from _attempts(access, call, request, min(deadline, time.monotonic() + retry_for)))
     except VertexError as error:
         error.idempotency_key = request.headers.get("Idempotency-Key")
         if not error.request_id:
@@ -54,18 +69,25 @@ def exchange(access: Access, call: Call[T]) -> Exchange[T]:
         raise
 
 
-def _attempts(access: Access, call: Call[T], request: httpx.Request) -> Exchange[T]:
+def _attempts(access: Access, call: Call[T], request: httpx.Request, deadline: float) -> Exchange[T]:
     """Send a request until its outcome is final. Each repetition has the same bytes and the same Idempotency-Key."""
-    pause = FIRST_PAUSE
-    for left in range(access.retries, -1, -1):
+    where, backoff = f"{call.method} {call.path} at {access.url}", FIRST_PAUSE
+    for retries in count():
         outcome: httpx.Response | httpx.TransportError = yield request
-        if not left or not _may_repeat(call, outcome):
+        if not _may_repeat(call, outcome):
             break
         retry_after = _retry_after(outcome)
-        yield Pause(min(LONGEST_PAUSE, pause if retry_after is None else retry_after))
-        pause *= 2
+        if retries < access.retries:
+            pause = backoff if retry_after is None else retry_after
+        else:
+            pause, left = retry_after or min(backoff, STEADY_PAUSE), deadline - time.monotonic()
+            if pause > left or _is_wrong_url(outcome):
+                break
+            if retries == access.retries:
+                log.warning("%s: %s. Retrying for up to %.0f s", where, printable(_failure(outcome)), left)
+        yield Pause(min(LONGEST_PAUSE, pause))
+        backoff = min(LONGEST_PAUSE, backoff * 2)
     if isinstance(outcome, httpx.TransportError):
-        where = f"{call.method} {call.path} at {access.url}"
         if fault := _certificate_fault(outcome):
             raise Unreachable(f"{where}: {_distrust(access, fault)}") from outcome
         raise Unreachable(f"{where}: {_cause(outcome)}") from outcome
@@ -93,11 +115,33 @@ def _distrust(access: Access, fault: str) -> str:
 def _cause(error: httpx.TransportError) -> str:
     """Describe an error of the connection, and what to do about it."""
     text = str(error) or type(error).__name__
-    if "[SSL" in text and "CERTIFICATE" not in text:
+    if _speaks_no_https(error):
         return f"the server there does not speak https ({text}): correct the URL's scheme or port"
     if isinstance(error, NOT_SENT):
         return f"no connection ({text}): check the URL, and that the vertex runs"
     return text
+
+
+def _speaks_no_https(error: httpx.TransportError) -> bool:
+    text = str(error)
+    return "[SSL" in text and "CERTIFICATE" not in text and "EOF" not in text  # a server that stops causes an EOF
+
+
+def _is_wrong_url(outcome: httpx.Response | httpx.TransportError) -> bool:
+    """Return whether the host's name does not exist, or its port has another protocol. No restart causes that."""
+    if not isinstance(outcome, httpx.ConnectError):
+        return False
+    return f"[Errno {socket.EAI_NONAME}]" in str(outcome) or _speaks_no_https(outcome)
+
+
+def _failure(outcome: httpx.Response | httpx.TransportError) -> str:
+    """Describe the outcome of a request that is repeated."""
+    if isinstance(outcome, httpx.TransportError):
+        return _cause(outcome)
+    try:
+        return f"status {outcome.status_code} ({outcome.json()['err_msg']})"
+    except (ValueError, LookupError, TypeError):
+        return f"status {outcome.status_code}"
 
 
 def _may_repeat(call: Call[Any], outcome: httpx.Response | httpx.TransportError) -> bool:

@@ -1,6 +1,7 @@
 """Clients of one vertex, blocking and asynchronous. Every route of its API is a method."""
 
 import asyncio
+import copy
 import time
 import warnings
 from collections.abc import AsyncIterator, Iterator
@@ -27,11 +28,14 @@ POLL = 0.5  # seconds between two requests for an operation's state
 
 class Options(TypedDict, total=False):
     """Options of a client. `timeout`: seconds that an answer may take. `retries`: how often a call may be repeated.
+    `retry_for`: seconds from its start in which it is repeated more often than that. By default this is `timeout`, but
+    at most 90. If you give `retries`, the default is 0.
     `allow_http`: send tokens unencrypted to other machines too. `ca_file`: a PEM file with the vertex's certificate or
     that of its authority, which the client then trusts instead of the usual authorities."""
 
     timeout: float
     retries: int
+    retry_for: float
     allow_http: bool
     ca_file: str | PathLike[str] | None
 
@@ -47,8 +51,22 @@ class _Client(Routes):
         """The address of the vertex."""
         return self.access.url
 
+    def with_retry_for(self, seconds: float) -> Self:
+        """Return a client with another value of the option `retry_for`. It shares this client's connections."""
+        other = copy.copy(self)
+        other.access = replace(self.access, retry_for=seconds)
+        return other
+
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.url!r})"
+
+
+def _access(url: str, api_key: str | None, admin_token: str | None, options: Options) -> Access:
+    """Return the access with these options, and with the default of `retry_for`."""
+    access = Access(url, api_key, admin_token, **options)
+    if "retries" in options or "retry_for" in options:
+        return access
+    return replace(access, retry_for=min(access.timeout, TIMEOUT))
 
 
 def _begins(call: Call[Any], seconds: int | None) -> Call[Begun]:
@@ -74,7 +92,7 @@ class Vertex(_Client, Blocking):
         **options: Unpack[Options],
     ) -> None:
         """Create a client. Raises ValueError for a bad URL, and for http:// to another machine without `allow_http`."""
-        super().__init__(Access(url, api_key, admin_token, **options))
+        super().__init__(_access(url, api_key, admin_token, options))
         self._transport: object = transport  # may also be asynchronous, as httpx.MockTransport is
         self._http = httpx.Client(transport=transport, verify=self.access.trust(transport))
 
@@ -128,7 +146,8 @@ class Vertex(_Client, Blocking):
         """
         timeout = arguments.wait("timeout", timeout)
         deadline = time.monotonic() + timeout
-        while not has_ended(operation := self.operation(operation_id)):
+        call = Vertex.operation(operation_id)
+        while not has_ended(operation := self._run(exchange(self.access, call, deadline))):
             if time.monotonic() > deadline:
                 raise TimeoutError(f"operation {operation_id} is not done after {timeout:.0f} s; wait for it again")
             time.sleep(POLL)
@@ -189,7 +208,7 @@ class AsyncVertex(_Client, Asynchronous):
         **options: Unpack[Options],
     ) -> None:
         """Create a client. Raises ValueError for a bad URL, and for http:// to another machine without `allow_http`."""
-        super().__init__(Access(url, api_key, admin_token, **options))
+        super().__init__(_access(url, api_key, admin_token, options))
         self._http = httpx.AsyncClient(transport=transport, verify=self.access.trust(transport))
 
     async def send(self, call: Call[T]) -> T:
@@ -243,7 +262,8 @@ class AsyncVertex(_Client, Asynchronous):
         """
         timeout = arguments.wait("timeout", timeout)
         deadline = time.monotonic() + timeout
-        while not has_ended(operation := await self.operation(operation_id)):
+        call = AsyncVertex.operation(operation_id)
+        while not has_ended(operation := await self._run(exchange(self.access, call, deadline))):
             if time.monotonic() > deadline:
                 raise TimeoutError(f"operation {operation_id} is not done after {timeout:.0f} s; wait for it again")
             await asyncio.sleep(POLL)

@@ -71,7 +71,7 @@ def _poll(access: Access, operation_id: str, key: str | None, deadline: float) -
         yield Pause(max(0.0, min(pause, deadline - time.monotonic())))
         pause = min(LONGEST_POLL, pause * 2)
         try:
-            operation = yield from exchange(access, KeyRoutes.operation(operation_id))
+            operation = yield from exchange(access, KeyRoutes.operation(operation_id), deadline)
         except VertexError as error:
             state = f"can't be read ({error})"
             if not is_passing(error):

@@ -133,11 +133,11 @@ class OperationWatch(_Watch[OperationProgress]):
     """A reader of the changes of an operation. After the state of a failed operation it raises its VertexError."""
 
     def _read(self) -> Exchange[OperationProgress]:
-        operation = yield from exchange(self._access, KeyRoutes.operation(self._id))
+        operation = yield from exchange(self._access, KeyRoutes.operation(self._id), self._deadline)
         known = {move.move_id: move for move in self._last.moves} if self._last else {}
         for move_id in dict.fromkeys([*known, *operation.move_ids]):
             if move_id not in known or not is_over(known[move_id]):
-                known[move_id] = yield from exchange(self._access, ReshareRoutes.move(move_id))
+                known[move_id] = yield from exchange(self._access, ReshareRoutes.move(move_id), self._deadline)
         return OperationProgress(operation, tuple(known.values()))
 
     def _has_ended(self, state: OperationProgress) -> bool:
@@ -154,7 +154,7 @@ class MoveWatch(_Watch[Move]):
     """A reader of the changes of a move."""
 
     def _read(self) -> Exchange[Move]:
-        return exchange(self._access, ReshareRoutes.move(self._id))
+        return exchange(self._access, ReshareRoutes.move(self._id), self._deadline)
 
     def _has_ended(self, state: Move) -> bool:
         return is_over(state)

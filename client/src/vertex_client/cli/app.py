@@ -25,7 +25,7 @@ from vertex_client.cli import (
 from vertex_client.cli.cancelling import cancel
 from vertex_client.cli.importing import import_key
 from vertex_client.cli.psbt import psbt
-from vertex_client.cli.session import NameLists, session_of
+from vertex_client.cli.session import NameLists, parse_seconds, session_of
 from vertex_client.cli.users import users_create
 from vertex_client.version import VERSION
 
@@ -85,9 +85,15 @@ def options(
         Path | None, typer.Option(help="Use the test cluster of `vertex cluster` in this folder, .cluster")
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print answers and failures as JSON")] = False,
+    retry_for: Annotated[
+        float | None,
+        typer.Option(
+            help="Wait this long for a vertex that is down or busy: 0, or 5min", parser=parse_seconds, metavar="TIME"
+        ),
+    ] = None,
     version: Annotated[
         bool, typer.Option("--version", help="Print the version", callback=_print_version, is_eager=True)
     ] = False,
 ) -> None:
     """Store the options that all commands share."""
-    context.obj = session_of(config, cluster, json)
+    context.obj = session_of(config, cluster, json, retry_for)

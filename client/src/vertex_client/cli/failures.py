@@ -1,6 +1,7 @@
 """Error messages with advice, and the exit codes."""
 
 import json
+import logging
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
@@ -20,6 +21,7 @@ from vertex_client.errors import (
     QuorumError,
     VertexError,
 )
+from vertex_client.exchange import log
 
 FAILED = 1  # a vertex refused the call, or could not be reached
 USAGE = 2
@@ -109,6 +111,18 @@ def print_failure(
         console.print(printable(f"  {peer}: {step}" if step else f"  {peer}"))
     for step in steps:
         console.print(printable(f"→ {step}"))
+
+
+@contextmanager
+def report_retries(as_json: bool) -> Iterator[None]:
+    """Print to standard error when a call of the `with` block begins to wait for its vertex, unless output is JSON."""
+    handler = logging.NullHandler() if as_json else logging.StreamHandler()
+    handler.setFormatter(logging.Formatter("%(message)s (Ctrl-C or --retry-for 0 stops that)"))
+    log.addHandler(handler)
+    try:
+        yield
+    finally:
+        log.removeHandler(handler)
 
 
 @contextmanager

@@ -15,9 +15,10 @@ from rich.console import Console
 from typer.core import TyperCommand
 
 from vertex_client import arguments
-from vertex_client.cli.failures import report_failures
+from vertex_client.cli.failures import report_failures, report_retries
 from vertex_client.config import ONLY_VERTEX, load
 from vertex_client.quorum import Key, Quorum
+from vertex_client.vertex import Vertex
 
 NAMES = "NAMES"  # the metavar of an option that takes several names
 SHORTEST_KEY = 16  # characters of a word after several names that is a public key, and no further name
@@ -65,12 +66,19 @@ class Session:
     cluster: Path | None
     json: bool
     console: Console
+    retry_for: float | None = None
 
     @contextmanager
     def quorum(self, *, new_tokens: bool = False) -> Iterator[Quorum]:
         """Open a client of the configured vertices. If the `with` block fails, print the error and exit."""
-        with report_failures(self.json), Quorum(load(self.config, self.cluster, new_tokens)) as quorum:
-            yield quorum
+        with report_failures(self.json), report_retries(self.json):
+            vertices = load(self.config, self.cluster, new_tokens)
+            with Quorum({name: self.with_options(vertex) for name, vertex in vertices.items()}) as quorum:
+                yield quorum
+
+    def with_options(self, vertex: Vertex) -> Vertex:
+        """Return a client in which this session's options replace those of the configuration."""
+        return vertex if self.retry_for is None else vertex.with_retry_for(self.retry_for)
 
     def line(self, text: str) -> None:
         """Print one line to standard output, without wrapping or colours."""
@@ -135,9 +143,9 @@ Seconds = Annotated[
 ]
 
 
-def session_of(config: Path | None, cluster: Path | None, json: bool) -> Session:
+def session_of(config: Path | None, cluster: Path | None, json: bool, retry_for: float | None = None) -> Session:
     """Return a session with these options. Without a terminal, its tables are 160 columns wide."""
-    return Session(config, cluster, json, Console(width=None if os.isatty(1) else 160, emoji=False))
+    return Session(config, cluster, json, Console(width=None if os.isatty(1) else 160, emoji=False), retry_for)
 
 
 def split_names(quorum: Quorum, words: Sequence[str] | str) -> list[str]:

@@ -133,7 +133,7 @@ def _example(session: Session, typed: str) -> Iterator[ChosenKey | None]:
             raise ValueError("only a test cluster of three or more vertices has example keys: use --cluster .cluster")
         yield None
         return
-    with found[0] as vertex:
+    with session.with_options(found[0]) as vertex:
         public_keys = found[1]
         if word == "example" and not scheme:
             raise ValueError(f"name one of the example keys: {EXAMPLES}")
@@ -230,8 +230,10 @@ def send(
                 error_console().print(line)
         return key.vertex.wait_for(call, seconds=wait)
     except VertexError as error:
-        if (isinstance(error, Unreachable | BadAnswer) or error.status >= 500) and not (error.digests or error.peers):
+        if isinstance(error, Unreachable | BadAnswer) or (error.status >= 500 and not error.digests):
             steps = [unknown, *_cancelling(session, key, operation_id)]
+        elif error.err_type == "may_be_signed":
+            steps = [unknown, "if the answer stays the same, sign exactly this message with a new --idempotency-key"]
         else:
             steps = _steps(error, idempotency_key, waited=wait is not None)
         print_failure(error, steps, session.json, peer_steps=PEER_STEPS if wait is None else STEPS_AFTER_WAIT)
@@ -258,8 +260,6 @@ def _steps(error: VertexError, idempotency_key: str | None, *, waited: bool) -> 
     If the call has `waited`, its end has withdrawn its decisions, so no operator can approve them.
     """
     again = "repeat the command" + ("" if idempotency_key is None else " with a new --idempotency-key")
-    if error.err_type == "may_be_signed":
-        return [f"a peer may have the signature: {again}, for exactly this message, and sign nothing in its place"]
     if error.err_msg.startswith("cancelled by"):
         return [f"nothing was signed: if you still want the signature, {again}"]
     needs_approval = error.decision_id or any(peer.outcome == "approval" for peer in error.peers)

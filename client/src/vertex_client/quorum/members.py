@@ -46,9 +46,12 @@ class Members:
     async def call_each(
         self, at: Sequence[str] | None, call: VertexCall[T], *, one_protocol: bool = False
     ) -> Answers[T]:
-        """Call these vertices in parallel, by default all. `call_all` explains `one_protocol`."""
+        """Call these vertices in parallel, by default all. `call_all` explains `one_protocol`.
+
+        No call waits for the end of an outage, because the caller may be able to go on with the other vertices.
+        """
         names = list(self.vertices) if at is None else list(dict.fromkeys(arguments.names(at, self.vertices)))
-        asked = {name: self.vertex(name) for name in names}
+        asked = {name: self.vertex(name).with_retry_for(0) for name in names}
         return await call_all({name: call(name, vertex) for name, vertex in asked.items()}, one_protocol=one_protocol)
 
     async def _listed(self) -> Answers[list[KeyShare]]:

@@ -116,7 +116,7 @@ class Moving(Changing):
         deadline = time.monotonic() + arguments.wait("timeout", timeout) if timeout is not None else float("inf")
         absent = arguments.switch("absent", absent)
         away = (leaving,) if absent else ()
-        known = {key.public_key: key for key in await self._latest(joining)}
+        known = {key.public_key: key for key in await self._latest(self.vertex(joining))}
         failures: dict[str, str] = {}
         left = []
         for key in keys:
@@ -147,7 +147,7 @@ class Moving(Changing):
             last = now
             await _pause(deadline, POLL)
         for name in asked:  # a key that has changed before the approval is refused
-            failures |= _refused(await self._latest(name), plans)
+            failures |= _refused(await self._latest(self.vertex(name)), plans)
         plans = [plan for plan in plans if plan.key.public_key not in failures]
         begun = asyncio.ensure_future(self._reshare_all(plans, away, failures))
         try:
@@ -156,7 +156,7 @@ class Moving(Changing):
                 tried = begun.done()  # before that, the vertices may still report earlier failures
                 if tried:
                     begun.result()  # raises the error, if there was one
-                states = await self._latest(joining)
+                states = await self._latest(self.vertex(joining))
                 now = _progress(states, {key.public_key for key in keys}, failures, tried=tried)
                 if tried and "stored" in now.stages:
                     now = replace(now, failures={**await self._left_out(keys, states, away), **now.failures})
@@ -174,7 +174,7 @@ class Moving(Changing):
         `vertex verify_moves` checks it without a network.
         """
         vertex = self.vertex(at)
-        async for move in self._moves(at, with_plans=True):
+        async for move in self._moves(vertex, with_plans=True):
             if move.plan is not None and move.approved_at is None:
                 continue  # it has moved no key, and may have no decision
             decision = await vertex.decision(move.decision_id or "")
@@ -183,16 +183,16 @@ class Moving(Changing):
                 receipts = await vertex.reshare_receipts(key.rid) if key.rid else None
                 yield {"move_id": move.move_id, "key": key, "receipts": receipts}
 
-    async def _latest(self, name: str) -> list[MovedKey]:
+    async def _latest(self, vertex: AsyncVertex) -> list[MovedKey]:
         """Return the newest state of each key that a vertex was asked to move."""
-        moves = [move async for move in self._moves(name)]
+        moves = [move async for move in self._moves(vertex)]
         return list({key.public_key: key for move in moves for key in move.keys}.values())
 
     async def _left_out(self, keys: Sequence[Key], states: Sequence[MovedKey], away: Sequence[str]) -> dict[str, str]:
         """Return the reasons why old vertices don't vote for keys whose new shares are stored, by public key."""
         stored = {key.public_key for key in states if key.stage == "stored"} & {key.public_key for key in keys}
         old = [name for key in keys if key.public_key in stored for name in key.names if name not in away]
-        found = await self.call_each(old, lambda name, _: self._latest(name))
+        found = await self.call_each(old, lambda _, vertex: self._latest(vertex))
         return {
             key.public_key: f"{name}: {key.reason}"
             for name, latest in found.answers.items()
@@ -200,14 +200,14 @@ class Moving(Changing):
             if key.stage == "refused" and key.public_key in stored
         }
 
-    async def _moves(self, name: str, *, with_plans: bool = False) -> AsyncIterator[Move]:
+    async def _moves(self, vertex: AsyncVertex, *, with_plans: bool = False) -> AsyncIterator[Move]:
         """Yield the moves that a vertex's operators have not rejected, the oldest first.
 
         A move with a plan is left out by default, because a vertex runs its reshares, and the client must not.
         """
-        async for line in self.vertex(name).each(AsyncVertex.moves(limit=1000)):
+        async for line in vertex.each(AsyncVertex.moves(limit=1000)):
             if line.state != "rejected":
-                move = await self.vertex(name).move(line.move_id)
+                move = await vertex.move(line.move_id)
                 if with_plans or move.plan is None:
                     yield move
 
@@ -235,7 +235,7 @@ class Moving(Changing):
             mine = [plan for plan in plans if name in plan.key_ids and plan.key.public_key not in failures]
             wanted = {(plan.key_ids[name], plan.new_parties) for plan in mine}
             known, covered = [], set()
-            async for move in self._moves(name):
+            async for move in self._moves(self.vertex(name)):
                 # A key that has joined a quorum keeps its id, so its finished move looks like a refresh of it.
                 unfinished = [key for key in move.keys if key.stage not in ("refused", "moved")]
                 if found := {(key.key_id, key.keygen_ids) for key in unfinished} & wanted:
