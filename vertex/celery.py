@@ -2,29 +2,74 @@
 
 import logging
 import os
+import time
+from collections.abc import Callable
 from typing import Any
 
 import kombu
 from celery import Celery
 from celery.app.amqp import AMQP
 from celery.signals import after_setup_logger
+from celery.worker import consumer
 from django.conf import settings
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
 
+RECONNECT_AFTER = 1.0  # seconds
+
 
 class Connection(kombu.Connection):
-    """A connection that retries every two seconds if the broker is down. Kombu's own pauses grow to half a minute."""
+    """A connection to the broker that outlasts its outages."""
 
-    def ensure_connection(self, *args: Any, **kwargs: Any) -> kombu.Connection:  # type: ignore[override]
+    def ensure_connection(  # type: ignore[override]
+        self, errback: Callable[[Exception, float], object] | None = None, *args: Any, **kwargs: Any
+    ) -> kombu.Connection:
+        """Connect, and retry every two seconds. Kombu's own pauses grow to half a minute.
+
+        `errback` gets only the first failure, because Celery logs each that it gets.
+        """
+        errbacks = [] if errback is None else [errback]
+
+        def failed(error: Exception, pause: float) -> None:
+            if errbacks:
+                errbacks.pop()(error, pause)
+
         kwargs["interval_step"] = 0
-        return super().ensure_connection(*args, **kwargs)
+        return super().ensure_connection(failed, *args, **kwargs)
+
+    def collect(self, socket_timeout: float | None = None) -> None:
+        """Give up a lost connection, and the tasks that it has received but not started. The sweep repeats them.
+
+        Kombu would send them back through this connection. If that happens after it has detached the transport, an
+        AttributeError ends the worker.
+        """
+        for channel in getattr(self.transport, "channels", ()):
+            channel.do_restore = False
+        super().collect(socket_timeout)
 
 
 class Broker(AMQP):
     """Celery's broker interface, which uses `Connection`."""
 
     Connection = Connection
+
+    def TaskConsumer(self, *args: Any, **kwargs: Any) -> kombu.Consumer:
+        """Return a consumer that declares no queues. Redis needs none, and refuses that write while it is full."""
+        return super().TaskConsumer(*args, auto_declare=False, **kwargs)
+
+
+class Consumer(consumer.Consumer):
+    """The part of a worker that receives tasks. It writes nothing to Redis, so it can empty a Redis that is full."""
+
+    def __init__(self, *args: Any, task_events: bool = False, **kwargs: Any) -> None:
+        # Workers need no messages from each other. Celery's heartbeats only serve monitors of its events (`-E`).
+        kwargs |= {"without_gossip": True, "without_mingle": True, "without_heartbeat": not task_events}
+        super().__init__(*args, task_events=task_events, **kwargs)
+
+    def on_connection_error_after_connected(self, exc: Exception) -> None:
+        """Close the connection, and pause. A replica accepts the next connection at once, and then fails again."""
+        super().on_connection_error_after_connected(exc)
+        time.sleep(RECONNECT_AFTER)
 
 
 app = Celery("vertex", amqp=Broker)

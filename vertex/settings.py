@@ -248,12 +248,14 @@ CELERY_TASK_DEFAULT_QUEUE = "life"
 CELERY_BROKER_CONNECTION_RETRY_ON_STARTUP = True
 CELERY_BROKER_CONNECTION_MAX_RETRIES = None
 CELERY_BROKER_CHANNEL_ERROR_RETRY = True  # otherwise a worker ends when its Redis becomes a replica
+CELERY_WORKER_CONSUMER = "vertex.celery:Consumer"
 CELERY_WORKER_HIJACK_ROOT_LOGGER = False
 CELERY_WORKER_ENABLE_REMOTE_CONTROL = False
 CELERY_WORKER_SEND_TASK_EVENTS = False
 # The prefix separates vertices that share a Redis server. Database numbers don't separate Redis channels.
 CELERY_BROKER_TRANSPORT_OPTIONS = {
     "global_keyprefix": f"{VERTEX_NAME}:",
+    "ack_emulation": False,  # Redis keeps no list of received tasks, so a failed write to it can't block a worker
     "socket_timeout": 3,
     "socket_connect_timeout": 2,
     "socket_keepalive": True,

@@ -1,18 +1,38 @@
-"""Test of a worker's connection to its message broker, which is Redis."""
+"""Tests of a worker's connection to its message broker, which is Redis. tests/drill/test_broker.py runs real workers."""
 
 import pytest
+import redis
+from kombu import Queue
 from kombu.exceptions import OperationalError
 
 from cluster.ports import reserve_port
+from tests.vertex.servers import valkey
 from vertex.celery import app
 
 
-def test_worker_tries_every_two_seconds_to_reach_an_unavailable_broker(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_worker_tries_every_two_seconds_to_reach_its_broker_and_logs_that_once(monkeypatch: pytest.MonkeyPatch) -> None:
     slept: list[float] = []
     monkeypatch.setattr("kombu.utils.functional.sleep", slept.append)
-    pauses: list[float] = []
+    logged: list[float] = []
     with pytest.raises(OperationalError, match="refused"):
         app.connection(f"redis://127.0.0.1:{reserve_port()}/0").ensure_connection(
-            lambda error, pause: pauses.append(pause), 8
+            lambda error, pause: logged.append(pause), 8
         )
-    assert pauses == [2] * 8
+    assert (sum(slept), logged) == (2 * 8, [2])
+
+
+def test_lost_connection_that_holds_a_task_is_closed_without_an_error(capfd: pytest.CaptureFixture[str]) -> None:
+    with valkey() as port:
+        connection, held = app.connection(f"redis://127.0.0.1:{port}/0"), []
+        app.send_task("task", queue="life", connection=connection)
+        app.amqp.TaskConsumer(connection, [Queue("life")], on_message=held.append).consume()
+        connection.drain_events(timeout=30)
+        with pytest.raises(TimeoutError):
+            connection.drain_events(timeout=0.01)  # leaves a request for the next task open
+        with redis.Redis("127.0.0.1", port) as server:
+            assert (len(held), server.keys("*unacked*")) == (1, [])
+            server.config_set("maxclients", 1)
+            server.client_kill_filter(_type="normal")
+            connection.collect()  # Celery makes these two calls after the loss
+            connection.close()
+    assert capfd.readouterr().err == ""
