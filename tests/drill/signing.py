@@ -9,6 +9,9 @@ import httpx
 
 from tests.vertices.outside import Party, in_parallel, room, sign_body
 
+# A vertex that is down can't tell the room, so its partner would wait for a minute, and the client with it.
+WAIT = "wait=5"
+
 
 @dataclass(frozen=True, slots=True)
 class Call:
@@ -55,7 +58,7 @@ class Signing:
     def _ask(self, company: str, party: Party, name: str) -> None:
         begun, error = time.monotonic(), ""
         try:
-            answer = party.user.call(f"POST /{party.scheme}/sign", sign_body(party, name))
+            answer = party.user.call(f"POST /{party.scheme}/sign", sign_body(party, name), prefer=WAIT)
             if answer.status != 200:
                 error = f"{answer.status} {answer.body}"
         except httpx.HTTPError as failure:

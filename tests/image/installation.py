@@ -13,7 +13,7 @@ from deploy.directory import url_of
 from tests.image.engine import EngineError, call, compose, engine
 
 
-def until_holds(holds: Callable[[], bool], seconds: float = 300) -> None:
+def until_holds(holds: Callable[[], bool], seconds: float = 60) -> None:
     """Wait until the condition holds. Fail after the time limit."""
     deadline = time.monotonic() + seconds
     while not holds():

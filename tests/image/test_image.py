@@ -88,7 +88,7 @@ def test_too_long_request_is_refused_with_an_error_of_the_api(
 
 def test_doctor_finds_nothing_wrong(companies: list[Installation]) -> None:
     for process in ("web", "worker"):
-        until_holds(lambda process=process: companies[0].is_well(process))  # `backup` may begin after the others
+        until_holds(lambda process=process: companies[0].is_well(process), 300)  # `backup` may begin after the others
 
 
 def test_two_parties_generate_a_key_and_sign_behind_tls(companies: list[Installation]) -> None:

@@ -33,7 +33,7 @@ def key_hash(certificate: str) -> str:
 @pytest.fixture
 def installations(directory: Path) -> list[Installation]:
     found = [Installation(directory / name) for name in NAMES]
-    until_holds(lambda: not any(each.containers("migrate") for each in found))  # it creates the operators last
+    until_holds(lambda: not any(each.containers("migrate") for each in found), 300)  # it creates the operators last
     return found
 
 
