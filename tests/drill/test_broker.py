@@ -66,12 +66,16 @@ def run_task(worker: Child, port: int) -> None:
 
 @pytest.mark.parametrize("fail", FAILURES.values(), ids=FAILURES)
 def test_worker_follows_its_address_to_a_new_primary(tmp_path: Path, fail: Callable[[Wire, int], None]) -> None:
-    with valkey() as old, valkey() as new, Wire(("127.0.0.1", old)) as wire:
-        with running_worker(wire.port, tmp_path) as worker:
-            run_task(worker, old)
-            wire.target = ("127.0.0.1", new)
-            fail(wire, old)
-            run_task(worker, new)
+    with (
+        valkey() as old,
+        valkey() as new,
+        Wire(("127.0.0.1", old)) as wire,
+        running_worker(wire.port, tmp_path) as worker,
+    ):
+        run_task(worker, old)
+        wire.target = ("127.0.0.1", new)
+        fail(wire, old)
+        run_task(worker, new)
 
 
 @pytest.mark.parametrize("data", ["kept", "lost"])

@@ -1,4 +1,4 @@
-"""Tests of a worker's connection to its message broker, which is Redis. tests/drill/test_broker.py runs real workers."""
+"""Tests of a worker's connection to its message broker, which is Redis."""
 
 import pytest
 import redis
@@ -21,7 +21,7 @@ def test_worker_tries_every_two_seconds_to_reach_its_broker_and_logs_that_once(m
     assert (sum(slept), logged) == (2 * 8, [2])
 
 
-def test_lost_connection_that_holds_a_task_is_closed_without_an_error(capfd: pytest.CaptureFixture[str]) -> None:
+def test_lost_connection_that_holds_a_task_is_closed_without_using_it(caplog: pytest.LogCaptureFixture) -> None:
     with valkey() as port:
         connection, held = app.connection(f"redis://127.0.0.1:{port}/0"), []
         app.send_task("task", queue="life", connection=connection)
@@ -35,4 +35,4 @@ def test_lost_connection_that_holds_a_task_is_closed_without_an_error(capfd: pyt
             server.client_kill_filter(_type="normal")
             connection.collect()  # Celery makes these two calls after the loss
             connection.close()
-    assert capfd.readouterr().err == ""
+    assert caplog.messages == []
