@@ -1,6 +1,6 @@
 """The counters and histograms of a vertex. Any process counts, and every `web` reports the totals of all.
 
-A label takes few values, and never names a key or an address.
+A label takes few values, and never names a key, or the address of an account or a caller.
 """
 
 from itertools import product
@@ -34,7 +34,8 @@ phases = Histogram(
 )
 peer_slow = Counter("vertex_peer_slow", "Times that a party answered late", ["peer"], registry=COUNTED)
 peer_missing = Counter("vertex_peer_missing", "Times that a party did not answer", ["peer"], registry=COUNTED)
-relay_errors = Counter("vertex_relay_errors", "Calls to the relay that failed", registry=COUNTED)
+relay_errors = Counter("vertex_relay_errors", "Calls to all relays that failed", registry=COUNTED)
+relay_call_errors = Counter("vertex_relay_call_errors", "Calls to one relay that failed", ["relay"], registry=COUNTED)
 
 # Series that exist from the start, because Prometheus doesn't count a series' first value as an increase.
 for _result in ("ok", "failed", "emergency"):
@@ -49,3 +50,9 @@ def add_peer(name: str) -> None:
     peer_missing.labels(name)
     for labels in product(("caller", "signer"), OUTCOMES):
         peer_signatures.labels(name, *labels)
+
+
+def count_relay_error(relay: str) -> None:
+    """Count a failed call to the relay with this `host[:port]`."""
+    relay_errors.inc()
+    relay_call_errors.labels(relay).inc()

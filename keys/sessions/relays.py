@@ -4,7 +4,7 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -56,6 +56,11 @@ def urls() -> list[str]:
     return list(dict.fromkeys(map(resolve, (None, *settings.VERTEX_RELAY_ALLOWED))))
 
 
+def name_of(url: str) -> str:
+    """Return the `host[:port]` by which metrics and `doctor` name a relay."""
+    return urlsplit(url).netloc.rpartition("@")[2]
+
+
 def ranked() -> list[str]:
     """Return `urls` in the order in which new work tries them. The relay that was last given to `prefer` is first."""
     found = urls()
@@ -83,7 +88,7 @@ def relay(url: str) -> Relay:
     A relay that the settings no longer name gets no API key, so it refuses every call.
     """
     api_key = api_keys().get(urlsplit(url).netloc, "")
-    return Relay(url, api_key, trust=relay_authorities(), on_failure=metrics.relay_errors.inc)
+    return Relay(url, api_key, trust=relay_authorities(), on_failure=partial(metrics.count_relay_error, name_of(url)))
 
 
 @lru_cache(maxsize=1)
