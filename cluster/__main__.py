@@ -1,4 +1,4 @@
-"""Vertices and a relay on this machine, which run until they are interrupted. Their files are in ./.cluster."""
+"""Vertices and relays on this machine, which run until they are interrupted. Their files are in ./.cluster."""
 
 import argparse
 import os
@@ -10,7 +10,7 @@ from pathlib import Path
 from types import FrameType
 
 from cluster.caller import Refused
-from cluster.cluster import MAX_PARTIES, Cluster, check_settings, lock_run_dir
+from cluster.cluster import MAX_PARTIES, MAX_RELAYS, Cluster, check_settings, lock_run_dir
 from cluster.example import (
     ETHEREUM_NODES,
     HOLDERS,
@@ -105,6 +105,14 @@ def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, p
         metavar=f"1…{MAX_PARTIES}",
         help="number of vertices (default: 5)",
     )
+    parser.add_argument(
+        "--relays",
+        type=int,
+        default=1,
+        choices=range(1, MAX_RELAYS + 1),
+        metavar=f"1…{MAX_RELAYS}",
+        help="number of relays; all vertices use all, and the first is their default (default: 1)",
+    )
     options = parser.parse_args(arguments)
     try:
         lock = lock_run_dir(run_dir)
@@ -120,7 +128,7 @@ def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, p
             if given := {name: os.environ[name] for name in TUNABLE if name in os.environ}:
                 check_settings(given, run_dir)
             settings = {"VERTEX_ETHEREUM_NODES": ETHEREUM_NODES} | given
-            with Cluster(options.parties, run_dir, settings=settings, say=_say) as cluster:
+            with Cluster(options.parties, run_dir, settings=settings, relays=options.relays, say=_say) as cluster:
                 example = _prepare(cluster)
                 _announce_consoles(cluster)
                 _say(f"described in {cluster.write_description(example)}; Ctrl-C stops it")

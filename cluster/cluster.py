@@ -24,6 +24,7 @@ CHECKOUT = Path(__file__).resolve().parent.parent
 READY_TIMEOUT = 300.0
 MIGRATE_TIMEOUT = 300.0
 MAX_PARTIES = 32
+MAX_RELAYS = 4
 # Database connections of all vertices together. PostgreSQL allows 200, but tests and migrations need some too.
 CONNECTIONS = 160
 
@@ -84,6 +85,8 @@ class Cluster:
     ) -> None:
         if not 1 <= parties <= MAX_PARTIES:
             raise ValueError(f"parties must be 1 to {MAX_PARTIES}")
+        if not 1 <= relays <= MAX_RELAYS:
+            raise ValueError(f"relays must be 1 to {MAX_RELAYS}")
         self.run_dir = run_dir.resolve()
         self.vertices: list[Vertex] = []
         self.relays: list[Relay] = []
@@ -250,6 +253,7 @@ class Cluster:
             "relay_api_key": self.relay.api_key,
             "relay_metrics_token": self.relay.metrics_token,
             "relay_pid": self.relay.child.pid,
+            "relays": [relay.describe() for relay in self.relays],
             "vertices": [vertex.describe() for vertex in self.vertices],
             **({"example": dict(example)} if example else {}),
         }

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import product
 from typing import Any
 from urllib.parse import urlencode
 from uuid import uuid4
@@ -19,6 +20,7 @@ from cluster import queries
 from cluster.caller import Caller, new_room
 from cluster.cluster import Cluster
 from cluster.process import StartError
+from cluster.relay import Relay
 from cluster.vertex import Vertex
 
 PATIENCE = 60.0  # seconds to wait for an expected state
@@ -67,18 +69,16 @@ def introduce(cluster: Cluster, vertices: Sequence[Vertex] | None = None) -> Non
 
 
 def wait_for_letterboxes(cluster: Cluster, vertices: Sequence[Vertex]) -> None:
-    """Wait until the relay knows the letterboxes of these vertices for all their active peers.
+    """Wait until each running relay of these vertices knows their letterboxes for all their active peers."""
 
-    No route shows that, so this reads the vertices' databases and the relay's Redis.
-    """
-    with redis.Redis.from_url(cluster.servers.redis_url(0)) as relay:
+    def are_open(vertex: Vertex, relay: Relay) -> bool:
+        addresses = queries.letterboxes(vertex.database_url)
+        with redis.Redis.from_url(relay.redis_url) as stored:  # because relays of earlier releases have no such route
+            return all(address and stored.exists(f"relay:letterbox:{address}") for address in addresses)
 
-        def are_open(vertex: Vertex) -> bool:
-            addresses = queries.letterboxes(vertex.database_url)
-            return all(address and relay.exists(f"relay:letterbox:{address}") for address in addresses)
-
-        for vertex in vertices:
-            wait_until(partial(are_open, vertex), f"the letterboxes of {vertex.name}")
+    for vertex, relay in product(vertices, cluster.relays):
+        if relay.running and any(relay.api_key in value for value in vertex.settings.values()):
+            wait_until(partial(are_open, vertex, relay), f"the letterboxes of {vertex.name} at {relay.name}")
 
 
 def new_user(vertex: Vertex, name: str = "") -> str:

@@ -1,4 +1,4 @@
-"""The cluster's relay as a process."""
+"""A relay of the cluster as a process."""
 
 import secrets
 from contextlib import closing
@@ -15,7 +15,7 @@ class Relay:
     """A relay on a loopback port, with one API key. It stores its data in one Redis database."""
 
     def __init__(self, redis_url: str, log_dir: Path, checkout: Path, name: str = "relay") -> None:
-        self.name = name
+        self.name, self.redis_url = name, redis_url
         self.api_key = secrets.token_hex(24)
         self.metrics_token = secrets.token_hex(32)
         self.port = reserve_port()
@@ -31,6 +31,16 @@ class Relay:
     @property
     def url(self) -> str:
         return f"http://127.0.0.1:{self.port}"
+
+    @property
+    def running(self) -> bool:
+        return self.child is not None and self.child.running
+
+    def describe(self) -> dict[str, str | int]:
+        """Return the entry of a started relay in `cluster.json`."""
+        assert self.child is not None
+        secret = {"api_key": self.api_key, "metrics_token": self.metrics_token}
+        return {"name": self.name, "url": self.url, **secret, "pid": self.child.pid}
 
     def start(self) -> None:
         """Start the relay. A restart uses the same port, because vertices know it."""

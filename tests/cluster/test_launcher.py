@@ -59,7 +59,8 @@ def test_description_contains_all_documented_fields(pair: Cluster) -> None:
     path = pair.write_description()
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     description = json.loads(path.read_text())
-    assert description.keys() == {"relay", "relay_api_key", "relay_metrics_token", "relay_pid", "vertices"}
+    assert description.keys() == {"relay", "relay_api_key", "relay_metrics_token", "relay_pid", "relays", "vertices"}
+    assert [relay.keys() for relay in description["relays"]] == [{"name", "url", "api_key", "metrics_token", "pid"}]
     assert [vertex.keys() for vertex in description["vertices"]] == [VERTEX_KEYS] * 2
     for vertex in description["vertices"]:
         assert httpx.get(vertex["url"]).text == vertex["name"]
