@@ -48,7 +48,7 @@ services:
       VERTEX_ADMIN_TOKEN_FILE: /run/secrets/admin_token
       VERTEX_METRICS_TOKEN_FILE: /run/secrets/metrics_token
       VERTEX_CERTIFICATE: /run/secrets/certificate # the proxy's, whose expiry /metrics reports
-    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, admin_token, metrics_token, certificate]
+    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_allowed, relay_certificate, private_ca, admin_token, metrics_token, certificate]
     stop_grace_period: 35s # the server waits up to 30 s for running calls
     depends_on: *after-migration
 
@@ -61,7 +61,7 @@ services:
       VERTEX_MASTER_KEY_FILE: /run/secrets/master_key
       VERTEX_MASTER_KEY_OTHER_FILE: /run/secrets/master_key_other
       VERTEX_MAIL_URL_FILE: /run/secrets/mail_url
-    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, master_key, master_key_other, mail_url]
+    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_allowed, relay_certificate, private_ca, master_key, master_key_other, mail_url]
     volumes: ["keystore:/keystore"] # this volume must never be copied, snapshotted or backed up
     stop_grace_period: 30s
     healthcheck: { test: [CMD, python, -m, vertex.probe, worker], interval: 15s, start_period: 60s }
@@ -73,7 +73,7 @@ services:
     environment:
       <<: *environment
       VERTEX_SIEM_HEADER_FILE: /run/secrets/siem_header # for the VERTEX_SIEM_URL in vertex.env
-    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_certificate, private_ca, siem_header]
+    secrets: [database_url, redis_url, secret_key, relay_api_key, relay_allowed, relay_certificate, private_ca, siem_header]
     healthcheck: { test: [CMD, python, -m, vertex.probe, listen], interval: 15s, start_period: 60s }
     depends_on: *after-migration
 
@@ -86,6 +86,7 @@ services:
       DATABASE_URL_FILE: /run/secrets/owner_database_url
       REDIS_URL_FILE: /run/secrets/redis_url
       VERTEX_SECRET_KEY_FILE: /run/secrets/secret_key
+      VERTEX_RELAY_ALLOWED_FILE: "" # vertex.env may name it, but this service gets no relay's key
     secrets: [owner_database_url, redis_url, secret_key, relay_certificate, private_ca, operators]
     healthcheck: { disable: true }
     depends_on:
@@ -143,6 +144,7 @@ secrets:
   owner_database_url: { file: secrets/owner_database_url }
   private_ca: { file: secrets/private_ca }
   redis_url: { file: secrets/redis_url }
+  relay_allowed: { file: secrets/relay_allowed }
   relay_api_key: { file: secrets/relay_api_key }
   relay_certificate: { file: secrets/relay_certificate }
   secret_key: { file: secrets/secret_key }

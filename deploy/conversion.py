@@ -99,6 +99,7 @@ def convert(old: FirstRelease) -> Converted:
         "secrets/operators": "[]",
         "secrets/owner_database_url": owner_url,
         "secrets/private_ca": "",
+        "secrets/relay_allowed": "",
         "secrets/relay_certificate": "",
         "secrets/mail_url": "",
         "secrets/siem_header": "",

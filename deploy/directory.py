@@ -1,10 +1,12 @@
 """The directory with the files of one installation."""
 
+import fcntl
 import os
 import re
 import shutil
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 from deploy.compose_files import read_env
@@ -49,6 +51,22 @@ def check_new(directory: Path) -> None:
     check_is_below(directory)
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
         raise InvalidAnswer(f"{directory} exists and is not empty: name a new directory")
+
+
+@contextmanager
+def locked(directory: Path) -> Iterator[None]:
+    """Keep other commands from changing an existing directory. Raise InvalidAnswer if one does so already."""
+    if not directory.is_dir():
+        raise InvalidAnswer(f"{directory} is no directory: name the directory of an installation")
+    descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise InvalidAnswer(f"another update of {directory} is running: wait for its end") from None
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def write(directory: Path, files: Mapping[str, str], copies: Sequence[str]) -> None:
@@ -108,6 +126,17 @@ def env_file(settings: Mapping[str, str], comment: str = "") -> str:
     """Return the text of a file with environment variables. Single quotes protect a `$` in a value."""
     lines = [f"{name}='{value}'" for name, value in settings.items()]
     return "\n".join([*([f"# {comment}"] if comment else []), *lines, ""])
+
+
+def with_variables(text: str, variables: Mapping[str, str | None]) -> str:
+    """Return the text of a file of environment variables, with these values set. None removes a variable."""
+    for name, value in variables.items():
+        line = "" if value is None else env_file({name: value})
+        pattern = rf"(?m)^[ \t]*(export[ \t]+)?{name}[ \t]*=.*\n?"
+        text, count = re.subn(pattern, line.replace("\\", "\\\\"), text)
+        if not count:
+            text = "\n".join([*text.splitlines(), line])
+    return text
 
 
 def common_files(

@@ -1,7 +1,7 @@
 """The command that writes the files with which containers run a vertex or a relay, and those for monitoring and Helm.
 
-It asks for values that are not given as options. It never changes the secrets of an existing directory. If it is
-interrupted, repeat it.
+It asks for values that are not given as options. In an existing directory, it changes only what its options name. If it
+is interrupted, repeat it.
 """
 
 import argparse
@@ -40,7 +40,19 @@ def _parser(prog: str) -> argparse.ArgumentParser:
 
     vertex = kinds.add_parser("vertex", parents=[common], help="the node of one party")
     vertex.add_argument("--name", help="a short name for logs and pages")
-    vertex.add_argument("--relay", help="the file that the relay's operator made for this vertex")
+    vertex.add_argument(
+        "--relay",
+        action="append",
+        metavar="FILE",
+        help="the file that a relay's operator made for this vertex; repeat it for each relay, the default first. "
+        "An existing vertex adds the relay",
+    )
+    vertex.add_argument(
+        "--remove-relay", action="append", metavar="HOST[:PORT]", help="a relay that an existing vertex no longer uses"
+    )
+    vertex.add_argument(
+        "--default-relay", metavar="HOST[:PORT]", help="the relay that becomes the default of an existing vertex"
+    )
     vertex.add_argument("--operator", action="append", help="name of an operator; repeat it for the second one")
     vertex.add_argument(
         "--uncopied", action="store_true", help="this host's disk is neither copied, snapshotted nor backed up"

@@ -33,6 +33,16 @@ class RelayAccess(msgspec.Struct, frozen=True):
     certificate: str
     """PEM, or empty if the relay's certificate is from a public authority."""
 
+    @property
+    def address(self) -> str:
+        """The URL without its scheme."""
+        return self.relay_url.partition("://")[2]
+
+    @property
+    def name(self) -> str:
+        """The text that identifies the relay, whichever way its address is written."""
+        return relay(self.relay_url)
+
 
 def ask(option: str, given: str | None, question: str, read: Callable[[str], T], default: str = "") -> T:
     """Return an option's value, parsed by the function `read`. If `given` is None, ask the operator for the value.
@@ -65,6 +75,11 @@ def url(text: str) -> str:
         shown = "a URL with a user or password" if "@" in text else repr(text)
         raise InvalidAnswer(f"{shown} is not an address like https://host or https://host:port")
     return f"https://{found[1]}:{int(found[2])}" if found[2] else f"https://{found[1]}"
+
+
+def relay(text: str) -> str:
+    """Return the `host[:port]` of a relay's URL or address, without the usual port."""
+    return values.unquoted(text).lower().rpartition("://")[2].rstrip("/").removesuffix(":443")
 
 
 def host_of(address: str) -> str:
@@ -112,9 +127,10 @@ def relay_access(text: str) -> RelayAccess:
     try:
         access = msgspec.json.decode(files.read_text(Path(text).expanduser()), type=RelayAccess)
         api_key = values.unquoted(access.api_key)
-        if not api_key or not api_key.isprintable():
-            raise InvalidAnswer("its api_key is empty, or contains an invisible character")
-        certificate = pem(access.certificate, "its certificate")
+        if not api_key or not api_key.isprintable() or "," in api_key:
+            raise InvalidAnswer("its api_key is empty, or contains a comma or an invisible character")
+        # Without comments, because those in secrets/relay_certificate assign certificates to relays.
+        certificate = re.sub(r"(?m)^#.*\n", "", pem(access.certificate, "its certificate"))
         return RelayAccess(relay_url=url(access.relay_url), api_key=api_key, certificate=certificate)
     except (RuntimeError, ValueError) as error:  # RuntimeError: an unknown home directory, or JSON nested too deeply
         raise InvalidAnswer(f"{text!r} is not the file that the relay's operator made: {error}") from error

@@ -5,12 +5,8 @@ An update can be interrupted at any point, and repeated.
 """
 
 import argparse
-import fcntl
-import os
 import re
 import shutil
-from collections.abc import Iterator
-from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -26,9 +22,11 @@ from deploy.directory import (
     check_format,
     flush,
     ignore_file,
+    locked,
     put,
     release_files,
     url_of,
+    with_variables,
 )
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
@@ -43,7 +41,7 @@ ADD_BACKUP_ROLE = "docker compose exec postgres bash /docker-entrypoint-initdb.d
 def update(options: argparse.Namespace) -> list[str]:
     """Bring a directory to this release. Return instructions for the operator."""
     directory: Path = options.directory
-    with _locked(directory):
+    with locked(directory):
         check_format(directory)
         was_interrupted = (directory / ORIGINALS).exists() and not (directory / FORMAT_FILE).exists()
         if was_interrupted or first_release.is_first_release(directory):
@@ -59,21 +57,6 @@ def update(options: argparse.Namespace) -> list[str]:
 
 def _not_an_installation(directory: Path) -> InvalidAnswer:
     return InvalidAnswer(f"{directory} was not made by `vertex init`, and has no .env of the first release")
-
-
-@contextmanager
-def _locked(directory: Path) -> Iterator[None]:
-    if not directory.is_dir():
-        raise InvalidAnswer(f"{directory} is no directory: name the directory of an installation")
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise InvalidAnswer(f"another update of {directory} is running: wait for its end") from None
-        yield
-    finally:
-        os.close(descriptor)
 
 
 def _replace_release(directory: Path) -> list[str]:
@@ -107,6 +90,7 @@ def _added_secrets(directory: Path, *, is_vertex: bool) -> dict[str, str]:
     later = (
         {
             "secrets/private_ca": ("", "vertex.env"),
+            "secrets/relay_allowed": ("", "vertex.env"),
             "secrets/siem_header": ("", "compose.yaml"),
             "secrets/mail_url": ("", "compose.yaml"),
         }
@@ -132,9 +116,7 @@ def _with_new_image(settings: str) -> tuple[str, str]:
     """Return the text of `.env` with this release's image, and that image. It keeps its registry and its name."""
     old = read_env(settings, ".env").get("VERTEX_IMAGE") or "vertex"
     image = f"{re.sub(r'(:[^:/@]+)?(@.*)?$', '', old, count=1)}:{VERSION}"
-    line = f"VERTEX_IMAGE='{image}'"
-    changed, count = re.subn(r"(?m)^[ \t]*(export[ \t]+)?VERTEX_IMAGE[ \t]*=.*$", lambda _: line, settings)
-    return changed if count else "\n".join([*settings.splitlines(), line]), image
+    return with_variables(settings, {"VERTEX_IMAGE": image}), image
 
 
 def _convert(directory: Path) -> list[str]:

@@ -4,10 +4,10 @@ import argparse
 
 import msgspec
 
-from deploy import questions
+from deploy import questions, vertex_relays
 from deploy.credentials import django_password, new_password, new_secret, postgres_password
 from deploy.directory import about_certificate, check_new, common_files, env_file, write
-from deploy.questions import ask, ask_yes_no, host_of
+from deploy.questions import InvalidAnswer, RelayAccess, ask, ask_yes_no, host_of
 
 CERTIFICATE_DAYS = 800  # some browsers refuse certificates with a longer life
 COPIES = ("deploy/compose.yaml", "deploy/proxy.cfg", "deploy/backup.sh", "deploy/roles.sh")
@@ -15,14 +15,24 @@ _NO_PASSKEYS = "Browsers refuse passkeys at an IP address. To use them, give the
 
 
 def make_vertex(options: argparse.Namespace) -> list[str]:
-    """Write the directory of a vertex. Return instructions for the operator."""
+    """Write the directory of a vertex, or change an existing one's relays. Return instructions for the operator."""
     directory = options.directory
+    changes_relays = options.remove_relay or options.default_relay is not None
+    if (directory / "vertex.env").exists():
+        if options.url or options.name or options.operator or options.uncopied or not (options.relay or changes_relays):
+            raise InvalidAnswer(
+                f"{directory} exists and is not empty: name a new directory. To change the relays of this vertex, "
+                "give only --relay, --remove-relay or --default-relay"
+            )
+        return vertex_relays.change_relays(options)
+    if changes_relays:
+        raise InvalidAnswer(f"{directory} has no vertex.env: name the directory of a vertex to change its relays")
     check_new(directory)
     url = ask("url", options.url, "Address of this vertex, such as https://vertex.example.org", questions.url)
     host = host_of(url)
     guess = "" if questions.is_address(host) else host.split(".")[0]
     name = ask("name", options.name, "Short name of this vertex", questions.name, guess)
-    access = ask("relay", options.relay, "File that the relay's operator made for this vertex", questions.relay_access)
+    relays = vertex_relays.read_files(options.relay) if options.relay else _ask_for_relays()
     given = " ".join(options.operator) if options.operator else None
     people = ask("operator", given, "Names of two operators, who decide together", questions.operators)
     uncopied = options.uncopied or ask_yes_no(
@@ -40,10 +50,8 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "VERTEX_PUBLIC_URL": url,
         "VERTEX_ALLOWED_HOSTS": host,
         "VERTEX_PROXIES": "1",
-        "VERTEX_RELAY_URL": access.relay_url,
+        **vertex_relays.settings_of(relays),
     }
-    if access.certificate:
-        settings["VERTEX_RELAY_CA"] = "/run/secrets/relay_certificate"
     keystore = {"VERTEX_KEYSTORE": "/keystore/vertex", "VERTEX_KEYSTORE_UNCOPIED": str(int(uncopied))}
     database = {
         "POSTGRES_DB": "vertex",
@@ -65,18 +73,16 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "secrets/operators": msgspec.json.encode(first_operators).decode(),
         "secrets/owner_database_url": f"postgresql://vertex_owner:{owner}@postgres/vertex",
         "secrets/private_ca": "",
-        "secrets/relay_api_key": access.api_key,
-        "secrets/relay_certificate": access.certificate,
         "secrets/secret_key": new_secret(),
         "secrets/mail_url": "",
         "secrets/siem_header": "",
     }
-    files |= server_files(name=name, url=url, redis_password=new_secret())
+    files |= vertex_relays.secrets_of(relays) | server_files(name=name, url=url, redis_password=new_secret())
     write(directory, files, COPIES)
-    known_as = access.api_key.rpartition("-")[0]
     return [
-        *([f"Is it your file? The relay's operator made it for {known_as}."] if known_as not in ("", name) else []),
+        *vertex_relays.about_files(relays, name),
         f"{directory} is ready. Start the vertex there: docker compose up -d",
+        *([vertex_relays.about_relays(relays)] if len(relays) > 1 else []),
         f"Console: {url}/console/. Save the operators' passwords, which are stored nowhere else:",
         *(f"  {person}  {password}" for person, password in passwords.items()),
         *([_NO_PASSKEYS] if questions.is_address(host) else []),
@@ -84,6 +90,16 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         f"For mail to approvers, write the mail server's URL into {directory}/secrets/mail_url: docs/mail-and-chat.md.",
         *about_certificate(directory, "the proxy and web"),
     ]
+
+
+def _ask_for_relays() -> list[RelayAccess]:
+    relays = [ask("relay", None, "File that the relay's operator made for this vertex", questions.relay_access)]
+    question = "File of a further relay, for the time when another fails (Enter for none)"
+    while access := ask(
+        "relay", None, question, lambda path: vertex_relays.further_access(path, relays) if path else None
+    ):
+        relays.append(access)
+    return relays
 
 
 def server_files(*, name: str, url: str, redis_password: str) -> dict[str, str]:

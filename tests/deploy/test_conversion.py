@@ -53,6 +53,7 @@ def test_secrets_are_carried_over(tmp_path: Path) -> None:
         "database_url": f"postgresql://vertex_app:{'7a' * 32}@postgres/vertex",
         "redis_url": f"redis://:{'8b' * 32}@redis:6379/0",
         "relay_redis_url": f"redis://:{'8b' * 32}@redis:6379/1",
+        "relay_allowed": "",
         "relay_certificate": "",
         "private_ca": "",
         "mail_url": "",

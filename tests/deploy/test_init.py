@@ -284,7 +284,7 @@ def test_existing_directory_is_refused_and_not_changed(
 def test_questions_are_repeated_until_the_answer_is_valid(
     tmp_path: Path, access: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    answers = iter(["alpha.test", "https://alpha.test", "", str(access), "ann", "ann ben", "y"])
+    answers = iter(["alpha.test", "https://alpha.test", "", str(access), "", "ann", "ann ben", "y"])
     monkeypatch.setattr("builtins.input", lambda _question: next(answers))
     monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
     assert main(["vertex", str(tmp_path / "alpha")]) == 0

@@ -39,7 +39,8 @@ def test_image_runs_the_installed_package_under_both_names_of_the_command() -> N
 def test_each_process_is_ready_and_has_only_the_secrets_that_it_needs(companies: list[Installation]) -> None:
     company = companies[0]
     secrets = {path.name: path.read_text().strip() for path in (company.directory / "secrets").iterdir()}
-    shared = {"database_url", "redis_url", "secret_key", "relay_api_key", "relay_certificate", "private_ca"}
+    shared = {"database_url", "redis_url", "secret_key", "private_ca"}
+    shared |= {"relay_api_key", "relay_allowed", "relay_certificate"}
     own = {
         "web": {"admin_token", "metrics_token", "certificate"},
         "worker": {"master_key", "master_key_other", "mail_url"},

@@ -2,7 +2,7 @@
 
 name: "" # required: VERTEX_NAME. Never change it, because shares are encrypted with it.
 url: "" # required: the address for callers, https://…
-relayUrl: "" # required: https://…
+relayUrl: "" # required: the default relay, https://…. Further relays are in files.relay_allowed.
 
 image:
   repository: "" # required: where you have pushed the image that `vertex image` builds
@@ -31,11 +31,11 @@ files:
   admin_token: false
   metrics_token: false
   certificate: false # the ingress's, for the metric of its expiry: {secret: NAME, key: tls.crt}
-  relay_certificate: false
+  relay_certificate: false # the certificates of all relays that are self-signed
   private_ca: false
   database_ca: false # name it in both URLs: ?sslmode=verify-full&sslrootcert=/run/secrets/database_ca
   redis_ca: false # name it in the URL: ?ssl_ca_certs=/run/secrets/redis_ca
-  relay_allowed: false
+  relay_allowed: false # further relays, as host[:port]=key,…; each needs a rule in networkPolicy.outside
   ethereum_nodes: false
   oidc_secret: false
   siem_url: false
@@ -96,7 +96,7 @@ networkPolicy:
         - ipBlock: { cidr: 169.254.20.10/32 } # NodeLocal DNSCache in the host's network, where no selector matches it
       ports: [{ port: 53, protocol: UDP }, { port: 53, protocol: TCP }]
   servers: [] # required: rules for PostgreSQL and Redis
-  outside: [] # required: rules for the relay, and any webhooks, rule servers, chains' nodes, SIEM and OpenID provider
+  outside: [] # required: rules for each relay, and any webhooks, rule servers, chains' nodes, SIEM and OpenID provider
   keystore: [] # rules of workers only, for Vault or an HSM
 
 ingress:
