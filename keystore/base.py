@@ -141,6 +141,12 @@ class Keystore(Protocol):
     @property
     def journal(self) -> Journal: ...
 
+    def check_writable(self) -> None:
+        """Write a test record and remove it. Raises KeystoreUnavailable if the storage is full or read-only.
+
+        The journal never lists that record. No key is made, because that would wear out an HSM.
+        """
+
     def stale(self) -> list[str]:
         """Return the names of the records that are still encrypted under an old master key."""
 

@@ -159,6 +159,13 @@ class Directory:
             self._check_present()
             return sorted(name for name in _list(self._fd) if name.startswith(prefix) and _NAME.match(name))
 
+    def check_writable(self) -> None:
+        """Write a temporary file and remove it. Raise KeystoreUnavailable if a new file could not be stored."""
+        with _translate_os_errors, self._temporary_file("write-check", _WIPED) as temporary:
+            os.unlink(temporary, dir_fd=self._new)
+        if not os.access(".", os.W_OK, dir_fd=self._fd):
+            raise KeystoreUnavailable("the keystore's directory is read-only")
+
     @contextmanager
     def locked(self, name: str, wait: float) -> Iterator[None]:
         """Hold a lock that all processes share. No file may have its name. `wait` is in seconds."""

@@ -35,6 +35,9 @@ class FileKeystore:
     def __repr__(self) -> str:
         return f"FileKeystore({self.id})"
 
+    def check_writable(self) -> None:
+        self._root.check_writable()
+
     def stale(self) -> list[str]:
         """Return the names of the keys and records that are still encrypted under an old master key."""
         return [*self.keys.stale(), *self.journal.stale(), *self._root.stale()]

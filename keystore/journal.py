@@ -39,6 +39,10 @@ class Root:
         self.id = open_header(header, masters)
         self._masters = masters
 
+    def check_writable(self) -> None:
+        for part in self.parts.values():
+            part.check_writable()
+
     def stale(self) -> list[str]:
         """Return a list with the header's name if the header is still encrypted under an old master key."""
         return [_HEADER] if reseal_header(self._directory.read(_HEADER), self._masters) is not None else []

@@ -44,6 +44,9 @@ class Pkcs11Keystore:
     def __repr__(self) -> str:
         return f"Pkcs11Keystore({self.id})"
 
+    def check_writable(self) -> None:
+        self._root.check_writable()
+
     def stale(self) -> list[str]:
         """Return the names of the records that are still encrypted under an old master key.
 

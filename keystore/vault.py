@@ -32,7 +32,7 @@ from keystore.vault_http import Forbidden, VaultClient
 from keystore.vault_kv import NO_VERSION, Records, VaultJournal
 from keystore.vault_migration import migrate
 
-_HEADER = "keystore"
+_HEADER, _WRITE_CHECK = "keystore", "write-check"
 _PREFIX = re.compile(r"[a-z0-9-]{1,64}\Z")
 _NOT_OURS = ("message authentication failed", "invalid ciphertext")
 
@@ -89,6 +89,11 @@ class VaultKeystore:
         _check_mounts(self._client, self._places)
         self._check_header()
         self.keys.use_marker()
+
+    def check_writable(self) -> None:
+        records = Records(self._client, self._places.kv, self._places.prefix)
+        records.write(_WRITE_CHECK, NO_VERSION, b"check")  # it may exist already, after a crash or for another worker
+        records.destroy(_WRITE_CHECK)
 
     def is_at_standby(self) -> bool:
         """Return whether the address leads to a standby of Vault, which may answer with old data."""

@@ -1,13 +1,14 @@
-"""The comparison of the clocks of this process, the database, Redis and the relay, for `doctor`."""
+"""The comparison of the clocks of this process, the database, Redis and the relays, for `doctor`."""
 
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 
 import httpx
-from django.conf import settings
 
 from keys import clock
+from keys.sessions import relays
 from vertex import liveness
 from vertex.errors import is_backend_down
 from vertex.outbound import relay_trust
@@ -20,23 +21,24 @@ def _redis_time() -> float:
     return float(seconds + microseconds / 1e6)
 
 
-def _relay_time() -> float | None:
-    with suppress(httpx.HTTPError), httpx.Client(base_url=settings.VERTEX_RELAY_URL, verify=relay_trust()) as relay:
-        return clock.date_of(relay.get("/health/live", timeout=5))
+def _relay_time(url: str) -> float | None:
+    address = f"{url}/health/live"
+    with suppress(httpx.HTTPError), httpx.stream("GET", address, verify=relay_trust(), timeout=5) as answer:
+        return clock.date_of(answer)
     return None
 
 
-_CLOCKS: dict[str, Callable[[], float | None]] = {
-    "the database": lambda: clock.now().timestamp(),
-    "Redis": _redis_time,
-    "the relay": _relay_time,
-}
+def _clocks() -> dict[str, Callable[[], float | None]]:
+    urls = relays.urls()
+    names = [f"the relay {relays.name_of(url)}" for url in urls] if len(urls) > 1 else ["the relay"]
+    of_relays = {name: partial(_relay_time, url) for name, url in zip(names, urls, strict=True)}
+    return {"the database": lambda: clock.now().timestamp(), "Redis": _redis_time, **of_relays}
 
 
 def read_offsets() -> dict[str, float]:
     """Return the seconds by which each clock is ahead of this process's. Leave out servers that don't answer."""
     offsets = {"this process": 0.0}
-    for name, read in _CLOCKS.items():
+    for name, read in _clocks().items():
         try:
             if (moment := read()) is not None:
                 offsets[name] = moment - time.time()

@@ -5,7 +5,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from itertools import starmap
-from uuid import uuid4
 
 import httpx
 import psycopg
@@ -18,28 +17,24 @@ from django.db.migrations.executor import MigrationExecutor
 from django.http.request import validate_host
 
 from keys.models import Operator
-from keys.sessions.relays import relay, resolve
-from keystore import keystore
+from keystore import KeystoreError, keystore
 from keystore.vault import VaultKeystore
-from node import message_check, multiplication_check, queries, server_checks
+from node import message_check, multiplication_check, queries, relay_check, server_checks
 from node.certificate_check import refused_certificates
 from node.chain_check import wrong_nodes
 from node.clock_check import read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
 from node.siem_check import siem_faults
 from peers.alarms import UNFINISHED, alarming_peers
-from relay.client import Message, RelayRefused, RelayUnavailable
 from reshare.services.reconcile import NotDurable, check_durability
 from vertex import liveness
 from vertex.postgres.prepared import ReadOnly
-from vertex.relay_version import RelayTooOld, check_relay_version
 from vertex.version import VERSION
 
 EXPIRES_SOON = timedelta(days=30)
-LONG_BODY = 4 << 20  # length of the test message in bytes, as long as real messages can be
 _SERVERS = (
     ("database", (OperationalError, psycopg.OperationalError), "DATABASE_URL"),
-    ("redis", (redis.ConnectionError, redis.TimeoutError), "REDIS_URL"),
+    ("redis", (redis.RedisError,), "REDIS_URL"),
 )
 
 
@@ -129,24 +124,7 @@ def _redis() -> Iterator[Fault]:
 
 
 def _relay() -> Iterator[Fault]:
-    client, party = relay(resolve(None)), "0" * 64
-    message = Message(session="doctor", round=0, sender=party, receiver="", body=bytes(LONG_BODY))
-    try:
-        client.exchange(str(uuid4()), party=party, messages=[message])
-    except RelayRefused as error:
-        if error.err_type == "access_denied":
-            yield Fault(
-                "the relay does not know this vertex's key", "ask its operator for a new one: VERTEX_RELAY_API_KEY"
-            )
-        elif error.err_type != "room_not_found":
-            yield Fault(str(error), "let the proxy in front of the relay pass bodies of 17 MB")
-    except RelayUnavailable as error:
-        yield Fault(str(error), "check VERTEX_RELAY_URL, and VERTEX_RELAY_CA if its certificate is self-signed")
-        return
-    try:
-        check_relay_version()
-    except RelayTooOld as error:
-        yield Fault(str(error), f"ask its operator to upgrade it to release {VERSION}: docs/relay.md")
+    yield from starmap(Fault, relay_check.relay_faults())
 
 
 def _clocks() -> Iterator[Fault]:
@@ -155,11 +133,17 @@ def _clocks() -> Iterator[Fault]:
 
 
 def _processes() -> Iterator[Fault]:
+    liveness.check_writable()  # otherwise the heartbeats of running processes are missing
     for process in ("worker", "listen"):
         if not liveness.alive(process):
             yield Fault(f"no {process} runs", f"start the service `{process}`, and read its log if it ends again")
     if fault := liveness.keystore_fault():
         yield Fault(f"a worker can't use its keystore: {fault}", "do as this says, or see docs/keystore.md")
+    if fault := liveness.keystore_fault("write-fault"):
+        yield Fault(
+            f"a worker can't write to its keystore, so it signs but can't make or erase shares: {fault}",
+            "free space on its disk or in Vault, or make it writable again",
+        )
     if not liveness.reconciled():
         yield Fault(
             "this vertex signs nothing yet, because keystore and database have not been compared",
@@ -215,6 +199,13 @@ def _peers() -> Iterator[Fault]:
         yield Fault(f"the peer {peer.name} {UNFINISHED}", "ask its operators why, or suspend it on the page Peers")
 
 
+def _peers_advice() -> str:
+    try:
+        return "\n".join(relay_check.unreachable_peers())
+    except KeystoreError:  # the check `keystore` reports it
+        return ""
+
+
 def _multiplication() -> Iterator[Fault]:
     yield from starmap(Fault, multiplication_check.refused_signers())
 
@@ -254,5 +245,6 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
 ADVICE: dict[str, Callable[[], str]] = {
     "backup": _backup_advice,
     "messages": message_check.advice,
+    "peers": _peers_advice,
     "multiplication": multiplication_check.advice,
 }

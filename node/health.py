@@ -1,24 +1,20 @@
-"""Health probes. `live` succeeds if the process answers, `ready` if database, Redis, relay, workers and keystore do."""
+"""Health probes. `live` succeeds if the process answers, `ready` if the vertex can sign."""
 
 import time
 from collections.abc import Callable
 from threading import Lock
 
-import httpx
 import structlog
-from django.conf import settings
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from node import queries
+from node import queries, relay_check
 from vertex import liveness
 from vertex.errors import ApiError
 from vertex.openapi import Text, refuses
-from vertex.outbound import relay_trust
-from vertex.relay_version import RelayTooOld, check_relay_version
 from vertex.version import PROTOCOL_VERSION, RELAY_API_VERSION, VERSION
 
 logger = structlog.get_logger(__name__)
@@ -32,9 +28,7 @@ def _redis() -> bool:
 
 
 def _relay() -> bool:
-    url = f"{settings.VERTEX_RELAY_URL.rstrip('/')}/health/ready"
-    httpx.get(url, timeout=2, verify=relay_trust()).raise_for_status()
-    check_relay_version()
+    relay_check.check_any_works()
     return True
 
 
@@ -76,6 +70,11 @@ class Readiness:
                 self._lock.release()
         return list(self._failing)
 
+    def passing(self) -> dict[str, bool]:
+        """Return for each of `CHECKS` whether it passes."""
+        failing = {failure.partition(" ")[0] for failure in self.failing()}
+        return {name: name not in failing for name in CHECKS}
+
     def _check(self) -> None:
         failing = dict(failure for name, check in CHECKS.items() if (failure := _failure(name, check)))
         for name, why in failing.items():
@@ -94,8 +93,8 @@ def _failure(name: str, check: Callable[[], bool]) -> tuple[str, str] | None:
     """
     try:
         return None if check() else (name, "no heartbeat")
-    except RelayTooOld as error:
-        return f"{name} (too old: upgrade it)", str(error)
+    except relay_check.NoRelayWorks as error:
+        return f"{name} (too old: upgrade it)" if error.too_old else name, str(error)
     except Exception as error:
         return name, f"{type(error).__name__}: {error}"
 
@@ -123,8 +122,8 @@ class Ready(Probe):
     @refuses("not_ready")
     @extend_schema(responses=Text("status"), auth=[])
     def get(self, request: Request) -> Response:
-        """Return 200 while the vertex is ready. That needs the database, Redis, the relay, reconciliation, the
-        heartbeats of a worker and of `listen`, and a keystore that answers the workers."""
+        """Return 200 while the vertex is ready. That needs a database and a Redis that accept changes, a working relay,
+        reconciliation, the heartbeats of a worker and of `listen`, and a keystore that answers the workers."""
         if missing := readiness.failing():
             raise ApiError("not_ready", f"not ready: {', '.join(missing)}")
         return Response({"status": "ready"})

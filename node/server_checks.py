@@ -64,6 +64,10 @@ def redis_faults() -> Iterator[tuple[str, str]]:
         liveness.check_writable()
     except redis.ReadOnlyError:
         yield "Redis is a read-only replica", "let REDIS_URL lead to the primary, or promote this one: REPLICAOF NO ONE"
+    except redis.OutOfMemoryError:
+        yield "Redis is full", "raise its maxmemory, and start a worker if none runs"
+    except redis.ResponseError as error:
+        yield f"Redis refuses changes: {error}", "read its log, and check its disk and this user's rights"
     policy = _eviction_policy()
     if policy is None:
         yield "Redis does not show whether it forgets work when it is full", "let this user run INFO (ACL rule +info)"

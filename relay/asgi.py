@@ -12,7 +12,7 @@ from types import FrameType
 
 from prometheus_client import CONTENT_TYPE_LATEST
 from redis.asyncio import Redis
-from redis.exceptions import OutOfMemoryError, RedisError
+from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 
 from relay import logs
 from relay.errors import Refusal
@@ -60,13 +60,18 @@ class Service:
             await self.subscriber.aclose()
             await self.scripts.close()
 
-    async def ready(self) -> bool:
-        """Return whether Redis answers and notifies this process of new messages."""
+    async def fault(self) -> str:
+        """Return why this process is not ready, or "" if Redis accepts changes and notifies it of new messages."""
         try:
             async with asyncio.timeout(READY_TIMEOUT):
-                return bool(await self.scripts.run("ping", "")) and self.wakes.subscribed.is_set()
+                await self.scripts.run("ping", "")
+        except OutOfMemoryError:
+            return "Redis is full"
+        except ResponseError:
+            return "Redis refuses changes"
         except (RedisError, OSError, TimeoutError):
-            return False
+            return "Redis does not answer"
+        return "" if self.wakes.subscribed.is_set() else "Redis sends no signals"
 
 
 class Application:
@@ -126,14 +131,14 @@ async def _answer_probe(service: Service, scope: Scope, path: str, send: Send) -
         authorise(scope, service.settings.metrics_tokens, "/metrics needs the token in the relay's RELAY_METRICS_TOKEN")
         if scope["method"] != "GET":
             raise Refusal("method_not_allowed")
-        report = await service.metrics.report(VERSION, ready=await service.ready())
+        report = await service.metrics.report(VERSION, ready=not await service.fault())
         await answer_bytes(send, 200, report, CONTENT_TYPE_LATEST.encode())
     elif path == "/version":
         await answer(send, 200, {"version": VERSION, "relay_api_version": RELAY_API_VERSION})
-    elif path == "/health/live" or (path == "/health/ready" and await service.ready()):
-        await answer(send, 200, {})
+    elif path == "/health/ready" and (fault := await service.fault()):
+        raise Refusal("not_ready", fault)
     else:
-        raise Refusal("not_ready")
+        await answer(send, 200, {})
 
 
 def _refusal_for(error: Exception) -> Refusal:

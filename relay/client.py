@@ -9,7 +9,7 @@ import math
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import cached_property
+from functools import cached_property, partial
 from http import HTTPStatus
 from typing import Any, TypeVar
 
@@ -43,6 +43,7 @@ from relay.wire import (
     Inbox,
     Joined,
     Letter,
+    Letterboxes,
     Message,
     News,
     Parties,
@@ -50,6 +51,7 @@ from relay.wire import (
     RoomAnswer,
     RoomExchange,
 )
+from vertex.version import RELAY_API_VERSION
 
 __all__ = [
     "FAILURE_SLOT",
@@ -113,6 +115,7 @@ _ANSWERS = msgspec.msgpack.Decoder(list[RoomAnswer])
 _PARTIES = msgspec.json.Decoder(Parties)
 _INBOX = msgspec.json.Decoder(Inbox)
 _POSTED = msgspec.msgpack.Decoder(list[ErrType | None])
+_LETTERBOXES = msgspec.json.Decoder(Letterboxes)
 _EMPTY = msgspec.json.Decoder(dict[str, Any])
 
 
@@ -164,10 +167,37 @@ class Relay:
     @cached_property
     def _headers(self) -> list[str]:
         if not (self._api_key.isascii() and self._api_key.isprintable()):
-            text = "can't call the relay: VERTEX_RELAY_API_KEY contains a character that HTTP headers don't allow"
-            raise RelayUnavailable(text)
+            text = (
+                "its key in VERTEX_RELAY_API_KEY or VERTEX_RELAY_ALLOWED has a character that HTTP headers don't allow"
+            )
+            raise RelayUnavailable(f"can't call the relay: {text}")
         # Without compression, so that the limit on the answer's size also limits memory.
         return [f"Authorization: {self._api_key}", "Accept-Encoding: identity", "Accept:", "User-Agent: vertex"]
+
+    def probe(self) -> None:
+        """Check that the relay is ready, knows the API key, and has the version of the API that this client needs.
+
+        The refusals are `access_denied` and `TOO_OLD`. The probe uses a new connection, changes nothing, and is neither
+        repeated nor logged.
+        """
+        try:
+            connection = Connection(self._url, self._trust)
+            get = partial(connection.request, "GET", headers=self._headers, body=b"", timeout=self._timeout, wait=0)
+            status, body = get("/health/ready")
+            if status != HTTPStatus.OK:
+                _read(status, body, _EMPTY)
+            version, (status, _) = _api_version(*get("/version")), get("/relay/exchanges")
+        except RelayRefused as refusal:  # a relay answers /health/ready with 200 or 503
+            raise RelayUnavailable(f"this address does not lead to a relay ({refusal})") from None
+        except ConnectionFailed as error:
+            raise RelayUnavailable(str(error)) from None
+        if status == HTTPStatus.UNAUTHORIZED:
+            raise RelayRefused("access_denied", "the relay does not know this API key")
+        # Two releases had no `/version`. Only the later one has the route of exchanges, and refuses the method.
+        found = version or {404: 1, 405: 2}.get(status)
+        if found is not None and found < RELAY_API_VERSION:
+            text = f"the relay is too old: it has API version {found}, and this vertex needs {RELAY_API_VERSION}"
+            raise RelayRefused(TOO_OLD, text)
 
     def create_room(self, room_size: int) -> str:
         """Create a room for this number of parties and return its uuid."""
@@ -304,6 +334,13 @@ class Relay:
         with _needs_letterboxes():
             self._call("PUT", path, _EMPTY, body=body, repeat=False)
 
+    def registered(self, letterboxes: Sequence[str]) -> list[str]:
+        """Return those of these letterboxes (up to `MAX_LETTERBOXES`) that an inbox has registered."""
+        with _needs_letterboxes():
+            return self._json(
+                "POST", "/relay/letterboxes/find", Letterboxes(list(letterboxes)), _LETTERBOXES
+            ).letterboxes
+
     def post_letters(self, letters: Sequence[Letter]) -> list[str | None]:
         """Post letters in their order, with as few requests as possible. Return None or an error type for each.
 
@@ -407,6 +444,15 @@ def _needs_letterboxes() -> Iterator[None]:
         if refusal.err_type == "not_found":
             raise RelayRefused(TOO_OLD, _UPGRADE) from None
         raise
+
+
+def _api_version(status: int, body: bytes) -> int | None:
+    """Return the version in an answer to `GET /version`, or None. A proxy may answer with a page of its own."""
+    try:
+        found = _read(status, body, _EMPTY).get("relay_api_version")
+    except (RelayRefused, RelayUnavailable):
+        return None
+    return found if isinstance(found, int) else None
 
 
 def _requests(letters: Sequence[Letter]) -> Iterator[list[Letter]]:

@@ -2,7 +2,10 @@
 
 import json
 import logging
+import time
 from datetime import UTC, datetime
+
+REPEAT_AFTER = 60.0  # seconds
 
 
 class JsonFormatter(logging.Formatter):
@@ -20,10 +23,28 @@ class JsonFormatter(logging.Formatter):
         return json.dumps(line)
 
 
+class RepeatFilter(logging.Filter):
+    """A filter that passes the same warning once in `REPEAT_AFTER` seconds, because an outage hits every request."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._quiet_until: dict[str, float] = {}
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        if record.levelno != logging.WARNING:
+            return True
+        now, message = time.monotonic(), record.getMessage()
+        if now < self._quiet_until.get(message, now):
+            return False
+        self._quiet_until[message] = now + REPEAT_AFTER
+        return True
+
+
 def configure() -> None:
     """Send the relay's log lines to uvicorn's handlers, and write all lines as JSON. Do nothing without uvicorn."""
     server, relay = logging.getLogger("uvicorn"), logging.getLogger("relay")
     for handler in [*server.handlers, *logging.getLogger("uvicorn.access").handlers]:
         handler.setFormatter(JsonFormatter())
+    relay.addFilter(RepeatFilter())
     for handler in server.handlers:
         relay.addHandler(handler)

@@ -97,8 +97,8 @@ class Metrics:
         info = GaugeMetricFamily("relay_info", "The release of this process", labels=["version"])
         info.add_metric([version], 1)
         families = _Families([info, GaugeMetricFamily("relay_ready", "1 if this process can use Redis", int(ready))])
-        # Each part can fail alone: a full Redis refuses writes, and a provider may forbid INFO.
-        for read in (self._memory, self._load, self._totals) if ready else ():
+        # Each part can fail alone: a full Redis still shows its memory, and a provider may forbid INFO.
+        for read in (self._memory, self._load, self._totals) if ready else (self._memory,):
             with suppress(*_UNAVAILABLE):
                 families += await asyncio.wait_for(read(), TIMEOUT)
         return generate_latest(families)

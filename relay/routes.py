@@ -179,6 +179,11 @@ async def letterboxes_put(request: Request) -> tuple[object, bytes]:
     return {}, JSON
 
 
+async def letterboxes_find(request: Request) -> tuple[object, bytes]:
+    body = await request.json(Letterboxes, MAX_JSON + 64 * MAX_LETTERBOXES)
+    return Letterboxes(await request.store.registered(request.api_key, body.letterboxes)), JSON
+
+
 async def letters_post(request: Request) -> tuple[object, bytes]:
     letters = decode(_LETTERS, await read_body(request.scope, request.receive, request.settings.max_body))
     return await request.store.post_letters(request.api_key, letters), MSGPACK
@@ -196,6 +201,7 @@ _ROUTES: list[tuple[re.Pattern[str], Mapping[str, Handler]]] = [
     (re.compile(rf"/relay/inboxes/({INBOX.pattern})"), {"GET": inbox}),
     (re.compile(r"/relay/letters"), {"POST": letters_post}),
     (re.compile(rf"/relay/inboxes/({INBOX.pattern})/letterboxes"), {"PUT": letterboxes_put}),
+    (re.compile(r"/relay/letterboxes/find"), {"POST": letterboxes_find}),
 ]
 # The values of the metrics' label `route`. Dashboards use them, so a handler must keep its name.
 ROUTE_NAMES = [handler.__name__ for _, handlers in _ROUTES for handler in handlers.values()]

@@ -29,7 +29,7 @@ def _script(*parts: str) -> tuple[str, str]:
 
 
 _SCRIPTS = {name: _script("common", "room", name) for name in ("make", "join", "exchange", "refuse", "done", "parties")}
-_SCRIPTS |= {name: _script("common", "letters", name) for name in ("post", "register")}
+_SCRIPTS |= {name: _script("common", "letters", name) for name in ("post", "register", "registered")}
 _SCRIPTS |= {
     "inbox": _script("common", "letters", "deliver", "inbox"),
     "ping": _script("ping"),

@@ -269,6 +269,10 @@ class Store:
         """Replace the inbox's letterboxes. The letters of those that it drops are deleted."""
         await self._run("register", api_key, inbox, self._settings.max_rooms, " ".join(sorted(set(letterboxes))))
 
+    async def registered(self, api_key: str, letterboxes: Sequence[str]) -> list[str]:
+        """Return those of these letterboxes that an inbox has registered."""
+        return [each.decode() for each in await self._run("registered", api_key, *letterboxes)]
+
     async def post_letters(self, api_key: str, letters: Sequence[Letter]) -> list[str | None]:
         """Store letters. Return None for each that was stored, and an error type for each other."""
         limits = self._settings.max_bytes, min(MAX_LETTER, self._settings.max_message)

@@ -136,6 +136,8 @@ class Wakes:
                 await self._listen()
             except (RedisError, OSError) as error:
                 log.warning("lost the subscription to wake signals: %s", type(error).__name__)
+            except Exception:  # without this task, the process would never be ready again
+                log.exception("lost the subscription to wake signals")
             self.subscribed.clear()
             await asyncio.sleep(RECONNECT)
 

@@ -4,6 +4,7 @@ import threading
 import time
 from collections.abc import Iterable
 from functools import lru_cache
+from typing import Literal
 
 import redis
 from django.conf import settings
@@ -16,6 +17,7 @@ BEAT_EVERY = 5.0  # seconds between two heartbeats
 _LISTED = b"listed"  # a member of the set of uncompared parties, because Redis has no empty sets
 ALIVE_FOR = 15  # seconds without a heartbeat after which a process counts as dead
 FAULT_FOR = 40  # seconds; a worker repeats the fault of its keystore sooner
+KeystoreFault = Literal["fault", "write-fault"]  # the keystore can't be used at all, or only can't be written
 
 
 @lru_cache(maxsize=1)
@@ -34,8 +36,8 @@ def connection() -> redis.Redis:
 
 
 def check_writable() -> None:
-    """Raise RedisError unless Redis accepts changes. A replica raises ReadOnlyError."""
-    connection().delete(_name("nothing"))
+    """Raise RedisError unless Redis accepts changes. A replica raises ReadOnlyError, a full Redis OutOfMemoryError."""
+    connection().set(_name("nothing"), "1", xx=True)  # stores nothing, because this key never exists
 
 
 def _name(what: str) -> str:
@@ -52,14 +54,14 @@ def alive(process: str) -> bool:
     return bool(connection().exists(_name(f"heartbeat:{process}")))
 
 
-def set_keystore_fault(fault: str) -> None:
+def set_keystore_fault(fault: str, kind: KeystoreFault = "fault") -> None:
     """Record for `FAULT_FOR` seconds why a worker can't use its keystore. An empty text ends the fault."""
-    connection().set(_name("keystore-fault"), fault, ex=FAULT_FOR)
+    connection().set(_name(f"keystore-{kind}"), fault, ex=FAULT_FOR)
 
 
-def keystore_fault() -> str:
+def keystore_fault(kind: KeystoreFault = "fault") -> str:
     """Return why a worker can't use its keystore, or "" if no worker reports a fault."""
-    [fault] = redis_commands.send(("GET", _name("keystore-fault")))
+    [fault] = redis_commands.send(("GET", _name(f"keystore-{kind}")))
     return fault.decode() if fault else ""
 
 

@@ -107,8 +107,8 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
 
 def _own_health() -> list[Health]:
     """Return the state of each part that this vertex needs."""
-    failing = readiness.failing()
-    return [(*PARTS[name], "bad") if name in failing else (PARTS[name][0], "works", "good") for name in CHECKS]
+    passing = readiness.passing()
+    return [(PARTS[name][0], "works", "good") if passing[name] else (*PARTS[name], "bad") for name in CHECKS]
 
 
 def _decisions(request: HttpRequest) -> Iterator[Item]:

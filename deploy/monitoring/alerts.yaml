@@ -1,4 +1,4 @@
-# Prometheus rules for vertices and their relay. docs/monitoring.md explains each alert.
+# Prometheus rules for vertices and their relays. docs/monitoring.md explains each alert.
 #
 # They expect job="vertex" and vertex="NAME" on each `web`, and job="relay" on the relay, as in prometheus.yaml.
 # Each `web` reports the totals of its whole vertex, so the rules take the maximum of instances, never their sum.
@@ -94,6 +94,13 @@ groups:
         annotations:
           summary: "A worker of {{ $labels.vertex }} can't use its keystore."
           description: Run vertex doctor in a worker, and repair the disk, the HSM or Vault. Never restore a copy.
+      - alert: VertexKeystoreNotWritable
+        expr: min by (vertex) (vertex_keystore_writable) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A worker of {{ $labels.vertex }} can't write to its keystore, so it can't make or erase shares."
+          description: Run vertex doctor in a worker. Free space on the keystore's disk or in Vault, or make it writable.
       - alert: VertexKeystoreErrors
         expr: max by (vertex) (increase(vertex_keystore_errors_total[10m])) > 0
         labels: { severity: warning }
@@ -166,13 +173,21 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} begins signatures at {{ $labels.vertex }} and doesn't finish them."
           description: Ask its operators why, or suspend it.
+      # If no relay works, VertexNotReady fires instead.
+      - alert: VertexRelayDown
+        expr: min by (vertex, relay) (vertex_relay_up) == 0 and on (vertex) vertex_relay_up == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.vertex }} can't use the relay {{ $labels.relay }}, but has another."
+          description: Run vertex doctor, and ask that relay's operators. Calls with a room fail if it is the default relay.
       - alert: VertexRelayCallsFail
         expr: max by (vertex) (increase(vertex_relay_errors_total[10m])) > 10
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Calls from {{ $labels.vertex }} to the relay fail."
-          description: Run vertex doctor, which checks the relay's address, certificate and key.
+          summary: "Calls from {{ $labels.vertex }} to a relay fail."
+          description: Run vertex doctor, which checks each relay's address, certificate and key.
 
   - name: vertex-keys
     rules:

@@ -6,8 +6,9 @@ import structlog
 from prometheus_client import REGISTRY, Metric
 from prometheus_client.registry import Collector
 
+from keys.sessions import relays
 from node import health
-from node.gauges import ages, ledger, payments, work
+from node.gauges import ages, ledger, payments, services, work
 from node.gauges.families import gauge, gauges
 from peers.selectors import all_peers
 from vertex import metrics
@@ -20,6 +21,12 @@ PROCESSES = ("web", "worker", "listen")
 def _add_peers() -> list[Metric]:
     for name in (metrics.OTHER, *all_peers().values_list("name", flat=True)):
         metrics.add_peer(name)
+    return []
+
+
+def _add_relays() -> list[Metric]:
+    for url in relays.urls():
+        metrics.relay_call_errors.labels(relays.name_of(url))
     return []
 
 
@@ -40,9 +47,12 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("database", payments.unmined),
     ("database", ages.backup),
     ("database", _add_peers),
+    ("", _add_relays),
     ("redis", metrics.counts.totals),
     ("redis", _processes),
     ("redis", work.queues),
+    ("redis", services.keystore),
+    ("", services.relays),
     ("", ages.certificates),
 )
 
@@ -51,14 +61,13 @@ class Scrape(Collector):
     """All metrics of this vertex. Those of a failing source are left out, because monitoring matters most then."""
 
     def collect(self) -> Iterator[Metric]:
-        failing = {failure.partition(" ")[0] for failure in health.readiness.failing()}
-        passing = {check: check not in failing for check in health.CHECKS}
+        passing = health.readiness.passing()
         yield gauges("vertex_info", "The release of this process", "version", {VERSION: 1})
         yield gauges("vertex_ready", "Whether each check of /health/ready passes", "check", passing)
         failed = 0
         for needs, source in SOURCES:
             try:
-                found = [] if needs in failing else list(source())
+                found = list(source()) if passing.get(needs, True) else []
             except Exception as error:
                 log.warning("metrics_not_read", source=source.__qualname__, error=f"{type(error).__name__}: {error}")
                 found, failed = [], failed + 1

@@ -4,6 +4,7 @@ import math
 import ssl
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import datetime
 from functools import lru_cache
@@ -15,6 +16,7 @@ from django.conf import settings
 from django.utils import timezone
 from prometheus_client import Metric
 
+from keys.sessions import relays
 from node import queries
 from node.copies_check import newest_copy
 from node.gauges.families import age, gauge, gauges
@@ -32,8 +34,10 @@ def backup() -> Iterator[Metric]:
 
 
 def certificates() -> Iterator[Metric]:
-    """Yield the time left of this vertex's certificate, which is read again each time, and of the relay's."""
-    ends = {"relay": _end_of_server(settings.VERTEX_RELAY_URL, time.monotonic() // RELAY_CACHED_FOR)}
+    """Yield the time left of this vertex's certificate, which is read again each time, and of each relay's."""
+    urls = tuple(relays.urls())
+    names = ["relay", *(f"relay {relays.name_of(url)}" for url in urls[1:])]
+    ends = dict(zip(names, _ends_of_servers(urls, time.monotonic() // RELAY_CACHED_FOR), strict=True))
     if settings.VERTEX_CERTIFICATE:
         ends["own"] = _end(read_certificates(Path(settings.VERTEX_CERTIFICATE)))
     left = {name: (end - timezone.now()).total_seconds() for name, end in ends.items() if end}
@@ -41,10 +45,15 @@ def certificates() -> Iterator[Metric]:
 
 
 @lru_cache(maxsize=1)
-def _end_of_server(address: str, period: float) -> datetime | None:
+def _ends_of_servers(addresses: tuple[str, ...], period: float) -> list[datetime | None]:
+    with ThreadPoolExecutor(len(addresses)) as threads:
+        return list(threads.map(_end_of_server, addresses))
+
+
+def _end_of_server(address: str) -> datetime | None:
     """Return when a server's certificate expires, or None. It is not verified, so that an expired one is reported."""
     if (url := httpx.URL(address)).scheme == "https":
-        with suppress(OSError):
+        with suppress(OSError, ValueError):
             return _end(ssl.get_server_certificate((url.host, url.port or 443), timeout=2))
     return None
 

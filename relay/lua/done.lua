@@ -3,6 +3,7 @@
 if not room.size then return {'room_not_found'} end
 if room.ended then return {'', 1} end
 if room['by:' .. ARGV[2]] ~= USED then return {'not_joined'} end
+redis.call('DEL', 'relay:nothing') -- a full Redis lets a script go on after its first write, so rooms can still end
 redis.call('SADD', DONE, ARGV[2])
 redis.call('EXPIREAT', DONE, room.expires)
 if redis.call('SCARD', DONE) == redis.call('HLEN', PARTIES) then

@@ -1,3 +1,3 @@
 -- Returns: PONG
-redis.call('DEL', 'relay:nothing') -- a replica refuses this
+redis.call('SET', 'relay:nothing', 1, 'XX') -- stores nothing, but a replica and a full Redis refuse it
 return redis.call('PING')

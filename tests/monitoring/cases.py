@@ -71,6 +71,7 @@ WAITING, WEBS = "vertex_waiting_calls", 'vertex_processes{process="web"}'
 COPY = 'vertex_oldest_holding_seconds{holder="b", kind="backup", state="due"}'
 UNFINISHED = 'vertex_peer_alarms{peer="b", alarm="unfinished"}'
 EXPIRY = 'vertex_certificate_expiry_seconds{certificate="own"}'
+FIRST, SECOND = 'vertex_relay_up{relay="one.test"}', 'vertex_relay_up{relay="two.test"}'
 USED, MOST = 'relay_redis_used_bytes{job="relay"}', 'relay_redis_max_bytes{job="relay"}'
 LIMITED = 'relay_requests_total{job="relay", route="join", status="429"}'
 
@@ -88,6 +89,7 @@ CASES = [
     *gauge("VertexStopped", "vertex_stopped", good=0, bad=1),
     *gauge("VertexKeystoreDown", KEYSTORE, good=1, bad=0),
     quiet("VertexKeystoreDown", "if Redis is down", {REDIS: "0x30", KEYSTORE: "0x30"}),
+    *gauge("VertexKeystoreNotWritable", "vertex_keystore_writable", good=1, bad=0),
     *counter("VertexKeystoreErrors", "vertex_keystore_errors_total", good=0, bad=1),
     *counter("VertexServerErrors", ERRORS, good=0, bad=1),
     *new_series("VertexServerErrors", ERRORS, bad=1),
@@ -107,6 +109,10 @@ CASES = [
     *counter("VertexPeerSlow", SLOW, good=4, bad=6, peer="b"),
     *new_series("VertexPeerSlow", SLOW, bad=6, peer="b"),
     *gauge("VertexPeerAbandons", UNFINISHED, good=0, bad=1, peer="b"),
+    fires("VertexRelayDown", "for one of two", {FIRST: "0x30", SECOND: "1x30"}, relay="one.test"),
+    quiet("VertexRelayDown", "while all work", {FIRST: "1x30", SECOND: "1x30"}),
+    quiet("VertexRelayDown", "during a restart", {FIRST: "1x29 0", SECOND: "1x30"}),
+    quiet("VertexRelayDown", "if none works", {FIRST: "0x30", SECOND: "0x30"}),
     *counter("VertexRelayCallsFail", "vertex_relay_errors_total", good=8, bad=11),
     *gauge("VertexPaymentStuck", 'vertex_unmined_payments{chain="1",state="stuck"}', good=0, bad=1, chain="1"),
     quiet("VertexPaymentStuck", "while payments flow", {'vertex_unmined_payments{state="pending"}': "9x30"}),

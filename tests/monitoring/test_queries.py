@@ -69,7 +69,8 @@ def test_queries_name_only_metrics_and_labels_that_exist(prometheus: Prometheus)
 
 
 def test_no_label_names_a_key_or_an_address(prometheus: Prometheus) -> None:
-    values = {value for labels in prometheus.series(OWN) for name, value in labels.items() if name != "instance"}
+    servers = ("instance", "relay")
+    values = {value for labels in prometheus.series(OWN) for name, value in labels.items() if name not in servers}
     assert any("keys/<" in value for value in values)
     assert [value for value in values if IDENTIFIER.search(value)] == []
 

@@ -64,8 +64,9 @@ def test_room_waits_as_long_as_the_call(vertex, wrong_host):
 )
 def test_doctor_names_the_clock_that_is_off(monkeypatch, offsets, named):
     monkeypatch.setattr(time, "time", lambda: 1e9)
-    for name, offset in zip(list(clock_check._CLOCKS), offsets, strict=True):
-        monkeypatch.setitem(clock_check._CLOCKS, name, lambda offset=offset: None if offset is None else 1e9 + offset)
+    reads = [lambda offset=offset: None if offset is None else 1e9 + offset for offset in offsets]
+    clocks = dict(zip(clock_check._clocks(), reads, strict=True))
+    monkeypatch.setattr(clock_check, "_clocks", lambda: clocks)
     faults = list(doctor.CHECKS["clocks"]())
     assert [fault.what for fault in faults] == named
     assert all("NTP" in fault.mend for fault in faults)

@@ -1,10 +1,11 @@
 """Tests of the gauges at /metrics."""
 
 import math
-import socket
 import ssl
 import uuid
+from contextlib import ExitStack
 from datetime import timedelta
+from socketserver import BaseRequestHandler, TCPServer
 from threading import Thread
 from unittest.mock import Mock
 
@@ -142,13 +143,21 @@ def test_renewed_certificate_is_noticed_and_a_broken_file_is_an_error(scrape, se
     assert (found("vertex_scrape_errors"), found("vertex_stopped")) == (1, 0)
 
 
-def test_expired_certificate_of_the_relay_is_reported(scrape, settings, tmp_path):
-    context, file = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), tmp_path / "relay.pem"
-    context.load_cert_chain(file, certificate(file, -2))
-    with context.wrap_socket(socket.create_server(("127.0.0.1", 0)), server_side=True) as server:
-        Thread(target=lambda: server.accept()[0].close(), daemon=True).start()
-        settings.VERTEX_RELAY_URL = f"https://127.0.0.1:{server.getsockname()[1]}"
-        assert round(scrape()("vertex_certificate_expiry_seconds", certificate="relay") / DAY) == -2
+def test_each_relays_certificate_is_reported_even_if_it_has_expired(scrape, settings, tmp_path):
+    hosts = []
+    with ExitStack() as stack:
+        for days in (-2, 9):
+            context, file = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), tmp_path / f"{days}.pem"
+            context.load_cert_chain(file, certificate(file, days))
+            server = stack.enter_context(TCPServer(("127.0.0.1", 0), BaseRequestHandler))
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+            Thread(target=server.serve_forever, args=[0.01]).start()
+            stack.callback(server.shutdown)
+            hosts.append(f"127.0.0.1:{server.server_address[1]}")
+        settings.VERTEX_RELAY_URL, settings.VERTEX_RELAY_ALLOWED = f"https://{hosts[0]}", {hosts[1]: "key"}
+        found = scrape()
+    left = [found("vertex_certificate_expiry_seconds", certificate=name) for name in ("relay", f"relay {hosts[1]}")]
+    assert [round(seconds / DAY) for seconds in left] == [-2, 9]
 
 
 def test_only_errors_of_the_keystore_itself_are_counted(scrape):

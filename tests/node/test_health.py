@@ -88,7 +88,6 @@ def test_hanging_check_blocks_only_one_probe(monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_real_checks_find_missing_services(db: None, settings: Any) -> None:
-    settings.VERTEX_RELAY_URL = "http://127.0.0.1:9"  # no server listens there
     for name in ("reconciled", "heartbeat:worker", "heartbeat:listen"):
         liveness.connection().delete(f"{settings.VERTEX_NAME}:{name}")
     assert health.Readiness().failing() == ["relay", "reconciled", "worker", "listen"]

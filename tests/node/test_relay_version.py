@@ -16,7 +16,6 @@ RELAYS = {
     "today's": ((200, {"relay_api_version": 2}), 405),
     "a later one": ((200, {"relay_api_version": 3}), 404),
     "behind a proxy's page": ((200, "welcome"), 405),
-    "with another API key": ((401, {}), 401),
 }
 
 

@@ -47,6 +47,13 @@ def test_one_request_posts_to_several_letterboxes(relay: Relay, stranger: Relay,
     assert unread(bob) == [b"b"]
 
 
+def test_registered_letterboxes_are_found_without_a_change(stranger: Relay, memory: redis.Redis, alice: Party) -> None:
+    box, unknown = letterbox_of(alice), identity()
+    before = set(memory.keys())
+    assert (stranger.registered([unknown, box]), stranger.registered([])) == ([box], [])
+    assert set(memory.keys()) == before
+
+
 def test_cursor_deletes_only_the_letters_that_it_covers(relay: Relay, memory: redis.Redis, alice: Party) -> None:
     box = letterbox_of(alice)
     post(relay, box, b"1")

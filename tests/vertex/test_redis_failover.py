@@ -119,6 +119,17 @@ def test_probe_and_doctor_report_a_replica_until_it_is_promoted(wire: Wire, port
     assert list(doctor.CHECKS["redis"]()) == []
 
 
+def test_probe_and_doctor_report_a_full_redis_and_blame_no_process(wire: Wire, monkeypatch: Any) -> None:
+    monkeypatch.setattr(doctor, "CHECKS", {name: doctor.CHECKS[name] for name in ("redis", "processes")})
+    liveness.connection().config_set("maxmemory", 1)
+    assert "OutOfMemoryError" in health._failure("redis", health.CHECKS["redis"])[1]
+    found = {name: fault.what for name, fault in doctor.faults()}
+    assert (found["redis"], found["processes"]) == ("Redis is full", "not checked (OutOfMemoryError)")
+    liveness.connection().config_set("maxmemory", 0)
+    assert health._failure("redis", health.CHECKS["redis"]) is None
+    assert liveness.connection().keys() == []
+
+
 NO_CONFIG, EVICTS = 'rename-command CONFIG ""', "maxmemory-policy allkeys-lru"
 RESTRICTIONS = {
     "renamed CONFIG": ([NO_CONFIG], []),
@@ -175,18 +186,18 @@ def relay_service() -> Service:
 
 
 def test_relay_is_not_ready_on_a_replica_and_finds_the_new_primary(wire: Wire, port: int) -> None:
-    async def run(primary: int) -> list[bool]:
+    async def run(primary: int) -> list[str]:
         service = relay_service()
         async with service.running(), asyncio.timeout(20):
             await service.wakes.subscribed.wait()
-            ready = [await service.ready()]
+            faults = [await service.fault()]
             demote(port)
-            ready.append(await service.ready())
+            faults.append(await service.fault())
             wire.target = ("127.0.0.1", primary)
-            return [*ready, await service.ready()]
+            return [*faults, await service.fault()]
 
     with valkey() as primary:
-        assert asyncio.run(run(primary)) == [True, False, True]
+        assert asyncio.run(run(primary)) == ["", "Redis refuses changes", ""]
 
 
 def test_relay_keeps_a_quiet_subscription_and_replaces_a_silent_one(wire: Wire, port: int, monkeypatch: Any) -> None:

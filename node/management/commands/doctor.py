@@ -16,8 +16,8 @@ class Command(BaseCommand):
         for name, fault in faults():
             if fault is None:
                 self.stdout.write(f"{name}: ok")
-                if name in ADVICE and (advice := ADVICE[name]()):
-                    self.stdout.write(f"    {advice}")
+                for line in ADVICE[name]().splitlines() if name in ADVICE else ():
+                    self.stdout.write(f"    {line}")
                 continue
             wrong += 1
             self.stdout.write(f"{name}: WRONG. {fault.what}\n    To mend it: {fault.mend}")

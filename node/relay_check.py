@@ -1,0 +1,110 @@
+"""The checks of this vertex's relays, for the readiness probe, the metrics and `doctor`."""
+
+from collections.abc import Iterator
+from concurrent.futures import as_completed
+from contextlib import suppress
+from functools import cache
+from uuid import uuid4
+
+from django.conf import settings
+
+from keys.sessions import relays
+from peers.letters.sending import channel_to
+from peers.models import Peer
+from relay.client import TOO_OLD, Message, RelayRefused, RelayUnavailable
+from vertex.background_check import BackgroundCheck, Run
+from vertex.version import VERSION
+
+PATIENCE = 3.0  # seconds after which a relay that has not answered a probe counts as down
+LONG_BODY = 4 << 20  # length of the test message in bytes, as long as real messages can be
+
+
+class NoRelayWorks(Exception):
+    """The error if all relays fail their probes. `too_old` is True if all need an upgrade."""
+
+    def __init__(self, errors: dict[str, BaseException | None]) -> None:
+        super().__init__("; ".join(f"{relays.name_of(url)}: {error}" for url, error in errors.items()))
+        self.too_old = all(isinstance(each, RelayRefused) and each.err_type == TOO_OLD for each in errors.values())
+
+
+def check_any_works() -> None:
+    """Return as soon as one relay has passed its probe. Raise NoRelayWorks if none does."""
+    runs = _start_probes()
+    with suppress(TimeoutError):
+        for ended in as_completed([run.future for run in runs.values()], max(r.seconds_left for r in runs.values())):
+            if ended.exception() is None:
+                return
+    errors = {url: run.error() for url, run in runs.items()}
+    if all(errors.values()):
+        raise NoRelayWorks(errors)
+
+
+def probe_all() -> dict[str, BaseException | None]:
+    """Return each relay's error by its URL, or None if it works. The default relay is first."""
+    return {url: run.error() for url, run in _start_probes().items()}
+
+
+def _start_probes() -> dict[str, Run]:
+    return {url: _probe_of(url).start() for url in relays.urls()}
+
+
+@cache
+def _probe_of(url: str) -> BackgroundCheck:
+    return BackgroundCheck(lambda: relays.relay(url).probe(), PATIENCE)
+
+
+def relay_faults() -> Iterator[tuple[str, str]]:
+    """Yield the fault and its remedy for each relay that has one. If there are several relays, it names its relay."""
+    errors = probe_all()
+    for number, (url, error) in enumerate(errors.items()):
+        if failed := error or _send_long_message(url):
+            what, mend = _explain(failed, is_default=number == 0)
+            yield f"{relays.name_of(url)}: {what}" if len(errors) > 1 else what, mend
+
+
+def _send_long_message(url: str) -> Exception | None:
+    """Send a message to a room that doesn't exist. Return the error, unless it is the one about the room."""
+    party = "0" * 64
+    message = Message(session="doctor", round=0, sender=party, receiver="", body=bytes(LONG_BODY))
+    try:
+        relays.relay(url).exchange(str(uuid4()), party=party, messages=[message])
+    except RelayRefused as error:
+        return None if error.err_type == "room_not_found" else error
+    except RelayUnavailable as error:
+        return error
+    return None
+
+
+def _explain(error: BaseException, *, is_default: bool) -> tuple[str, str]:
+    if not isinstance(error, RelayRefused):
+        address = "VERTEX_RELAY_URL" if is_default else "its entry in VERTEX_RELAY_ALLOWED"
+        return str(
+            error
+        ), f"check {address}, and VERTEX_RELAY_CA if its certificate is self-signed; or ask its operator"
+    if error.err_type == "access_denied":
+        key = "VERTEX_RELAY_API_KEY" if is_default else "VERTEX_RELAY_ALLOWED"
+        return "the relay does not know this vertex's key", f"ask its operator for a new one: {key}"
+    if error.err_type == TOO_OLD:
+        return error.message, f"ask its operator to upgrade it to release {VERSION}: docs/relay.md"
+    return str(error), "let the proxy in front of the relay pass bodies of 17 MB"
+
+
+def unreachable_peers() -> Iterator[str]:
+    """Yield a line for each working relay at which some peers receive no letters, if there are several relays.
+
+    Only a worker can find that out, because the addresses of the peers' letterboxes are computed with the keystore.
+    """
+    if len(relays.urls()) == 1 or not settings.VERTEX_MASTER_KEY:
+        return
+    peers = {channel_to(peer).outbound: peer.name for peer in Peer.objects.filter(suspended_at=None).order_by("name")}
+    for url in [url for url, error in probe_all().items() if error is None] if peers else ():
+        try:
+            registered = relays.relay(url).registered(list(peers))
+        except (RelayRefused, RelayUnavailable) as error:
+            yield f"{relays.name_of(url)} does not show which peers use it ({error})"
+            continue
+        if absent := [name for letterbox, name in peers.items() if letterbox not in registered]:
+            yield (
+                f"{', '.join(absent)} can't be reached through {relays.name_of(url)}: "
+                "ask whether they run, use that relay, and have accepted this vertex"
+            )
