@@ -13,7 +13,7 @@ from peers.letters.sending import channel_to
 from peers.models import Peer
 from relay.client import TOO_OLD, Message, RelayRefused, RelayUnavailable
 from vertex.background_check import BackgroundCheck, Run
-from vertex.version import VERSION
+from vertex.version import RELAY_API_VERSION, VERSION
 
 PATIENCE = 3.0  # seconds after which a relay that has not answered a probe counts as down
 LONG_BODY = 4 << 20  # length of the test message in bytes, as long as real messages can be
@@ -50,7 +50,7 @@ def _start_probes() -> dict[str, Run]:
 
 @cache
 def _probe_of(url: str) -> BackgroundCheck:
-    return BackgroundCheck(lambda: relays.relay(url).probe(), PATIENCE)
+    return BackgroundCheck(lambda: relays.relay(url).probe(api_version=RELAY_API_VERSION), PATIENCE)
 
 
 def relay_faults() -> Iterator[tuple[str, str]]:

@@ -51,7 +51,6 @@ from relay.wire import (
     RoomAnswer,
     RoomExchange,
 )
-from vertex.version import RELAY_API_VERSION
 
 __all__ = [
     "FAILURE_SLOT",
@@ -174,8 +173,8 @@ class Relay:
         # Without compression, so that the limit on the answer's size also limits memory.
         return [f"Authorization: {self._api_key}", "Accept-Encoding: identity", "Accept:", "User-Agent: vertex"]
 
-    def probe(self) -> None:
-        """Check that the relay is ready, knows the API key, and has the version of the API that this client needs.
+    def probe(self, *, api_version: int) -> None:
+        """Check that the relay is ready, knows the API key, and has at least this version of the API.
 
         The refusals are `access_denied` and `TOO_OLD`. The probe uses a new connection, changes nothing, and is neither
         repeated nor logged.
@@ -195,8 +194,8 @@ class Relay:
             raise RelayRefused("access_denied", "the relay does not know this API key")
         # Two releases had no `/version`. Only the later one has the route of exchanges, and refuses the method.
         found = version or {404: 1, 405: 2}.get(status)
-        if found is not None and found < RELAY_API_VERSION:
-            text = f"the relay is too old: it has API version {found}, and this vertex needs {RELAY_API_VERSION}"
+        if found is not None and found < api_version:
+            text = f"the relay is too old: it has API version {found}, and this vertex needs {api_version}"
             raise RelayRefused(TOO_OLD, text)
 
     def create_room(self, room_size: int) -> str:
