@@ -77,10 +77,8 @@ def _send_long_message(url: str) -> Exception | None:
 
 def _explain(error: BaseException, *, is_default: bool) -> tuple[str, str]:
     if not isinstance(error, RelayRefused):
-        address = "VERTEX_RELAY_URL" if is_default else "its entry in VERTEX_RELAY_ALLOWED"
-        return str(
-            error
-        ), f"check {address}, and VERTEX_RELAY_CA if its certificate is self-signed; or ask its operator"
+        address = "VERTEX_RELAY_URL" if is_default else "VERTEX_RELAY_ALLOWED"
+        return str(error), f"ask its operator, or check {address}, and VERTEX_RELAY_CA for a self-signed certificate"
     if error.err_type == "access_denied":
         key = "VERTEX_RELAY_API_KEY" if is_default else "VERTEX_RELAY_ALLOWED"
         return "the relay does not know this vertex's key", f"ask its operator for a new one: {key}"

@@ -1,9 +1,11 @@
 """Tests of readiness, metrics and `doctor` at a vertex with several relays."""
 
 import json
+import ssl
 from contextlib import ExitStack, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from io import StringIO
+from itertools import starmap, zip_longest
 from threading import Event, Thread
 from types import SimpleNamespace
 
@@ -11,12 +13,16 @@ import pytest
 from django.core.management import call_command
 
 from cluster.ports import reserve_port
+from deploy.credentials import self_signed
+from deploy.questions import RelayAccess
+from deploy.vertex_relays import CERTIFICATES, secrets_of
 from keys.sessions import relays
 from node import clock_check, doctor, health, relay_check
 from relay.client import RelayUnavailable
 from tests.api import Api
 from tests.peers.made import channel_between, new_keys, new_peer
 from tests.scraped import Scraped
+from vertex.outbound import relay_authorities, relay_trust
 
 
 def error(status, err_type, message=""):
@@ -60,11 +66,12 @@ def use(settings, monkeypatch):
     """A function that gives the vertex a relay for each set of answers, and returns them. None stands for no server."""
     monkeypatch.setattr(health, "CHECKS", {"relay": health.CHECKS["relay"]})
 
-    def start(answers):
+    def start(answers, tls=None):
         if answers is None:
             return SimpleNamespace(name=f"127.0.0.1:{reserve_port()}")
         server = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Answers))
         server.name, server.answers, server.requests = f"127.0.0.1:{server.server_port}", WORKS | answers, []
+        server.socket = tls.wrap_socket(server.socket, server_side=True) if tls else server.socket
         server.may_answer = Event()
         server.may_answer.set()
         Thread(target=server.serve_forever, args=[0.01]).start()
@@ -72,14 +79,15 @@ def use(settings, monkeypatch):
         stack.callback(server.may_answer.set)
         return server
 
-    def use_relays(*answers):
-        first, *further = servers = list(map(start, answers))
-        settings.VERTEX_RELAY_URL, settings.VERTEX_RELAY_API_KEY = f"http://{first.name}", f"key at {first.name}"
+    def use_relays(*answers, tls=()):
+        first, *further = servers = list(starmap(start, zip_longest(answers, tls)))
+        settings.VERTEX_RELAY_URL = f"{'https' if tls else 'http'}://{first.name}"
+        settings.VERTEX_RELAY_API_KEY = f"key at {first.name}"
         settings.VERTEX_RELAY_ALLOWED = {each.name: f"key at {each.name}" for each in further}
         return servers
 
     with ExitStack() as stack:
-        for cached in (relays.relay, relay_check._probe_of):
+        for cached in (relays.relay, relay_check._probe_of, relay_authorities, relay_trust):
             cached.cache_clear()
             stack.callback(cached.cache_clear)
         yield use_relays
@@ -107,6 +115,21 @@ def test_each_relay_gets_only_its_own_key(use):
     servers = use({}, {})
     assert list(doctor.CHECKS["relay"]()) == []
     assert [{key for _, key in each.requests} for each in servers] == [{f"key at {each.name}"} for each in servers]
+
+
+def test_self_signed_certificates_that_init_has_stored_are_trusted_and_no_other(use, settings, tmp_path):
+    pairs = [self_signed("127.0.0.1", 1) for _ in range(3)]
+    contexts = [ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) for _ in pairs]
+    for pair, context in zip(pairs, contexts, strict=True):
+        (tmp_path / "pair").write_text("".join(pair))
+        context.load_cert_chain(tmp_path / "pair")
+    servers = use({}, {}, {}, tls=contexts)
+    known = [RelayAccess(f"https://{servers[number].name}", "key", pairs[number][0]) for number in (0, 1)]
+    (tmp_path / "trusted").write_text(secrets_of(known)[CERTIFICATES])
+    settings.VERTEX_RELAY_CA = str(tmp_path / "trusted")
+    [fault] = doctor.CHECKS["relay"]()
+    assert fault.what.startswith(f"{servers[2].name}: the relay does not answer: SSL certificate")
+    assert [clock_check._relay_time(url) is not None for url in relays.urls()] == [True, True, False]
 
 
 def test_probes_do_not_wait_for_a_hanging_relay_and_call_it_only_once(use, monkeypatch):
