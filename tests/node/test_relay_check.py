@@ -53,10 +53,12 @@ class Answers(BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers["Content-Length"] or 0))
         self.server.may_answer.wait()
         status, body = self.server.answers.get(self.path, error(404, "room_not_found"))
+        content = json.dumps(body).encode()
         with suppress(OSError):
             self.send_response(status)
+            self.send_header("Content-Length", str(len(content)))
             self.end_headers()
-            self.wfile.write(json.dumps(body).encode())
+            self.wfile.write(content)
 
     do_POST = do_GET
 
