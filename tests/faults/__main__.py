@@ -25,6 +25,7 @@ from tests.faults.kept import BadResults, ResultFile
 from tests.faults.scenario import Scenario
 from tests.faults.table import late, line, summary, table
 from tests.faults.vertices import faketime
+from tests.logs.collector import keeping_logs
 
 ALONE = 0.45  # fraction of the run's time for scenarios that can't run in parallel with others
 
@@ -108,4 +109,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(keeping_logs(main))

@@ -22,6 +22,7 @@ from tests.faults.life import Life, Member, World
 from tests.faults.proxy import HONEST, Disturbance
 from tests.faults.supervisor import Supervisor
 from tests.faults.vertices import FaultyCluster
+from tests.logs.collector import keeping_logs
 
 WAITING_KEYGENS, WAITING_RESHARES, OPPOSITE, SIGNATURES, SLOW = 1000, 20, 200, 30, 10
 CALLERS = 16  # threads that make calls in parallel
@@ -178,4 +179,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(keeping_logs(main))

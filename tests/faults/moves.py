@@ -33,6 +33,7 @@ from tests.faults.restore import put_back
 from tests.faults.soak import Soak, Tally
 from tests.faults.struck import LyingRelay
 from tests.faults.vertices import Snapshot, thaw
+from tests.logs.collector import keeping_logs
 
 LEAVING, JOINING = "c", "d"
 PATIENCE = 120.0  # seconds after which a call of the client is repeated
@@ -204,4 +205,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(keeping_logs(main))

@@ -30,6 +30,7 @@ from tests.faults.points import POINTS
 from tests.faults.points import Path as Way
 from tests.faults.struck import DISTURBANCES, DiskFull, Fault, LyingRelay, NotReached, Stage
 from tests.faults.vertices import LEASE, freeze, thaw
+from tests.logs.collector import keeping_logs
 
 OPERATIONS = ("sign", "sign", "reshare", "reshare", "refresh", "abort", "keygen")
 CALM = 4.0  # average number of seconds between two faults
@@ -280,4 +281,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(keeping_logs(main))

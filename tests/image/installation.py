@@ -2,6 +2,7 @@
 
 import re
 import ssl
+import subprocess
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -11,6 +12,7 @@ import httpx
 
 from deploy.directory import url_of
 from tests.image.engine import EngineError, call, compose, engine
+from tests.logs.collector import LOGS
 
 
 def until_holds(holds: Callable[[], bool], seconds: float = 60) -> None:
@@ -26,6 +28,9 @@ class Installation:
     """The installation of a vertex or a relay."""
 
     directory: Path
+
+    def __post_init__(self) -> None:
+        LOGS.readers[self.directory] = self._collect_logs
 
     @property
     def name(self) -> str:
@@ -45,6 +50,8 @@ class Installation:
         return (self.directory / "secrets" / name).read_text().strip()
 
     def compose(self, *arguments: str) -> str:
+        if arguments[0] in ("up", "down", "rm"):  # these can remove containers, and so their logs
+            self._collect_logs()
         return compose(self.directory, *arguments)
 
     def containers(self, service: str = "", *, stopped_too: bool = False) -> list[str]:
@@ -91,12 +98,27 @@ class Installation:
                 found += f"\n== {service}\n" + call("logs", "--tail", "8", container, errors_too=True)
         return found
 
+    def _collect_logs(self) -> None:
+        """Give the whole log of each container to the collector. Never raise, because that would hide a failure."""
+        if engine() is None or not (self.directory / ".env").exists():
+            return
+        try:
+            containers = self.containers(stopped_too=True)
+            names = call("inspect", "--format={{.Name}}", *containers).split() if containers else []
+            for container, name in zip(containers, names, strict=True):
+                text = call("logs", "--timestamps", container, timeout=60, errors_too=True)
+                in_order = sorted(text.splitlines(keepends=True), key=lambda line: line.partition(" ")[0])
+                LOGS.add_text(f"containers/{name.lstrip('/')}-{container[:8]}.log", "".join(in_order))
+        except (EngineError, subprocess.TimeoutExpired, ValueError) as error:
+            LOGS.add_text(f"containers/{self.name}-unreadable.log", str(error))
+
     def remove(self) -> None:
         """Remove the installation's containers, volumes and networks."""
+        self._collect_logs()
         try:
             # These options make Podman remove all containers without waiting.
             options = ["--time=0", "--depend", "--ignore"] if engine() == "podman" else []
             call("rm", "--force", *options, *self.containers(stopped_too=True))
-            self.compose("down", "--volumes")
+            compose(self.directory, "down", "--volumes")
         except EngineError as error:
             print(error)

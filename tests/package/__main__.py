@@ -14,6 +14,7 @@ from pathlib import Path
 
 from tests.image.engine import engine, ensure_proxy_image, free_ports, host_address, keep_bridges, run
 from tests.image.installation import Installation
+from tests.logs.collector import keeping_logs
 from tests.package.wheel import CHECKOUT, build, files_below
 
 SOURCES = ("wheel", "git", "sdist", "folder")
@@ -94,4 +95,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    keeping_logs(main)

@@ -10,7 +10,7 @@ from tests.stages.table import CHECKOUT, STAGES, Stage, stage_of
 from tests.upgrade.checkout import Unavailable, git, resolve
 
 # All tests depend on the packages, on pytest's settings, and on the code that starts servers and vertices.
-EVERYTHING = re.compile(r"requirements|pyproject|tests/(conftest|servers)\.py|cluster/(locks/|\w+\.py)")
+EVERYTHING = re.compile(r"requirements|pyproject|tests/(conftest|servers|logs/plugin)\.py|cluster/(locks/|\w+\.py)")
 _DIFF = ("diff", "--name-only", "--no-renames", "-z")
 _IMPORT = re.compile(r"^ *from (tests[\w.]*) import (\([^)]*\)|.*)", re.MULTILINE)
 

@@ -13,7 +13,7 @@ class Stage:
 
     * `target` runs them. The marks `check` and `long` move single tests or files to a later target.
     * `concerns` has the beginnings of the paths outside tests/ whose changes this stage tests.
-    * `real` says that most of them use other processes. They get more time, and their logs stay on the disk.
+    * `real` says that most of them use other processes. They get more time, and their files are on the disk.
     * `heavy` says that its long tests need all cores, so that no other stage runs beside them.
     """
 

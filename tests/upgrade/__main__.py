@@ -4,12 +4,13 @@ Prints one line for each check. Exit status: 0 if all checks held, 1 if one fail
 """
 
 import argparse
-import shutil
 import sys
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 
+from tests.logs.collector import LOGS, keeping_logs
 from tests.upgrade.checkout import CHECKOUT, Unavailable, export
 from tests.upgrade.checks import Checks
 from tests.upgrade.releases import RELEASES, release_of
@@ -21,35 +22,30 @@ def main():
     commits = parser.parse_args().commits
     try:
         releases = [release_of(commit) for commit in commits]
-        held = [_holds(release) for release in releases]
+        statuses = [keeping_logs(partial(_test, release)) for release in releases]
     except Unavailable as error:
         print(error, file=sys.stderr)
         return 2
-    return 0 if all(held) else 1
+    return max(statuses)
 
 
-def _holds(release):
-    """Test the upgrade from one release, and return whether all checks held. Keep the logs only if one failed."""
+def _test(release):
+    """Test the upgrade from one release. Return 0 if all checks held, and else 1."""
     sys.path.append(str(CHECKOUT / "client" / "src"))  # the client is not installed
     from tests.upgrade.run import upgrade_from
 
     begun = time.monotonic()
-    folder = Path(tempfile.mkdtemp(prefix=f"vertex-upgrade-{release.commit}-"))
-    check = Checks(folder)
-    try:
+    with tempfile.TemporaryDirectory(prefix=f"vertex-upgrade-{release.commit}-") as temporary:
+        check = Checks(folder := Path(temporary))
         old = export(release.commit, folder / "source", release.unlocked)
-    except Unavailable:
-        shutil.rmtree(folder)
-        raise
-    with check("the run reaches its end"):
-        upgrade_from(release, old, folder, check)
-    held, failed = check.count("ok"), check.count("FAIL")
+        with check("the run reaches its end"):
+            upgrade_from(release, old, folder, check)
+        held, failed = check.count("ok"), check.count("FAIL")
+        LOGS.add_folder(folder)
     print(f"from {release.commit}: {held} of {held + failed} checks held, in {time.monotonic() - begun:.0f} s")
     if failed:
-        print(f"logs are in {folder}: start with failures.log")
-    else:
-        shutil.rmtree(folder)
-    return not failed
+        print("failures.log has the tracebacks.")
+    return int(bool(failed))
 
 
 if __name__ == "__main__":

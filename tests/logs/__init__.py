@@ -1,0 +1,1 @@
+"""The logs of processes and containers, which are kept if a test fails."""
