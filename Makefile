@@ -45,7 +45,7 @@ check: $(INSTALLED)
 check-long: $(INSTALLED)
 	@exec $(PY) -m tests.stages long
 
-# All stages, the upgrades from all releases and the package test. A further run does only what has not passed.
+# All stages, the advisories, the upgrades and the package test. A further run does only what has not passed.
 release-check: $(INSTALLED)
 	@exec $(PY) -m tests.stages.release $(ARGS)
 
@@ -168,6 +168,18 @@ $(DOCS_VENV)/.installed: requirements/docs.lock requirements/mermaid/package-loc
 	cd $(DOCS_VENV) && npm ci --ignore-scripts --loglevel=error
 	@touch $@
 
+# Asks pypi.org for security advisories about the packages of the image. It fails if it can't get an answer.
+AUDIT_VENV ?= build/audit-venv
+.PHONY: advisories
+advisories: $(INSTALLED) $(AUDIT_VENV)/.installed
+	@exec $(PY) -m tests.stages.advisories $(AUDIT_VENV)/bin/pip-audit
+
+$(AUDIT_VENV)/.installed: requirements/advisories.lock
+	@$(PYTHON) -I vertex/supported.py
+	$(PYTHON) -m venv $(AUDIT_VENV)
+	$(AUDIT_VENV)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r $<
+	@touch $@
+
 format: $(INSTALLED)
 	$(PY) -m ruff check --fix .
 	$(PY) -m ruff format .
@@ -180,6 +192,7 @@ lock:
 	$(COMPILE) requirements/dev.txt --constraint requirements.lock --output-file requirements/dev.lock
 	$(COMPILE) requirements/docs.txt --output-file requirements/docs.lock
 	$(COMPILE) requirements/sbom.txt --output-file requirements/sbom.lock
+	$(COMPILE) requirements/advisories.txt --output-file requirements/advisories.lock
 	cd requirements/mermaid && npm $(if $(ARGS),install,update) --package-lock-only
 
 # Updates the locks of PostgreSQL, Valkey, Vault, Helm and Kubernetes for this platform.

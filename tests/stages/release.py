@@ -25,11 +25,12 @@ from tests.upgrade.releases import RELEASES
 
 @dataclass(frozen=True)
 class Step:
-    """One row of the table. No other step runs beside a `heavy` one."""
+    """One row of the table. No other step runs beside a `heavy` one. One that `expires` runs even if it has passed."""
 
     name: str
     command: Sequence[str]
     heavy: bool = False
+    expires: bool = False
 
 
 def all_steps() -> list[Step]:
@@ -38,6 +39,7 @@ def all_steps() -> list[Step]:
     return [
         Step("lint", ("make", "lint")),
         Step("docs", ("make", "docs")),
+        Step("advisories", ("make", "advisories"), expires=True),
         *(Step(x.name, (*python, "tests.stages", x.name, *options.get(x.name, ())), x.heavy) for x in STAGES),
         *(Step(f"upgrade-from-{x.commit}", (*python, "tests.upgrade", x.commit)) for x in RELEASES),
         Step("package-test", (*python, "tests.package"), heavy=True),
@@ -71,7 +73,7 @@ class Check:
 
     def run(self, step: Step) -> None:
         """Run a step unless it has passed. A skipped test fails it."""
-        if (before := self.result(step))["result"] == "ok":
+        if (before := self.result(step))["result"] == "ok" and not step.expires:
             return
         begun, log = time.monotonic(), self.folder / f"{step.name}.log"
         print(f"{step.name} begins\n", end="", flush=True)

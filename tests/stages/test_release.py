@@ -31,6 +31,13 @@ def test_second_run_repeats_only_what_has_not_passed(check):
     assert ([again.result(step)["runs"] for step in steps], again.report(steps)) == ([1, 1, 1, 2], True)
 
 
+def test_step_whose_result_expires_runs_each_time(check):
+    step = Step("advisories", ["mkdir", ".release/once"], expires=True)
+    for result in ("ok", "FAILED"):
+        check.run_all([step], 1)
+        assert check.result(step)["result"] == result
+
+
 @pytest.mark.parametrize(
     ("file", "kept"), [("docs/design.md", ["image", "mpc"]), ("docs/install.md", ["mpc"]), ("keys/new.py", [])]
 )
