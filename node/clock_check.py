@@ -10,7 +10,7 @@ import httpx
 from keys import clock
 from keys.sessions import relays
 from vertex import liveness
-from vertex.errors import is_backend_down
+from vertex.outages import is_backend_down
 from vertex.outbound import relay_trust
 
 TOLERANCE = 10  # seconds by which two clocks may differ

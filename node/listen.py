@@ -21,9 +21,9 @@ from node.safely import call_safely
 from node.siem import feed_siem
 from node.sweep import clean_once, sweep_once
 from vertex import metrics, probe
-from vertex.errors import is_backend_down
-from vertex.liveness import set_reconciled, start_heartbeat
+from vertex.liveness import record_interruption, set_reconciled, start_heartbeat
 from vertex.locks import ProcessLock
+from vertex.outages import is_backend_down
 
 log = structlog.get_logger()
 LISTEN_LOCK = 0x7665_7274  # number of the database lock that only one `listen` can hold; the others wait
@@ -40,6 +40,7 @@ def run() -> NoReturn:
             with closing(ProcessLock(LISTEN_LOCK)) as lock:
                 stand_by(lock)
                 set_reconciled(False)
+                record_interruption()
                 if not has_heartbeat:
                     start_heartbeat("listen")
                     has_heartbeat = True
@@ -47,7 +48,8 @@ def run() -> NoReturn:
         except Exception as error:
             if not is_backend_down(error):
                 raise
-            log.warning("listen_waits_for_back_end", error=str(error))
+            log.exception("listen_waits_for_back_end")
+            record_interruption()
             connections.close_all()
             probe.touch()
             time.sleep(RETRY_IN)

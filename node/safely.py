@@ -5,7 +5,8 @@ from collections.abc import Callable
 import structlog
 from django.db import connections
 
-from vertex.errors import is_backend_down
+from vertex.liveness import record_interruption
+from vertex.outages import is_backend_down
 
 log = structlog.get_logger()
 
@@ -15,10 +16,9 @@ def call_safely(call: Callable[[], object]) -> object:
     try:
         return call()
     except Exception as error:
+        log.exception("listen_failed")
         if is_backend_down(error):
-            log.warning("listen_failed", error=str(error))
-        else:
-            log.exception("listen_failed")
+            record_interruption()
         return None
     finally:
         connections.close_all()

@@ -19,7 +19,7 @@ from keystore import KeystoreError, keystore
 from peers.own_keys import ensure_card
 from server.tuning import tune_process
 from vertex import liveness, metrics, probe
-from vertex.errors import is_backend_down
+from vertex.outages import is_backend_down
 from vertex.postgres.pool import Pool
 
 log = structlog.get_logger()

@@ -53,7 +53,7 @@ def _end_outdated_rooms(share_ids: Collection[UUID]) -> None:
     sessions = ProtocolSession.objects.filter(kind="sign", finished_at=None, params__variant=VARIANT)
     outdated = sessions.filter(share__in=share_ids, share__state__in=KeyShare.ENDED).exclude(round=RELEASED)
     for session in outdated.select_related("share"):
-        end_room(session.share, session.room, size=session.room_size or 0, reason="share_superseded")
+        end_room(session.share, session.room, session.relay, size=session.room_size or 0, reason="share_superseded")
 
 
 def withdraw_futile_decisions(user_id: UUID | None = None) -> None:

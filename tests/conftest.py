@@ -65,6 +65,19 @@ def no_repeats_to_the_relay(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("relay.client.REPEAT_FOR", 0.0)
 
 
+@pytest.fixture
+def heartbeats() -> None:
+    """Let the test send the heartbeats of workers and `listen` itself, or leave them out."""
+
+
+@pytest.fixture(autouse=True)
+def processes_seem_alive(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let calls begin and blame peers as if a worker and `listen` ran, unless the test uses `heartbeats`."""
+    if "heartbeats" not in request.fixturenames:
+        monkeypatch.setattr("vertex.liveness.require_worker", lambda: None)
+        monkeypatch.setattr("vertex.liveness.was_interrupted", lambda: False)
+
+
 def pytest_configure() -> None:
     settings.WHITENOISE_AUTOREFRESH = True  # otherwise each test client would first list all static files
 

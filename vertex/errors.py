@@ -10,18 +10,16 @@ from math import ceil
 from typing import Any, TypeVar
 from uuid import UUID
 
-import psycopg
-import redis
 import structlog
 from django.conf import settings
 from django.core import exceptions as django_exceptions
-from django.db import InterfaceError, OperationalError, ProgrammingError
 from django.db.models import Model, QuerySet
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
 from django.views import defaults
-from kombu import exceptions as kombu_exceptions
 from rest_framework import exceptions, status
 from rest_framework.response import Response
+
+from vertex.outages import cause_of_outage
 
 M = TypeVar("M", bound=Model)
 R = TypeVar("R", bound=HttpResponse)
@@ -199,31 +197,14 @@ def as_api_error(exc: Exception) -> ApiError:
             return ApiError("bad_request_params", f"the query has more than {most} parameters")
         case django_exceptions.SuspiciousOperation() | django_exceptions.BadRequest():
             return ApiError("bad_request_params", "the request is malformed")
-    if is_backend_down(exc):
-        logger.error("back_end_unavailable", error=f"{type(exc).__name__}: {exc}")
-        return _backend_down()
-    logger.exception("internal_problem", exc_info=exc)
-    return _internal_problem()
+    logger.exception("internal_problem", exc_info=exc)  # the log shortens an outage to one line
+    return _own_failure(exc)
 
 
-def _backend_down() -> ApiError:
-    return ApiError("not_ready", "the database or Redis of this vertex does not answer")
-
-
-def _internal_problem() -> ApiError:
+def _own_failure(exc: BaseException | None) -> ApiError:
+    if cause := cause_of_outage(exc):
+        return ApiError("not_ready", cause)
     return ApiError("internal_problem", "an internal error occurred: the vertex has logged it")
-
-
-def is_backend_down(exc: BaseException | None) -> bool:
-    """Return whether the exception means that PostgreSQL or Redis is down, or that the database is being restored."""
-    match exc:
-        case OperationalError() | InterfaceError() | psycopg.OperationalError():
-            return True
-        case redis.RedisError() | kombu_exceptions.OperationalError():
-            return True
-        case ProgrammingError():  # tables, or the rights to them, are missing during a restore
-            return isinstance(exc.__cause__, psycopg.errors.UndefinedTable | psycopg.errors.InsufficientPrivilege)
-    return False
 
 
 def _sentences(detail: Any, path: str = "") -> Iterator[str]:
@@ -261,10 +242,10 @@ def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
 
 def server_error(request: HttpRequest) -> HttpResponse:
     """Answer after an exception outside the API's views (handler500). Django has logged the exception."""
-    away = is_backend_down(sys.exception())
+    error = _own_failure(sys.exception())
     if not request.path.startswith(CONSOLE):
-        return json_error(_backend_down() if away else _internal_problem())
-    if not away:
+        return json_error(error)
+    if error.err_type != "not_ready":
         return with_err_type(defaults.server_error(request), "internal_problem")
     headers = {"Retry-After": str(RETRY_AFTER)}
     page = HttpResponse(_CONSOLE_BACKEND_DOWN, status=status.HTTP_503_SERVICE_UNAVAILABLE, headers=headers)

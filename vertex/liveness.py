@@ -3,17 +3,23 @@
 import threading
 import time
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import lru_cache
 from typing import Literal
 
 import redis
+import structlog
 from django.conf import settings
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from vertex import probe, redis_commands
+from vertex.errors import ApiError
+from vertex.outages import cause_of_outage
 
-BEAT_EVERY = 5.0  # seconds between two heartbeats
+log = structlog.get_logger()
+BEAT_EVERY = 0.5  # seconds between two heartbeats
+LATE = 1.5  # seconds without a heartbeat after which a process may have missed a peer's answer
 _LISTED = b"listed"  # a member of the set of uncompared parties, because Redis has no empty sets
 ALIVE_FOR = 15  # seconds without a heartbeat after which a process counts as dead
 FAULT_FOR = 40  # seconds; a worker repeats the fault of its keystore sooner
@@ -46,7 +52,44 @@ def _name(what: str) -> str:
 
 def send_heartbeat(process: str) -> None:
     """Record that a process (`worker`, `listen`, or a worker for `webhooks`) is alive."""
-    connection().set(_name(f"heartbeat:{process}"), str(time.time()), ex=ALIVE_FOR)
+    name = _name(f"heartbeat:{process}")
+    left, _ = redis_commands.send(("PTTL", name), ("SET", name, str(time.time()), "EX", ALIVE_FOR))
+    if _is_late(left):
+        record_interruption()
+
+
+def _is_late(milliseconds_left: int) -> bool:
+    return milliseconds_left < 1000 * (ALIVE_FOR - LATE)
+
+
+def record_interruption() -> None:
+    """Record that this vertex may have lost letters just now, for as long as their senders can then seem silent."""
+    milliseconds = int(1000 * (settings.VERTEX_PEER_TIMEOUT + settings.VERTEX_SWEEP + LATE))
+    with suppress(redis.RedisError):  # then the heartbeats fail too
+        redis_commands.send(("SET", _name("interrupted"), 1, "PX", milliseconds))
+
+
+def was_interrupted() -> bool:
+    """Return whether the workers, `listen` or a back end are away, or were a moment ago."""
+    heartbeats = [("PTTL", _name(f"heartbeat:{process}")) for process in ("worker", "listen")]
+    try:
+        interrupted, *left = redis_commands.send(("EXISTS", _name("interrupted")), *heartbeats)
+    except redis.RedisError:
+        return True
+    return bool(interrupted) or any(map(_is_late, left))
+
+
+def require_worker() -> None:
+    """Raise ApiError `not_ready` if no worker would get a new call."""
+    try:
+        if redis_commands.send(("EXISTS", _name("heartbeat:worker")))[0]:
+            return
+        check_writable()  # a full Redis refuses heartbeats
+        cause = "no worker of this vertex is running"
+    except redis.RedisError as error:
+        log.exception("call_refused")
+        cause = cause_of_outage(error)
+    raise ApiError("not_ready", f"{cause}, so the call was not begun: repeat it")
 
 
 def alive(process: str) -> bool:
@@ -132,7 +175,7 @@ def start_heartbeat(process: str) -> threading.Thread:
             try:
                 send_heartbeat(process)
             except redis.RedisError:
-                pass
+                log.exception("heartbeat_failed")
             time.sleep(BEAT_EVERY)
 
     thread = threading.Thread(target=run, name=f"heartbeat-{process}", daemon=True)

@@ -1,10 +1,16 @@
 """Configuration of logging: JSON lines on standard error, without request bodies and secrets."""
 
 import logging
+import sys
+import time
 from collections.abc import MutableMapping
+from threading import Lock
 from typing import Any
 
 import structlog
+
+OUTAGE = "back_end_unavailable"
+OUTAGE_ENDS_AFTER = 30.0  # seconds without the same error, after which it is logged again
 
 # Fields that are redacted, because a secret could be logged under these names by mistake.
 _SECRETS = frozenset(
@@ -31,10 +37,48 @@ def _redact(logger: Any, method: str, event: MutableMapping[str, Any]) -> Mutabl
 
 
 def _one_line(logger: Any, method: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
-    """Drop the traceback of a refused Host header. Anybody could fill the log with these useless tracebacks."""
+    """Drop the tracebacks that would only fill the log: those of an outage, and of a refused Host header."""
     if event.get("logger") == "django.security.DisallowedHost":
         event.pop("exc_info", None)
+    if outage := _outage_in(event.get("exc_info")):
+        del event["exc_info"]
+        event.update({"event": OUTAGE, "during": event["event"], "error": outage})
     return event
+
+
+def _outage_in(exc_info: Any) -> str:
+    """Return the first line of a logged exception if it means that PostgreSQL or Redis is down, else ""."""
+    if not exc_info:
+        return ""
+    from vertex.outages import is_backend_down
+
+    error = sys.exception() if exc_info is True else exc_info[1] if isinstance(exc_info, tuple) else exc_info
+    return f"{type(error).__name__}: {error}".partition("\n")[0] if is_backend_down(error) else ""
+
+
+class OncePerOutage(logging.Filter):
+    """The filter that passes an outage once for each request that it hits, and once for all other work."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._seen: dict[tuple[str, str], float] = {}  # the last time of each error and request, the oldest first
+        self._lock = Lock()
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        if isinstance(record.msg, dict):
+            outage = record.msg.get("error", "") if record.msg.get("event") == OUTAGE else ""
+        else:
+            outage = _outage_in(record.exc_info)
+        if not outage:
+            return True
+        context, now = structlog.contextvars.get_contextvars(), time.monotonic()
+        line = outage, str(context.get("request_id") or context.get("request_ids"))
+        with self._lock:
+            while self._seen and self._seen[oldest := next(iter(self._seen))] < now - OUTAGE_ENDS_AFTER:
+                del self._seen[oldest]
+            is_new = self._seen.pop(line, None) is None
+            self._seen[line] = now
+        return is_new
 
 
 _SHARED: list[Any] = [
@@ -76,7 +120,8 @@ def configure(level: str) -> dict[str, Any]:
                 "foreign_pre_chain": _SHARED,
             }
         },
-        "handlers": {"stderr": {"class": "logging.StreamHandler", "formatter": "json"}},
+        "filters": {"outages": {"()": OncePerOutage}},
+        "handlers": {"stderr": {"class": "logging.StreamHandler", "formatter": "json", "filters": ["outages"]}},
         "root": {"handlers": ["stderr"], "level": level},
         "loggers": {
             # These loggers would write URLs with queries, which can contain tokens.

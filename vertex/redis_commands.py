@@ -1,6 +1,5 @@
 """Redis commands for the steps of every call, on redis-py's connections. Its client takes three times the CPU time."""
 
-import time
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any
@@ -10,9 +9,7 @@ import redis
 from django.conf import settings
 
 TIMEOUT = 2.0  # seconds in which Redis must answer
-RECENT = 0.02  # seconds for which an answer of Redis counts as proof that it runs
 Command = tuple[Any, ...]
-_answered_at = 0.0
 
 
 def send(*commands: Command, timeout: float = TIMEOUT) -> list[Any]:
@@ -20,7 +17,6 @@ def send(*commands: Command, timeout: float = TIMEOUT) -> list[Any]:
 
     If Redis has closed a kept connection or has become a replica, send the commands again on a new one.
     """
-    global _answered_at  # noqa: PLW0603
     pool, idle = _connections(settings.REDIS_URL, timeout)
     try:
         connection = idle.pop()
@@ -38,14 +34,7 @@ def send(*commands: Command, timeout: float = TIMEOUT) -> list[Any]:
         raise
     finally:
         idle.append(connection)
-    _answered_at = time.monotonic()
     return answers
-
-
-def check_running() -> None:
-    """Raise RedisError if Redis does not answer."""
-    if time.monotonic() - _answered_at > RECENT:
-        send(("PING",))
 
 
 def _exchange(connection: Any, commands: tuple[Command, ...]) -> list[Any]:

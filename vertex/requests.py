@@ -28,10 +28,12 @@ def common_request_id(ids: Iterable[str]) -> str:
 
 
 @contextmanager
-def bound_request_id(given: str) -> Iterator[None]:
-    """Use `given` as the current request's id inside the `with` block. Do nothing if `given` is empty."""
-    if not given:
-        yield
-        return
-    with structlog.contextvars.bound_contextvars(**{_NAME: given}):
+def bound_request_id(*given: str) -> Iterator[None]:
+    """Use an id as the current request's inside the `with` block. Ignore empty ones.
+
+    Work for several requests has no id of its own. Its log lines list theirs as `request_ids`.
+    """
+    ids = sorted(set(given) - {""})
+    names: dict[str, object] = {"request_ids": ids} if len(ids) > 1 else {_NAME: ids[0]} if ids else {}
+    with structlog.contextvars.bound_contextvars(**names):
         yield

@@ -3,16 +3,16 @@
 import time
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from http import HTTPStatus
 from typing import Any
 
-import redis
-
-from keys.calls import operations, performing, wakes
+from keys.calls import operations, performing
 from keys.calls.call import Call, Preference
 from keys.models import ApiUser, KeyShare, Operation
 from peers.signing.bodies import fields_of
 from peers.signing.calls import SigningCall
-from vertex import redis_commands
+from peers.signing.cancelling import end_overdue_call, unfinished_error
+from vertex import liveness
 from vertex.errors import ApiError
 from vertex.requests import request_id
 from wallets.steps import Steps
@@ -59,9 +59,9 @@ class Asker:
             raise ApiError("not_ready", "the time for this call was over before signing began: repeat the call")
 
     def new_operation(self, action: str) -> Operation:
-        """Return the row for a call, without storing it. Raise ApiError `not_ready` if it is too late for one."""
+        """Return the row for a call, without storing it. Raise ApiError `not_ready` if it can't begin now."""
         self.check_time()
-        redis_commands.check_running()
+        liveness.require_worker()
         preference = Preference(respond_async=False, seconds=PATIENCE - _AFTER_SIGNING)
         caller: dict[str, Any] = {"caller": self.actor, "user": self.user, "token": self.token}
         call = Call(action=action, time=self.time, preference=preference, request_id=request_id(), **caller)
@@ -74,25 +74,15 @@ class Asker:
 
     def wait_for(self, operation: Operation) -> None:
         """Read a call's state into its row once it has ended, or the time is over, even if Redis is silent."""
-        while operation.state == Operation.State.PENDING and self.left_to_sign:
-            try:
-                wakes.wait_for(operation.id, seconds=min(self.left_to_sign, _SLICE), timeout=2 * _SLICE)
-            except redis.RedisError:
-                time.sleep(min(self.left_to_sign, _SLICE / 5))
-            performing.with_new_connection_if_broken(lambda: operations.read_again(operation))
+        performing.wait_for_end(operation, until=time.monotonic() + self.left_to_sign, longest=_SLICE)
 
-    def result_of(self, call: SigningCall, operation: Operation) -> dict[str, Any]:
+    def result_of(self, operation: Operation) -> dict[str, Any]:
         """Wait for the result of a call that has begun. Raise ApiError if it fails, or doesn't end in time."""
         self.wait_for(operation)
-        if operation.state == Operation.State.PENDING:
-            call.cancel(operation.id)
-            operations.read_again(operation)
-        if operation.state == Operation.State.PENDING:
-            raise call.unfinished(operation.id)
-        result = dict(operation.result or {})
-        if operation.state == Operation.State.FAILED:
-            raise ApiError.from_body(result)
-        return result
+        answer = performing.conclude(operation, cancel=end_overdue_call, unfinished=unfinished_error)
+        if answer.status != HTTPStatus.OK:
+            raise ApiError.from_body(answer.body)
+        return dict(answer.body)
 
 
 def sign(asker: Asker, key: KeyShare, body: dict[str, Any]) -> Steps[dict[str, Any]]:
@@ -100,4 +90,4 @@ def sign(asker: Asker, key: KeyShare, body: dict[str, Any]) -> Steps[dict[str, A
     call, operation = asker.call(key, body), asker.new_operation(f"{key.scheme}.sign")
     call.start(operation, asker.deadline)
     yield
-    return asker.result_of(call, operation)
+    return asker.result_of(operation)

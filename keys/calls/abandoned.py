@@ -10,6 +10,7 @@ from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
 from keys.calls import operations, queries, wakes
+from keys.calls.call import Call
 from keys.models import Operation
 from vertex.errors import ApiError
 
@@ -59,11 +60,27 @@ def _lock_if_not_begun(operation_id: UUID, **also: Any) -> bool:
 
 
 @transaction.atomic
-def fail_if_not_begun(operation_id: UUID) -> bool:
+def fail_if_not_begun(operation_id: UUID, cause: str = "the call was interrupted") -> bool:
     """End a call with `not_ready`, which frees its Idempotency-Key, unless it has begun. Return whether it ended."""
-    error = ApiError("not_ready", "the call was interrupted before any work began; repeat it", retry_after=1)
+    error = ApiError("not_ready", f"{cause}. No work has begun: repeat the call", retry_after=1)
     waits = _lock_if_not_begun(operation_id, task="", arguments={})
     return waits and operations.finish(operation_id=operation_id, error=error)
+
+
+def end_unless_begun(call: Call, operation_id: UUID, cause: str) -> Operation:
+    """End what has not begun of a call whose start an outage has interrupted. Return the row that has its answer.
+
+    The commit that begins the call may still be on its way. So store the row if it is missing, which waits for that
+    commit or makes it fail.
+    """
+    operation = operations.new_operation(call)
+    operation.id = operation_id
+    is_stored = queries.insert_operation_if_new(operation) or queries.read_outcome(operation_id) is not None
+    if not is_stored and (earlier := operations.store_or_find(operation)) is not None:
+        return earlier
+    for waiting in not_begun(operation_id):
+        fail_if_not_begun(waiting.id, cause)
+    return operations.read_again(operation)
 
 
 def drop_what_has_not_begun(operation_id: UUID) -> None:

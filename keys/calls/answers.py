@@ -1,16 +1,33 @@
-"""The answers to calls, and the sealed secrets in their stored results."""
+"""The answers to calls, and the sealed secrets in their stored results.
 
+`answer_of` chooses every answer of a stored call, from its rows alone. For a signature, the first matching row wins:
+
+| stored state | answer | its Idempotency-Key |
+| --- | --- | --- |
+| signed | the signature | kept |
+| this vertex's signature share has left, or still can | `may_be_signed` | kept |
+| nothing has left or can leave, after an outage here or at the relays | `not_ready` | freed |
+| a rule, a person or a peer has refused, or too few peers have answered | that error | kept, unless operators decide |
+
+The transaction that ends a call's last session stores the error, and so makes a release impossible.
+"""
+
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 from uuid import UUID
 
 import msgspec
 
-from keys.calls import sealed_secrets
+from audit.peer_names import name_peers_in
+from keys.calls import operations, sealed_secrets
 from keys.calls.sealed_secrets import AnswerKey
-from keys.models import Operation
+from keys.models import Operation, ProtocolSession
+from vertex.errors import ApiError
 
 SEALED = "sealed"  # name of the field for an encrypted secret in a result
+State = Operation.State
+Unfinished = Callable[[UUID], ApiError]  # reads the work of a pending call, and returns its error
 
 
 @dataclass(frozen=True)
@@ -28,8 +45,34 @@ class Pending:
     operation_id: UUID
 
 
-def answer_of(operation: Operation, answer_key: AnswerKey | None = None) -> Answer:
-    """Return a finished operation's result or error, including its secret if ``answer_key`` is given."""
+def unfinished_error(operation_id: UUID) -> ApiError:
+    """Return the error for a call that signs nothing, and still goes on when its caller's wait is over.
+
+    If its session is parked, the error names the parties for which it waits.
+    """
+    running = ProtocolSession.objects.filter(operation_id=operation_id, state=ProtocolSession.State.RUNNING)
+    present, awaits = running.values_list("round", "params__awaits").first() or (None, None)
+    parties = awaits["parties"] if awaits and awaits["round"] == present else ""
+    text = f"not finished in time{parties}; the call may go on: see /operations/{operation_id}"
+    return ApiError("executor_result", text)
+
+
+def answer_of(
+    operation: Operation, answer_key: AnswerKey | None = None, *, unfinished: Unfinished = unfinished_error
+) -> Answer:
+    """Return the answer that a call's rows give now, including its secret if ``answer_key`` is given.
+
+    Each request of a batch has an answer of its own.
+    """
+    if operation.state == State.PENDING:
+        parts = list(Operation.objects.filter(parent=operation.id).order_by("index"))
+        of_parts = [answer_of(part, unfinished=unfinished) for part in parts]
+        error = None if parts else name_peers_in(unfinished(operation.id))
+        # Read the call last, because its work is deleted when it ends.
+        if operations.read_again(operation).state == State.PENDING:
+            if error is not None:
+                return Answer(error.body, error.status)
+            return Answer([operations.batch_item(answer.status, answer.body) for answer in of_parts])
     result, sealed = public_result(operation), _sealed(operation)
     if sealed is not None and answer_key is not None:
         result |= msgspec.json.decode(answer_key.open(bytes.fromhex(sealed), operation.id.bytes))

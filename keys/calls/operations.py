@@ -5,6 +5,7 @@ This module stores and ends them. `performing` takes a call from its start to it
 
 from collections.abc import Mapping
 from datetime import timedelta
+from http import HTTPStatus
 from typing import Any
 from uuid import UUID
 
@@ -113,8 +114,7 @@ def finish(
     if ended is None:
         return False
     operation_finished(operation_id)
-    # Ignore errors of Redis, because a waiting view reads the operation's row every few seconds anyway.
-    transaction.on_commit(lambda: wakes.wake(operation_id), robust=True)
+    transaction.on_commit(lambda: wakes.wake(operation_id))
     if ended.batch_id is not None:
         _finish_batch(operation_id)
     return True
@@ -133,7 +133,7 @@ def finish_each(
     if whole := [each for each, batch in ended.items() if batch is None]:
         for operation_id in whole:
             operation_finished(operation_id, items[operation_id] if items else None)
-        transaction.on_commit(lambda: wakes.wake(*whole), robust=True)
+        transaction.on_commit(lambda: wakes.wake(*whole))
     last_parts = {batch: each for each, batch in ended.items() if batch is not None}
     for batch in sorted(last_parts):
         _finish_batch(last_parts[batch])
@@ -158,27 +158,36 @@ def _outcome(operation_id: UUID, outcome: Any) -> queries.Outcome:
 
 
 def _finish_batch(part_id: UUID) -> None:
-    """End a batch if all its parts have ended.
+    """End a batch if all its parts have ended. If all have failed with `not_ready`, the batch fails in the same way.
 
     Parts that end at the same time wait for the lock on the batch's row. So the last of them sees that all have ended.
     """
     batch = Operation.objects.select_for_update(of=("self",)).filter(parts=part_id, state=State.PENDING).first()
     if batch is None or batch.parts.filter(state=State.PENDING).exists():
         return
-    ended = batch.parts.order_by("index").values_list("state", "result")
-    answers = [{"Signature" if state == State.DONE else "Error": result} for state, result in ended]
-    finish(operation_id=batch.id, result=answers)
+    ended: list[Any] = list(batch.parts.order_by("index").values_list("status", "result"))
+    if all(status == HTTPStatus.SERVICE_UNAVAILABLE for status, _ in ended):
+        finish(operation_id=batch.id, error=ApiError.from_body(ended[0][1]))
+    else:
+        finish(operation_id=batch.id, result=[batch_item(status, result) for status, result in ended])
 
 
-def end_overdue() -> int:
-    """End overdue operations whose work has begun without a protocol session. Return the number of ended operations.
+def batch_item(status: int, body: Any) -> dict[str, Any]:
+    """Return the answer to one request as an item of its batch's answer."""
+    return {"Signature" if status == HTTPStatus.OK else "Error": body}
+
+
+def end_overdue(operation_id: UUID | None = None) -> int:
+    """End this call, or all calls, if the work is overdue and needs no protocol session. Return the number of calls.
 
     `abandoned.end_abandoned_calls` ends those whose work has not begun.
     """
     overdue = Operation.objects.filter(state=State.PENDING, session=None, parts=None, deadline__lt=Now())
     overdue = overdue.filter(with_peers=False).exclude(task="", arguments={}, parent=None)
-    error = ApiError("executor_result", "the call was not finished in time")
-    return sum(finish(operation_id=operation_id, error=error) for operation_id in overdue.values_list("id", flat=True))
+    if operation_id is not None:
+        overdue = overdue.filter(id=operation_id)
+    error = ApiError("not_ready", "no worker of this vertex has finished the call in time: repeat it")
+    return sum(finish(operation_id=overdue_id, error=error) for overdue_id in overdue.values_list("id", flat=True))
 
 
 def find_lost_calls(**which: Any) -> list[Operation]:

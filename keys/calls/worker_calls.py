@@ -23,7 +23,7 @@ def send_to_worker(operation: Operation, *, task: str, arguments: dict[str, Any]
     with transaction.atomic():
         abandoned.require_pending(operation)
         Operation.objects.filter(id=operation.id).update(task=task, arguments=arguments)
-        transaction.on_commit(lambda: queue_task(operation.id, task))
+        transaction.on_commit(lambda: queue_task(operation.id, task), robust=True)  # the sweep sends it again
 
 
 def find_pending(operation_id: str) -> Operation | None:

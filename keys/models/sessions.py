@@ -151,6 +151,11 @@ class ProtocolSession(models.Model):
         """The X-Request-Id of the call that the session serves, here or at a peer. Empty if it serves several."""
         return self.operation.request_id if self.operation else str(self.params.get("request_id", ""))
 
+    @property
+    def request_ids(self) -> list[str]:
+        """The X-Request-Ids of all calls that the session serves."""
+        return [self.request_id, *(item.get("request_id", "") for item in self.params.get("items", ()))]
+
 
 class UsedSid(models.Model):
     """The session id (`sid`) of a deleted signing session. The same share must never use it again."""

@@ -7,6 +7,7 @@ call blocks no worker.
 
 import asyncio
 import hmac
+import time
 import uuid
 from dataclasses import dataclass
 from datetime import timedelta
@@ -143,10 +144,12 @@ def _wait_for_signature(question: RuleRequest) -> None:
         transaction.on_commit(
             lambda: app.send_task("keys.rule_question", args=[str(question.id)], queue="sign"), robust=True
         )
-    wakes.wait_for(question.id, seconds=settings.VERTEX_RULE_TIMEOUT)
-    question.refresh_from_db()
-    if not question.token:
-        raise NoServerApproval("no worker has signed the question to the rule's server in time")
+    until = time.monotonic() + settings.VERTEX_RULE_TIMEOUT
+    while not question.token:
+        if (left := until - time.monotonic()) <= 0:
+            raise ApiError("not_ready", "no worker has signed the question to the rule's server: repeat the call")
+        wakes.wait_for(question.id, seconds=left)
+        question.refresh_from_db()
 
 
 @shared_task(name="keys.rule_question")
@@ -157,7 +160,7 @@ def question_task(identifier: str) -> None:
         return
     with transaction.atomic():
         RuleRequest.objects.filter(id=question.id).update(token=vertex_identity.sign_jwt(question.claims))
-        transaction.on_commit(lambda: wakes.wake(question.id), robust=True)
+        transaction.on_commit(lambda: wakes.wake(question.id))
 
 
 def _post(url: str, token: str) -> _Answer:

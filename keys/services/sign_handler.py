@@ -113,7 +113,7 @@ class SignHandler(SessionHandler):
         able to finish the signature.
         """
         why = error.message.removesuffix("; nothing was changed")
-        return may_be_signed_error([session], why) if session.round == RELEASED else error
+        return may_be_signed_error(session, why) if session.round == RELEASED else error
 
     def finish(self, session: ProtocolSession, lease: Lease, result: Any) -> None:
         results = results_of(session, result) if is_batch(session) else [result]

@@ -20,7 +20,8 @@ from keys.policies.check import Denied
 from keys.sessions.faults import OLD_FORM, PartyFault
 from keys.shares.permissions import possible_errors
 from vertex import metrics, redis_commands
-from vertex.errors import ApiError, is_backend_down
+from vertex.errors import ApiError
+from vertex.outages import is_backend_down
 from vertex.requests import request_id
 
 log = structlog.get_logger()

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
-from keys.calls import abandoned
 from keys.effects import effect_params
 from keys.message_digest import digest_of
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
@@ -14,14 +13,11 @@ from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
 from keys.selectors import key_of
 from keys.serializers.ethereum import check_ethereum_fields
-from keys.services.sign_handler import RELEASED
 from keys.services.signature_counts import counting_errors, outcome_of
 from keys.sessions.psbts import psbt_params
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import session_cancel, session_open
-from keys.sessions.signing_requests import (
-    may_be_signed_error,
-)
+from keys.sessions.signing_requests import digests_of, unfinished_error
 from keys.shares.permissions import require
 from keys.signing_steps import SigningStep
 from mpc.schemes import scheme_of
@@ -103,28 +99,12 @@ def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room
 
 
 def signing_cancel(operation_id: UUID) -> None:
-    """End the sessions of a call or batch that timed out, if no worker has begun them.
-
-    Raise ApiError `may_be_signed` if a worker has begun a session and not ended it yet.
-    """
-    calls = _with_parts(operation_id)
-    for call in calls:
+    """End the sessions of a call or batch that timed out, unless a worker has them."""
+    for call in (operation_id, *Operation.objects.filter(parent=operation_id).values_list("id", flat=True)):
         session_cancel(call)
-    if ProtocolSession.objects.filter(operation_id__in=calls, finished_at=None).exists():
-        raise signing_unfinished_error(operation_id)
 
 
 def signing_unfinished_error(operation_id: UUID) -> ApiError:
-    """Return the error for a call or batch that still goes on when its caller's wait is over.
-
-    This is `may_be_signed`, unless a request has not begun yet. That error would not list its digest.
-    """
-    if abandoned.not_begun(operation_id).exists():
-        return ApiError("not_ready", f"the call is still starting, and may sign: see /operations/{operation_id}")
-    sessions = ProtocolSession.objects.filter(operation_id__in=_with_parts(operation_id)).order_by("created_at")
-    begun = [session for session in sessions if session.finished_at is None or session.round == RELEASED]
-    return may_be_signed_error(begun, f"signing was not finished in time, and goes on: see /operations/{operation_id}")
-
-
-def _with_parts(operation_id: UUID) -> list[UUID]:
-    return [operation_id, *Operation.objects.filter(parent=operation_id).values_list("id", flat=True)]
+    """Return the error for a call with a room that still goes on when its caller's wait is over."""
+    session = ProtocolSession.objects.filter(operation_id=operation_id).first()
+    return unfinished_error(operation_id, digests_of(session) if session else ())

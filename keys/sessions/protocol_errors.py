@@ -2,8 +2,6 @@
 
 import re
 
-from django.db import InterfaceError, OperationalError
-
 from keys.sessions.driver import Refused, TimedOut
 from keys.sessions.failure_notices import PartyFailed
 from keys.sessions.faults import OldFormRefused, PartyFault
@@ -14,6 +12,7 @@ from mpc.errors import Abort, Blame, ParameterMismatch, ProtocolError
 from mpc.identity import encode_keygen_id
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
+from vertex.outages import cause_of_outage, is_backend_down
 
 # Errors that can end a protocol without a bug in the code. No stack trace is logged for them.
 EXPECTED = (ProtocolError, Refused, RolledBack, ShareUnusable, RelayRefused, RelayUnavailable, ApiError)
@@ -26,8 +25,8 @@ PARAMETER_NAMES = {
     "new_identities": "the keygen ids",
     "deletions_required": "deletions_required (all parties that state it must state the same value)",
 }
-# Temporary errors of this host or its keystore. Sessions that can be replayed are then retried, not ended.
-TRANSIENT_ERRORS = (OperationalError, InterfaceError, OSError, KeystoreUnavailable)
+# Temporary errors of this host or its keystore. As in an outage, sessions that can be replayed are then retried.
+TRANSIENT_ERRORS = (OSError, KeystoreUnavailable)
 _CAUSES = (
     (PartyFailed, "another_party_failed"),
     (Blame, "blames_a_party"),
@@ -61,10 +60,9 @@ def api_error(error: Exception) -> ApiError:
         return ApiError("executor_result", str(error))
     if isinstance(error, KeystoreUnavailable):
         return ApiError("not_ready", "the keystore does not answer; nothing was changed")
-    if isinstance(error, TRANSIENT_ERRORS):
-        return ApiError(
-            "executor_result", "this vertex could not use its database or disk; repeat the call with a new room"
-        )
+    if isinstance(error, TRANSIENT_ERRORS) or is_backend_down(error):
+        cause = cause_of_outage(error) or "this vertex could not use its disk"
+        return ApiError("executor_result", f"{cause}; repeat the call with a new room")
     return ApiError("internal_problem", "an error ended the session: see the worker's log; nothing was changed")
 
 

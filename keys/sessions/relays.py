@@ -34,7 +34,7 @@ def resolve(address: str | None) -> str:
     Raises ApiError if this vertex may not use that relay.
     """
     default: str = settings.VERTEX_RELAY_URL.rstrip("/")
-    if address is None:
+    if address is None or address == default:
         return default
     url = (address if "://" in address else f"{urlsplit(default).scheme}://{address}").rstrip("/")
     try:

@@ -29,7 +29,7 @@ from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.failure_notices import send_notice
 from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, WaitEnded
 from keys.sessions.handler import handler_of
-from keys.sessions.lease import Lease
+from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.refusals import send_refusal
 from keys.sessions.relays import relay, resolve
 from keys.sessions.rooms import ROOM_REFUSALS, Room, RoomRefused, group_of, join, size_range
@@ -247,13 +247,30 @@ def worker_lost_error() -> ApiError:
     return ApiError("executor_result", "the worker that ran this was lost; repeat the call with a new room")
 
 
+def end_lost_session(session: ProtocolSession, *, tell: bool = True) -> bool:
+    """End a signature or export in place of its worker, which can then release nothing. Return whether it was ended."""
+    try:
+        lease = Lease(session.id, session.fence)
+        return session_fail(session_id=session.id, error=worker_lost_error(), actor="system", lease=lease, tell=tell)
+    except LeaseLost:
+        log.info("session_ended_meanwhile", session=str(session.id))
+        return False
+
+
 def session_cancel(operation_id: UUID) -> bool:
-    """End the session of a call that timed out, unless a worker has begun it. Return whether it was ended."""
-    session = ProtocolSession.objects.filter(operation_id=operation_id, state__in=UNSTARTED).first()
+    """End the session of a call that timed out, unless a worker has it or will replay it. Return whether it ended."""
+    session = ProtocolSession.objects.filter(operation_id=operation_id, finished_at=None).first()
     if session is None:
         return False
-    error = missing_parties_error(session)
-    return session_fail(session_id=session.id, error=error, actor="system", cause=error.cause)
+    if session.state in UNSTARTED and session.lease_until is None:
+        error = missing_parties_error(session)
+        return session_fail(session_id=session.id, error=error, actor="system", cause=error.cause)
+    return not (handler_of(session).durable or has_worker(session)) and end_lost_session(session)
+
+
+def has_worker(session: ProtocolSession) -> bool:
+    """Return whether a worker held the session's lease when its row was read."""
+    return session.lease_until is not None and session.lease_until > clock.now()
 
 
 def session_fail(
@@ -291,7 +308,7 @@ def session_fail(
     guard = Q(fence=lease.fence) if lease else Q(state__in=UNSTARTED, lease_until=None)
     ended: dict[str, Any] = {"state": State.FAILED, "finished_at": Now(), "lease_until": None, "fence": F("fence") + 1}
     attendance = error.attendance if isinstance(error, WaitEnded) else None
-    with bound_request_id(session.request_id), transaction.atomic():
+    with bound_request_id(*session.request_ids), transaction.atomic():
         locked = ProtocolSession.objects.select_for_update().filter(guard, id=session_id, finished_at=None).first()
         if locked is None:
             return False
@@ -317,7 +334,7 @@ def session_fail(
                 **(blame_data(blame) if blame else {}),
             },
         )
-    with bound_request_id(session.request_id):
+    with bound_request_id(*session.request_ids):
         _log_failure(session, error, attendance or Attendance(), session.age)
     if blame and blame.evidence:
         send_evidence(session, blame.evidence)

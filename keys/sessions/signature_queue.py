@@ -10,7 +10,6 @@ from concurrent.futures import ThreadPoolExecutor
 from threading import BoundedSemaphore, Event, Thread
 from uuid import UUID
 
-import redis
 import structlog
 from django.conf import settings
 from django.db import connections
@@ -60,8 +59,6 @@ class Runners:
                 if entry is not None:
                     self._threads.submit(self._turn, UUID(bytes=entry[1]), bool(reconciled))
                     continue
-            except redis.RedisError:
-                time.sleep(WAIT)
             except Exception:
                 log.exception("session_queue_failed")
                 time.sleep(WAIT)

@@ -8,6 +8,7 @@ except that of a PSBT (`psbts`). The protocol gets one list of all signatures.
 from collections.abc import Collection, Iterable, Sequence
 from itertools import accumulate, pairwise
 from typing import Any
+from uuid import UUID
 
 from keys.effects import effects_for_log
 from keys.models import ProtocolSession
@@ -95,23 +96,31 @@ def signature_answer(result: Signature | bytes | SignedPsbt) -> dict[str, Any]:
     return {"r": f"{result.r:064x}", "s": f"{result.s:064x}", "v": result.v, "der": result.der.hex()}
 
 
-def may_be_signed_error(sessions: Iterable[ProtocolSession], why: str, only: Collection[int] | None = None) -> ApiError:
+def may_be_signed_error(session: ProtocolSession, why: str, only: Collection[int] | None = None) -> ApiError:
     """Return the error for signing requests that failed here, while another party may have got the signature.
 
     ``only`` contains the indices of the failed requests in a batch. By default, all requests have failed.
     """
-    digests = [
-        each
-        for session in sessions
-        for each in digests_for_log(session, range(len(items_of(session))) if only is None else only)
-    ]
-    return may_be_signed([each["digest"] for each in digests], why)
+    return may_be_signed(digests_of(session, only), why)
+
+
+def digests_of(session: ProtocolSession, only: Collection[int] | None = None) -> list[str]:
+    """Return the digests of a session's requests, or of those at these indices, unless this vertex refused them."""
+    indices = range(len(items_of(session))) if only is None else only
+    return [data["digest"] for data in digests_for_log(session, indices)]
 
 
 def may_be_signed(digests: Sequence[str], why: str) -> ApiError:
     """Return the error `may_be_signed` for these digests (hex)."""
     text = f"this vertex got no signature, but another party may have it. Repeat only exactly the same request ({why})"
     return ApiError("may_be_signed", text, digests=digests)
+
+
+def unfinished_error(operation_id: UUID, digests: Sequence[str]) -> ApiError:
+    """Return the error for a pending call to sign. `digests` are those of its stored work, if it has any yet."""
+    if not digests:
+        return ApiError("not_ready", f"the call is still starting, and may sign: see /operations/{operation_id}")
+    return may_be_signed(digests, f"signing was not finished in time, and goes on: see /operations/{operation_id}")
 
 
 def batch_answer(session: ProtocolSession, results: Sequence[Result | SignedPsbt]) -> list[dict[str, Any]]:
@@ -123,7 +132,7 @@ def batch_answer(session: ProtocolSession, results: Sequence[Result | SignedPsbt
         elif isinstance(result, Abort) and result.reason == NOT_AGREED:
             answers.append({"Error": ApiError("executor_result", result.reason).body})
         elif isinstance(result, Abort):
-            answers.append({"Error": may_be_signed_error([session], result.reason, [index]).body})
+            answers.append({"Error": may_be_signed_error(session, result.reason, [index]).body})
         else:
             answers.append({"Signature": signature_answer(result)})
     return answers

@@ -13,29 +13,21 @@ from keys.models import ProtocolSession
 from keys.sessions.attendance import missing_parties_error
 from keys.sessions.dispatch import PROTOCOL, backlog
 from keys.sessions.handler import handler_of, queue_of
-from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.rooms import rejoin
 from keys.sessions.services import (
     UNSTARTED,
+    end_lost_session,
+    enqueue,
     process_join_answer,
     report_failure,
     session_fail,
     wake,
-    worker_lost_error,
 )
 from vertex.errors import ApiError
 
 log = structlog.get_logger()
 State = ProtocolSession.State
 AT_ONCE = 200  # maximum number of begun sessions that one sweep continues
-
-
-def _end_lost_session(session: ProtocolSession) -> None:
-    try:
-        lease = Lease(session.id, session.fence)
-        session_fail(session_id=session.id, error=worker_lost_error(), actor="system", lease=lease)
-    except LeaseLost:
-        log.info("session_ended_meanwhile", session=str(session.id))
 
 
 def _end_overdue_sessions() -> int:
@@ -55,6 +47,12 @@ def _end_overdue_sessions() -> int:
         if ended and session.relay not in down and not report_failure(session, error, cause=error.cause):
             down.add(session.relay)
     return len(sessions)
+
+
+def queue_woken_sessions() -> None:
+    """Queue the sessions again that workers have put off while the database was compared with the keystore."""
+    for session in ProtocolSession.objects.filter(finished_at=None, woken=True, lease_until=None)[:AT_ONCE]:
+        enqueue(session)
 
 
 def sweep() -> int:
@@ -78,7 +76,7 @@ def sweep() -> int:
     for session in unfinished.filter(stale).order_by("?")[:AT_ONCE]:
         too_late = session.state == State.JOINING and session.deadline < clock.now()  # no worker may claim it any more
         if too_late or (session.state == State.RUNNING and not handler_of(session).durable):
-            _end_lost_session(session)
+            end_lost_session(session)
         elif may_send_tasks or queue_of(session.kind) != PROTOCOL:
             wake(session, polled=True)
         found += 1

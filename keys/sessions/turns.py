@@ -26,7 +26,7 @@ class Turns:
         """Run a session until it ends or has to wait.
 
         While the vertex compares its database with the keystore (`reconciled` is false), only sign, and only with keys
-        that are compared. The periodic sweep queues the other sessions again.
+        that are compared. The end of the comparison queues the other sessions again.
         """
         if not (reconciled or _signs_with_compared_key(session_id)):
             return

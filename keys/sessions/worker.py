@@ -33,6 +33,7 @@ from keystore import KeystoreError, KeystoreUnavailable
 from mpc.errors import Blame, ProtocolError
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
+from vertex.outages import is_backend_down
 from vertex.requests import bound_request_id
 
 log = structlog.get_logger()
@@ -48,7 +49,7 @@ _busy_threads: defaultdict[str, set[int]] = defaultdict(set)  # by queue
 def run_next_session(queue: str, session_id: UUID | None = None, *, threads: int = 0) -> bool:
     """Claim the next session of a queue, or the one with this id. Run it until it ends or has to wait.
 
-    After an unexpected error, the session is retried later. Return False if there was no session to claim.
+    After an unexpected error, a session that can be replayed is retried later. Return False if there was none to claim.
 
     ``threads`` is the number of this worker's threads for the queue, if it is limited. One user gets at most half of
     them. While fewer are busy, nobody can exceed that, so the database need not count the user's sessions.
@@ -67,7 +68,7 @@ def run_next_session(queue: str, session_id: UUID | None = None, *, threads: int
 def _run_claimed(session: ProtocolSession, lease: Lease) -> None:
     crew = (session.params["batch"], session.relay) if session.params.get("batch") else None
     try:
-        with bound_request_id(session.request_id), member_of(crew, session.id):
+        with bound_request_id(*session.request_ids), member_of(crew, session.id):
             while not _run_once(session, lease):
                 session = load_session(session.id)
     except LeaseLost:
@@ -108,10 +109,13 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
         return lease.park(poll_in=_pause(session))
     except LeaseLost:
         raise
-    except Exception:
+    except Exception as error:
         log.exception("session_interrupted", session=str(session.id), kind=session.kind)
         connection.close()
-        lease.give_back(poll_in=_pause(session))
+        if handler.durable:
+            lease.give_back(poll_in=_pause(session))
+        else:
+            session_fail(session_id=session.id, error=api_error(error), actor="system", lease=lease)
     finally:
         timing.report()
     return True
@@ -208,7 +212,7 @@ def _is_retried(session: ProtocolSession, handler: SessionHandler, error: Except
     if isinstance(error, KeystoreUnavailable) and session.data_key is None:
         filled_at = session.deadline - handler.time_limit
         return clock.now() < filled_at + KEYSTORE_PATIENCE
-    return isinstance(error, TRANSIENT_ERRORS)
+    return isinstance(error, TRANSIENT_ERRORS) or is_backend_down(error)
 
 
 def _settle(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> None:

@@ -16,8 +16,8 @@ from rest_framework.response import Response
 from rest_framework.serializers import Serializer
 
 from audit.services import OperatorAnswer
-from keys.calls import performing
-from keys.calls.answers import Answer, Pending
+from keys.calls import answers, operations, performing
+from keys.calls.answers import Answer, Pending, Unfinished
 from keys.calls.call import NO_WAIT, Call, Preference, call_digest
 from keys.calls.sealed_secrets import AnswerKey
 from keys.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
@@ -98,8 +98,8 @@ class ProtocolCall(RoomCall):
         start: Callable[..., object],
         fields: dict[str, Any],
         *,
-        cancel: Callable[[UUID], object] = session_cancel,
-        unfinished: Callable[[UUID], ApiError] = performing.unfinished_error,
+        cancel: performing.Cancel = session_cancel,
+        unfinished: Unfinished = answers.unfinished_error,
         answer_key: AnswerKey | None = None,
     ) -> Response:
         """Join the room, and answer once the protocol has ended.
@@ -125,8 +125,8 @@ def perform_call(
     *,
     action: str,
     start: Callable[[Operation, datetime], None],
-    cancel: Callable[[UUID], object] = lambda operation_id: None,
-    unfinished: Callable[[UUID], ApiError] = performing.unfinished_error,
+    cancel: performing.Cancel = operations.end_overdue,
+    unfinished: Unfinished = answers.unfinished_error,
     answer_key: AnswerKey | None = None,
     at_once: bool = False,
 ) -> Response:

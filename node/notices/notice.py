@@ -8,7 +8,7 @@ from django.utils.text import Truncator
 
 from keys.messages.formats import without_links
 from keys.models import Message, Recipient
-from vertex.errors import is_backend_down
+from vertex.outages import is_backend_down
 
 
 @dataclass(frozen=True, kw_only=True)

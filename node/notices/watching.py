@@ -17,7 +17,7 @@ from node.notices.decisions import waiting_decisions
 from node.notices.events import events_after
 from node.notices.notice import Notice, unreadable
 from node.safely import call_safely
-from vertex.errors import is_backend_down
+from vertex.outages import is_backend_down
 
 log = structlog.get_logger()
 POLL, RECONSIDER = 3.0, 300  # seconds

@@ -11,7 +11,6 @@ from concurrent.futures import ThreadPoolExecutor
 from threading import Event, Lock, Thread
 
 import msgspec
-import redis
 import structlog
 from django.conf import settings
 from django.db import connections
@@ -104,8 +103,6 @@ class Readers:
             try:
                 if entry := redis_commands.send(("BLPOP", _signals(), WAIT))[0]:
                     self._signal(entry[1].decode())
-            except redis.RedisError:
-                time.sleep(WAIT)
             except Exception:
                 log.exception("letter_queue_failed")
                 time.sleep(WAIT)

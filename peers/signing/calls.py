@@ -1,10 +1,9 @@
-"""A user's call to sign through this vertex: its checks in `web`, and its end if the caller's wait is over."""
+"""A user's call to sign through this vertex: its checks in `web`, and its start."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
-from uuid import UUID
 
 from django.conf import settings
 from django.db import transaction
@@ -18,16 +17,15 @@ from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
 from keys.selectors import key_of
 from keys.services.signature_counts import Ending, count, counting_errors, outcome_of
-from keys.services.signing import check_request, message_params, signed_data
-from keys.sessions.signing_requests import may_be_signed
+from keys.services.signing import check_request, signed_data
 from keys.shares.generations import present_share
 from keys.stopping import check_running
 from peers.models import SigningRequest
-from peers.signing import queries, requests
+from peers.signing import queries
 from peers.signing.bodies import MAX_BODIES, size_of
 from peers.signing.history import History
 from peers.signing.holders import Holders
-from peers.signing.outcomes import left_error, no_signature
+from peers.signing.outcomes import left_error
 from peers.signing.planning import plan, store_due
 from peers.signing.psbts import check_psbt
 from peers.signing.requests import Request
@@ -162,32 +160,3 @@ class SigningCall:
                     plan(about.key, opened, about.holders)
                 else:  # a transaction that plans for several shares could deadlock
                     store_due(about.key, opened, self.time)
-
-    def cancel(self, operation_id: UUID) -> None:
-        """End the requests that no session has. Raise ApiError `may_be_signed` if a session has one."""
-        goes_on = False
-        for share_id, ids in requests.by_share(queries.requests_of_call(operation_id)).items():
-            with requests.changing(share_id) as changes:
-                holders = Holders.of(queries.key_with_id(share_id))
-                for request in requests.with_ids(ids):
-                    goes_on |= request.is_in_session
-                    if not request.is_in_session:
-                        changes.end(request, no_signature(request, holders, late=True))
-        if goes_on:
-            raise self.unfinished(operation_id)
-
-    def unfinished(self, operation_id: UUID) -> ApiError:
-        """Return the error for a call that still goes on when its caller's wait is over."""
-        digests = []
-        for fields in self.asked:
-            try:
-                digests.append(self._digest(fields))
-            except ApiError:
-                continue  # this request was refused
-        why = f"signing was not finished in time, and goes on: see /operations/{operation_id}"
-        return may_be_signed(digests, why)
-
-    def _digest(self, fields: Fields) -> str:
-        if "psbt" not in fields:
-            return str(message_params(self.scheme, fields)["digest"])
-        return str(signed_data(key_of(user=self.user, key_id=fields["key_id"], scheme=self.scheme), fields)["digest"])

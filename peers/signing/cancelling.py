@@ -1,11 +1,17 @@
-"""The cancellation of a call that is signed through this vertex, by its user or by an operator."""
+"""The early end of a call that is signed through this vertex: by its user or an operator, or when its time is over."""
+
+from uuid import UUID
 
 from django.db import transaction
 
 from audit import services as audit
-from keys.models import Operation
+from keys.models import Operation, ProtocolSession
+from keys.sessions import signing_requests
+from keys.sessions.services import end_lost_session, has_worker
 from peers.signing import queries, requests
-from peers.signing.outcomes import cancelled
+from peers.signing.holders import Holders
+from peers.signing.outcomes import cancelled, no_signature
+from peers.signing.requests import Request
 from vertex.errors import ApiError
 
 
@@ -32,3 +38,29 @@ def operation_cancel(operation: Operation, *, actor: str, reason: str = "") -> N
         if asked:
             data = {"reason": reason, "requests": len(asked), "in_session": sum(each.is_in_session for each in asked)}
             audit.record(action="operation.cancelled", actor=actor, subject=str(operation.id), data=data)
+
+
+def end_overdue_call(operation_id: UUID) -> None:
+    """End the requests of a call or batch whose time is over, unless a worker is signing them."""
+    for share_id, ids in requests.by_share(queries.requests_of_call(operation_id)).items():
+        for request in requests.with_ids(ids):
+            _end_stalled_session(request)
+        with requests.changing(share_id) as changes:
+            holders = Holders.of(queries.key_with_id(share_id))
+            for request in requests.with_ids(ids):
+                if not request.is_in_session:
+                    changes.end(request, no_signature(request, holders, late=True))
+
+
+def _end_stalled_session(request: Request) -> None:
+    """End a request's session if no worker has it, or if its worker is probably still waiting for an outage's end."""
+    sessions = ProtocolSession.objects.filter(room=str(request.row.attempt), share=request.row.share_id)
+    session = sessions.filter(finished_at=None).first() if request.is_in_session else None
+    if session is not None and (not has_worker(session) or (request.history.mishaps and session.sid is None)):
+        end_lost_session(session, tell=False)
+
+
+def unfinished_error(operation_id: UUID) -> ApiError:
+    """Return the error for a call without a room that still goes on when its caller's wait is over."""
+    digests = [request.row.item["digest"] for request in requests.with_ids([operation_id])]
+    return signing_requests.unfinished_error(operation_id, digests)

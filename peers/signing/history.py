@@ -1,6 +1,6 @@
 """The record of a request's attempts at its initiator, and the choice of the next step. Nothing here does I/O."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import StrEnum
@@ -14,7 +14,9 @@ from keys.models import KeyShare
 from keys.shares.generations import BEHIND, REPLACED
 
 Outcome = Literal["ready", "approval", "refused", "clock", "silent", "failed", "unreachable", "changing"]
-MIN_MISHAPS = 3  # attempts that may fail at this vertex or at the relay, before the request fails
+UNHEARD = ("silent", "failed", "unreachable")  # the outcomes that no signed letter backs, and that a relay can cause
+NO_LETTERBOX = "letterbox_not_found"
+AT_ONCE = 2  # mishaps after which the next attempt begins without a pause
 ROOM_RETRIES = 2  # after more waits for a peer, a request first asks without a room, which stores nothing
 
 
@@ -76,7 +78,11 @@ class History(Struct, omit_defaults=True):
     decisions: dict[str, UUID] = {}  # the decision that waits at each peer
     strikes: dict[str, int] = {}  # the number of failed attempts in which each peer took part
     failed: list[list[str]] = []  # the sets of signers that are not tried again
-    mishaps: int = 0
+    relay: str = ""  # the URL of the relay of the current or last attempt
+    relay_strikes: dict[str, int] = {}  # the number of failed attempts through each relay
+    tried: list[str] = []  # the relays through which the asked peers have just failed, while another one is left
+    rechecked: bool = False  # whether the peers were asked again after a wait
+    mishaps: int = 0  # the number of attempts that have failed at this vertex or at the relay
     mishap: str = ""  # the message of the last one
     begun: bool = False  # whether it has had an attempt
     alone: bool = False  # whether it needs a room of its own
@@ -88,10 +94,43 @@ class History(Struct, omit_defaults=True):
     # The peers that have reported their share of this generation as active, and whether they were asked again for that.
     activated: dict[str, bool] = {}
 
-    def begin(self, step: Step, peers: Iterable[str]) -> None:
+    def begin(self, step: Step, peers: Collection[str], relay: str = "") -> None:
         """Record the beginning of an attempt."""
-        self.step, self.asked, self.begun = step, sorted(peers), True
+        self.tried = self._tried_for(peers)
+        self.step, self.asked, self.relay, self.begun = step, sorted(peers), relay, True
         self.conduct = {peer: each for peer, each in self.conduct.items() if peer not in self.asked}
+
+    def relay_for(self, peers: Collection[str], relays: Sequence[str]) -> str:
+        """Return the relay for the next attempt with these peers. The first of `relays` are preferred."""
+        untried = [relay for relay in relays if relay not in self._tried_for(peers)]
+        return min(untried or relays, key=lambda relay: self.relay_strikes.get(relay, 0))
+
+    def _tried_for(self, peers: Collection[str]) -> list[str]:
+        return self.tried if set(peers) <= set(self.asked) else []
+
+    def has_other_relay(self, relays: Collection[str]) -> bool:
+        """Return whether the attempt's peers get another one through another relay if this one fails."""
+        return bool(self.relay) and not set(relays) <= {self.relay, *self.tried}
+
+    def change_relay(self, relays: Collection[str]) -> bool:
+        """Record that the attempt has failed, perhaps by its relay. Return whether its peers get another relay.
+
+        If not, they have failed through all relays, and the caller must blame them.
+        """
+        changes = self.has_other_relay(relays)
+        self.tried = [*self.tried, self.relay] if changes else []
+        self._strike_relay()
+        if changes:
+            self._forget_unheard()
+        return changes
+
+    def _strike_relay(self) -> None:
+        self.relay_strikes |= {self.relay: self.relay_strikes.get(self.relay, 0) + 1}
+
+    def _forget_unheard(self) -> None:
+        self.conduct = {
+            peer: each for peer, each in self.conduct.items() if peer not in self.asked or each.outcome not in UNHEARD
+        }
 
     @property
     def unanswered(self) -> list[str]:
@@ -102,6 +141,12 @@ class History(Struct, omit_defaults=True):
     def is_refused(self) -> bool:
         """True if a peer of the attempt will not sign now."""
         return any(self.conduct[peer].out for peer in self.asked if peer in self.conduct)
+
+    @property
+    def is_declined(self) -> bool:
+        """True if a peer of the attempt has written that it will not sign now."""
+        replies = (self.conduct[peer] for peer in self.asked if peer in self.conduct)
+        return any(conduct.out and conduct.outcome not in UNHEARD for conduct in replies)
 
     def blame(self, suspects: Collection[str], conduct: Conduct, *, shared: bool) -> None:
         """Record that the attempt has failed because of its peers. Without `suspects`, all of them are suspected.
@@ -122,12 +167,27 @@ class History(Struct, omit_defaults=True):
 
     def record_mishap(self, message: str, *, shared: bool) -> None:
         """Record that the attempt has failed at this vertex or at the relay."""
-        self.mishaps, self.mishap = self.mishaps + 1, message
+        self.mishaps, self.mishap, self.tried = self.mishaps + 1, message, []
+        self._forget_unheard()
+        self._strike_relay()
         self._strike(shared)  # a peer can cause errors of the relay too
 
     def _strike(self, shared: bool) -> None:
         self.strikes |= {peer: self.strikes.get(peer, 0) + 1 for peer in self.asked}
         self.alone |= shared
+
+    def mishap_pause(self, age: timedelta) -> timedelta:
+        """Return the time from a failed attempt's beginning to the next one, for a request of this age."""
+        if self.mishaps <= AT_ONCE:
+            return timedelta()
+        return min(timedelta(seconds=30), max(timedelta(seconds=1), age / 10))
+
+    @property
+    def doubts_silence(self) -> bool:
+        """True if peers may only seem silent, because an outage has just ended or a relay has lost its letterboxes."""
+        unheard = [conduct for conduct in self.conduct.values() if conduct.outcome in UNHEARD]
+        lacks_letterbox = any(conduct.err_type == NO_LETTERBOX for conduct in unheard)
+        return bool(unheard and self.mishaps) or (lacks_letterbox and not self.rechecked)
 
     def wake(self) -> timedelta:
         """Count a peer's end of a wait, and return the pause after it. It grows, because a peer can repeat that."""
@@ -136,7 +196,7 @@ class History(Struct, omit_defaults=True):
 
     def retry_pause(self) -> timedelta | None:
         """Count a wait for a peer that is down or changing, and return its growing pause. Otherwise return None."""
-        if not any(each.outcome in ("silent", "failed", "unreachable", "changing") for each in self.conduct.values()):
+        if not any(each.outcome in (*UNHEARD, "changing") for each in self.conduct.values()):
             return None
         self.retries += 1
         return timedelta(seconds=2 ** min(self.retries, 15))
@@ -150,6 +210,7 @@ class History(Struct, omit_defaults=True):
         """Forget everything but refusals, after a wait."""
         self.conduct = {peer: each for peer, each in self.conduct.items() if each.outcome == "refused"}
         self.step, self.strikes, self.failed, self.mishaps, self.alone = Step.NONE, {}, [], 0, False
+        self.tried, self.mishap, self.rechecked = [], "", True
 
     def begin_generation(self) -> None:
         """Forget everything about the old quorum but the refusals of its policies."""
@@ -157,7 +218,7 @@ class History(Struct, omit_defaults=True):
         self.conduct = {
             peer: each for peer, each in self.conduct.items() if each.err_type == "policy_validation_failed"
         }
-        self.asked, self.activated, self.mishap, self.retries, self.begun = [], {}, "", 0, False
+        self.asked, self.activated, self.retries, self.begun, self.rechecked = [], {}, 0, False, False
 
     def readmit_activated(self) -> None:
         """Let each peer be asked once more that was behind, and has reported its share as active.
@@ -180,7 +241,7 @@ class History(Struct, omit_defaults=True):
         A bad peer has taken part in every failed attempt, and those with the most strikes are left out first. So one
         bad peer fails at most t attempts, even if it makes others look guilty.
         """
-        if len(self.failed) >= 2 * len(roster.holders) or self.mishaps >= max(MIN_MISHAPS, roster.needed + 2):
+        if len(self.failed) >= 2 * len(roster.holders):
             return None
         usable = [peer for peer in roster.holders if not self._is_out(peer, after_approvals)]
         usable.sort(key=lambda peer: (self.strikes.get(peer, 0), self.outcome_of(peer) in ("silent", "failed")))

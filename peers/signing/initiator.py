@@ -14,8 +14,10 @@ from keys.policies.check import Denied, Permit, ask_rule_servers
 from keys.policies.counts import Planned
 from keys.services.sign_handler import RELEASED, SignHandler
 from keys.services.signing import check_request
+from keys.sessions import relays
 from keys.sessions.attendance import describe, room_attendance
-from keys.sessions.faults import OLD_FORM, TIMED_OUT, Attendance, PartyFault
+from keys.sessions.driver import TimedOut
+from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, PartyFault
 from keys.sessions.lease import Lease
 from keys.sessions.services import session_fail
 from keys.sessions.signing_requests import Item, items_of, signature_answer, signatures_of
@@ -57,10 +59,10 @@ class InitiatorHandler(SignHandler):
         if not items:
             raise ApiError("policy_validation_failed", "this vertex has refused every request")
         topic, peers = UUID(session.room), session.params["peers"]
-        if unsent := post(topic, invitations(session.share, topic, peers, items, room=True)):
+        if unsent := post(topic, invitations(session.share, topic, peers, items, room=True), session.relay):
             missing = frozenset(bytes.fromhex(peers[name]) for name in unsent if unsent[name] != PEER_SUSPENDED)
             text = f"{', '.join(sorted(unsent))} can't be reached"
-            raise PartyFault(text, "unreachable", attendance=Attendance(missing=missing))
+            raise PartyFault(text, "unreachable", attendance=_if_last_relay(session, Attendance(missing=missing)))
 
     def needed_parties(self, session: ProtocolSession) -> Collection[str]:
         return list(session.params["peers"].values())
@@ -80,7 +82,7 @@ class InitiatorHandler(SignHandler):
     def begin_to_wait(self, session: ProtocolSession) -> None:
         attendance = room_attendance(session)
         text = f"not all of {', '.join(session.params['peers'])} have joined in time{describe(attendance)}"
-        silent = PartyFault(text, SILENT, attendance=attendance)
+        silent = PartyFault(text, SILENT, attendance=_if_last_relay(session, attendance))
         session_fail(session_id=session.id, error=silent, actor="system", cause=TIMED_OUT)
 
     def guard_callers(self, session: ProtocolSession, checkpoint: Release) -> None:
@@ -114,6 +116,11 @@ class InitiatorHandler(SignHandler):
                 request.history.released |= session.round == RELEASED
                 _record_failure(session, request, error, changes)
         after_commit(partial(plan, session.share))
+
+
+def _if_last_relay(session: ProtocolSession, attendance: Attendance | None) -> Attendance | None:
+    """Return the attendance by which peers are counted as missing, unless they get another relay first."""
+    return None if session.params.get("has_other_relay") else attendance
 
 
 def _check(session: ProtocolSession, lease: Lease) -> dict[UUID, ApiError]:
@@ -161,6 +168,8 @@ def _settle(session: ProtocolSession, request: Request, result: Any, changes: Ch
         changes.end(request, signature_answer(result))
         for name in history.asked:
             changes.count(name, done=1)
+        if history.relay_strikes and history.relay != relays.ranked()[0]:
+            after_commit(partial(relays.prefer, session.relay))
     elif result.reason != NOT_AGREED:
         history.released = True
         _record_failure(session, request, PartyFault(result.reason, "invalid_signature"), changes)
@@ -172,8 +181,20 @@ def _settle(session: ProtocolSession, request: Request, result: Any, changes: Ch
 def _record_failure(session: ProtocolSession, request: Request, error: ApiError, changes: Changes) -> None:
     """Record why an attempt has failed, and make the request due for its next one."""
     history, is_shared = request.history, len(items_of(session)) > 1
-    if history.is_refused:
+    changes.keep(request)
+    is_own_delay = isinstance(error, TimedOut) and error.cause == TOO_LATE
+    if history.is_declined:
         pass  # the peer's letter has explained it
+    elif is_own_delay or (error.err_type in _MISHAPS and not isinstance(error, PartyFault)):
+        message = error.message if session.fence else "no worker of this vertex has taken it"
+        request.record_mishap(message, shared=is_shared and session.sid is not None)
+        for name in history.asked:
+            changes.count(name)
+        return
+    elif _is_unproven(error) and request.excuse_peers(is_silence=_is_silence(error)):
+        return
+    elif history.is_refused:
+        pass  # a peer can't be reached
     elif isinstance(error, OtherGeneration):
         named = [name for name, party in session.params["peers"].items() if bytes.fromhex(party) in error.signers]
         history.record_change(named, error.err_type)
@@ -186,17 +207,22 @@ def _record_failure(session: ProtocolSession, request: Request, error: ApiError,
         for name in history.asked:  # all are chosen last from now on, because the suspects may be innocent
             is_suspect = name in (suspects or history.asked)
             changes.count(name, **{"refused" if conduct.outcome == "refused" else "failed": int(is_suspect)})
-    elif error.err_type in _MISHAPS:
-        message = error.message if session.fence else "no worker of this vertex has taken it"
-        history.record_mishap(message, shared=is_shared and session.sid is not None)
-        for name in history.asked:
-            changes.count(name)
     elif is_shared:
         history.alone = True
     else:
         changes.end(request, request.own_error(error))
     request.make_due()
-    changes.keep(request)
+
+
+def _is_unproven(error: ApiError) -> bool:
+    """Return whether an error points at peers, although a relay could have caused it."""
+    if isinstance(error, OtherGeneration):
+        return error.is_reported
+    return isinstance(error, PartyFault) and error.cause not in ("invalid_message", "invalid_signature")
+
+
+def _is_silence(error: ApiError) -> bool:
+    return isinstance(error, PartyFault) and error.cause in (SILENT, TIMED_OUT)
 
 
 def _suspects(session: ProtocolSession, request: Request, fault: PartyFault, shared: bool) -> tuple[list[str], Conduct]:

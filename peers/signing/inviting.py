@@ -7,7 +7,8 @@ from uuid import UUID
 from celery import shared_task
 
 from keys.models import KeyShare
-from keys.sessions import lateness
+from keys.sessions import lateness, relays
+from keys.sessions.protocol_errors import api_error
 from peers.letters.kinds import MAX_LISTED, Asked, Content, Invitation, Settled
 from peers.letters.sending import PEER_SUSPENDED, send, send_if_possible
 from peers.parties import exchange as parties
@@ -16,7 +17,7 @@ from peers.signing.bodies import body_of
 from peers.signing.history import Conduct, Step
 from peers.signing.holders import Holders
 from peers.signing.planning import ASK_TASK
-from peers.signing.replies import record_conduct
+from peers.signing.replies import record_conduct, record_mishap
 from relay.client import RelayRefused, RelayUnavailable
 
 
@@ -33,9 +34,11 @@ def invitations(
     return {name: Invitation(topic, room, gid, party, signers, membership, asked) for name, party in peers.items()}
 
 
-def post(topic: UUID, contents: Mapping[str, Content]) -> dict[str, str]:
+def post(topic: UUID, contents: Mapping[str, Content], relay: str) -> dict[str, str]:
     """Send the letters of an attempt, and record the peers that can't be reached. Return the cause for each."""
-    unsent = send(contents)
+    unsent = send(contents, relay=relay or None)
+    if "too_many_bytes" in unsent.values():
+        raise RelayUnavailable("this vertex keeps too many bytes at the relay (RELAY_MAX_BYTES)")
     for name, cause in unsent.items():
         record_conduct(topic, name, others=Conduct("unreachable", cause, out=True))
     return unsent
@@ -56,13 +59,13 @@ def ask_task(attempt: str) -> None:
         peers = {name: party for name, party in Holders.of(key).parties.items() if name in history.asked}
         contents = invitations(key, topic, peers, [request.row.item for request in asked], room=False)
     try:
-        for name, cause in post(topic, contents).items():
-            if cause != PEER_SUSPENDED:
-                lateness.record_missing_peer(name)
+        unsent = post(topic, contents, history.relay)
     except (RelayRefused, RelayUnavailable) as error:
-        cause = error.err_type if isinstance(error, RelayRefused) else "relay_unavailable"
-        for name in contents:
-            record_conduct(topic, name, others=Conduct("unreachable", cause, out=True))
+        record_mishap(topic, api_error(error).message)
+        return
+    for name, cause in unsent.items():
+        if cause != PEER_SUSPENDED and not history.has_other_relay(relays.urls()):
+            lateness.record_missing_peer(name)
 
 
 @shared_task(name=requests.SETTLE_TASK)

@@ -1,12 +1,15 @@
 """The error of a request that no quorum has signed. It names each peer and what the peer did."""
 
+from collections.abc import Iterable
+from urllib.parse import urlsplit
+
 from django.conf import settings
 
 from keys.models import KeyShare
+from keys.sessions import relays
 from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED
-from keys.sessions.signing_requests import may_be_signed
 from peers.letters.opening import MAX_SKEW
-from peers.signing.history import History
+from peers.signing.history import NO_LETTERBOX, History, Roster
 from peers.signing.holders import Holders
 from peers.signing.requests import Request
 from vertex.errors import ApiError
@@ -17,7 +20,7 @@ _DID = {
     "approval": "waits for its operators' approval",
     "refused": "refused",
     "clock": f"has a clock that differs from this vertex's by more than {MAX_SKEW // 60} minutes",
-    "silent": "did not answer in time",
+    "silent": "gave no answer through relay {relays}",
     "failed": "began, but did not finish",
     "unreachable": "can't be reached",
     "changing": "is completing a reshare",
@@ -27,7 +30,7 @@ _DID = {
 }
 _CAUSES = {
     OLD_FORM: OLD_FORM_EXPLAINED,
-    "letterbox_not_found": "it is down, has suspended this vertex, or has not accepted its card",
+    NO_LETTERBOX: "it is down, has suspended this vertex, or has not accepted its card",
     "letterbox_full": "it doesn't read its letters",
 }
 
@@ -41,30 +44,45 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     peers = peer_outcomes(request, holders)
     facts = [f"{settings.VERTEX_NAME} {_DID['approval']} (decision {own_decision})"] if own_decision else []
     facts += map(_sentence, peers)
-    if holders.unnamed and history.signers(holders.roster(request.row.signers), after_approvals=True) is None:
+    roster = holders.roster(request.row.signers)
+    if holders.unnamed and history.signers(roster, after_approvals=True) is None:
         facts.append(f"{holders.unnamed} of the key's parties could not be matched with a peer: check the cards")
-    if history.mishap:
-        facts.append(f"an attempt failed here ({history.mishap.partition(';')[0]})")
     needed = f"{holders.needed + 1} parties must sign"
-    is_changing = late and (not holders.signs or history.awaits_change(holders.roster(request.row.signers)))
+    is_changing = late and (not holders.signs or history.awaits_change(roster))
+    outage = "" if repeatable or own_decision else _outage(history, roster)
     if is_changing:
         text = f"a reshare of this key was not complete in time: repeat the call. {needed}"
         facts = facts if holders.signs else [f"{settings.VERTEX_NAME} {_DID['changing']}"]
+    elif outage:
+        text = f"no quorum has signed in time, because {outage}: repeat the call. {needed}"
     elif repeatable:
         text = f"operators must approve this call: repeat it afterwards, or use Prefer: respond-async. {needed}"
     else:
         text = f"no quorum has signed{' in time' if late else ''}. {needed}"
     text = f"{text}: {'; '.join(facts)}"
-    if history.released:
-        error = may_be_signed([request.row.item["digest"]], text)
-    elif is_changing:
+    if is_changing or outage:
         error = ApiError("not_ready", text)
     elif own_decision or any(each.get("err_type") == _POLICY for each in peers):
         error = ApiError(_POLICY, text, retry_after=1 if repeatable else None)  # which frees the Idempotency-Key
     else:
         error = ApiError("executor_result", text)
+    error = request.own_error(error)
     error.peers, error.decision_id = list(peers), own_decision
     return error
+
+
+def _outage(history: History, roster: Roster) -> str:
+    """Return the outage here or at the relays that has kept a request from peers that might sign. Otherwise ""."""
+    _, untried = history.next_step(roster, waits_here=False)
+    if history.mishaps and (untried or (history.doubts_silence and history.may_recover(roster))):
+        return f"attempts failed at this vertex or its relay ({history.mishap.partition(';')[0]})"
+    if history.tried and untried:
+        return f"there was no answer through relay {_hosts(history.tried)}"
+    return "this vertex was too busy" if untried and not (history.begun or history.waited) else ""
+
+
+def _hosts(urls: Iterable[str]) -> str:
+    return " or ".join(urlsplit(url).netloc.rpartition("@")[2] for url in urls)
 
 
 def left_error(share: KeyShare) -> ApiError:
@@ -107,4 +125,5 @@ def _unheard(name: str, history: History) -> str:
 
 def _sentence(peer: dict[str, str]) -> str:
     cause = f"decision {peer['decision_id']}" if "decision_id" in peer else peer.get("err_type")
-    return f"{peer['name']} {_DID[peer['outcome']]}" + (f" ({_CAUSES.get(cause, cause)})" if cause else "")
+    did = _DID[peer["outcome"]].format(relays=_hosts(relays.urls()))
+    return f"{peer['name']} {did}" + (f" ({_CAUSES.get(cause, cause)})" if cause else "")

@@ -13,7 +13,7 @@ from django.conf import settings
 
 from keys.models import KeyShare
 from keys.services.batch_signing import MAX_SHARED
-from keys.sessions import lateness
+from keys.sessions import lateness, relays
 from keys.sessions.rooms import Room
 from keys.sessions.services import new_session, session_store
 from peers.signing import queries
@@ -80,22 +80,25 @@ class _Plan:
         self._key, self._holders, self._changes, self._now = key, holders, changes, load.now
         self._rooms, self._young_rooms = load.rooms, load.young_rooms
         self._patience = timedelta(seconds=settings.VERTEX_PEER_TIMEOUT)
+        self._recheck_in = timedelta(seconds=settings.VERTEX_SWEEP + 1)  # each sweep registers letterboxes
+        self._relays = relays.ranked()
         self._silent: set[str] = set()  # the peers that have left a question unanswered
 
     def make(self, requests: Sequence[Request]) -> None:
-        together: defaultdict[tuple[Step, tuple[str, ...], UUID | None], list[Request]] = defaultdict(list)
+        together: defaultdict[tuple[Step, tuple[str, ...], str, UUID | None], list[Request]] = defaultdict(list)
         for request in requests:
             step, peers = self._next_step(request)
             if peers:
                 # A peer that can't read a PSBT doesn't know how many signatures it takes in a shared room.
                 alone = "inputs" in request.row.item or (step == Step.ROOM and request.history.alone)
-                together[step, tuple(peers), request.id if alone else None].append(request)
-        for (step, names, alone_id), alike in together.items():
+                relay = request.history.relay_for(peers, self._relays)
+                together[step, tuple(peers), relay, request.id if alone else None].append(request)
+        for (step, names, relay, alone_id), alike in together.items():
             for chunk in self._chunks(alike):
                 if step != Step.ROOM:
-                    self._ask(step, names, chunk)
+                    self._ask(step, names, relay, chunk)
                 elif self._rooms < MAX_ROOMS and (alone_id is not None or self._young_rooms < MAX_YOUNG):
-                    self._sign(names, chunk)
+                    self._sign(names, relay, chunk)
         for name in self._silent:
             after_commit(partial(lateness.record_missing_peer, name))
 
@@ -128,22 +131,28 @@ class _Plan:
             self._await_change(request)
         elif row.may_wait and (step == Step.WAIT or is_patient):
             self._wait(request)
+        elif step == Step.NONE and history.doubts_silence and history.may_recover(roster) and self._has_time(request):
+            self._pause(request, self._recheck_in)
         else:
             self._changes.end(request, no_signature(request, self._holders, repeatable=step == Step.WAIT or is_patient))
         return step, []
+
+    def _has_time(self, request: Request) -> bool:
+        return self._now + self._recheck_in < request.row.deadline - LAST_START
 
     def _close_question(self, request: Request, roster: Roster) -> bool:
         """End an attempt without a session if its answers are known or overdue. Return whether it has ended."""
         row, history = request.row, request.history
         until = min((row.began_at or self._now) + self._patience, row.deadline)
-        if history.step == Step.REASON:
-            is_answered = history.is_refused
-        else:
-            is_answered = not history.unanswered or (history.step == Step.PARTIES and bool(history.signers(roster)))
+        has_holders = history.step == Step.PARTIES and bool(history.signers(roster))
+        is_answered = history.is_refused if history.step == Step.REASON else not history.unanswered or has_holders
         self._changes.keep(request)
         if not is_answered and self._now < until:
             row.due_at = until
             return False
+        has_failed = not is_answered or ("unreachable" in map(history.outcome_of, history.asked) and not has_holders)
+        if has_failed and request.excuse_peers(is_silence=not is_answered):
+            return row.due_at is None or row.due_at <= self._now
         if not is_answered:
             silent = history.asked if history.step == Step.REASON else history.unanswered
             if history.step == Step.REASON:
@@ -173,7 +182,10 @@ class _Plan:
 
     def _await_change(self, request: Request) -> None:
         """Let a request wait for the news of a new share. The pause is for lost letters, and for older releases."""
-        pause = min(SHORTEST_PAUSE, (request.history.retry_pause() or SHORTEST_PAUSE) / 8)
+        self._pause(request, min(SHORTEST_PAUSE, (request.history.retry_pause() or SHORTEST_PAUSE) / 8))
+
+    def _pause(self, request: Request, pause: timedelta) -> None:
+        """Let a request begin again after a pause, with all peers that have not refused."""
         request.history.step, request.row.due_at = Step.WAIT, min(request.row.deadline, self._now + pause)
         self._changes.keep(request)
 
@@ -189,34 +201,37 @@ class _Plan:
             size += added
         yield chunk
 
-    def _begin(self, step: Step, peers: Sequence[str], requests: list[Request], due_at: datetime | None) -> UUID:
+    def _begin(
+        self, step: Step, peers: Sequence[str], relay: str, requests: list[Request], due_at: datetime | None
+    ) -> UUID:
         attempt = uuid4()
         for request in requests:
-            request.history.begin(step, peers)
+            request.history.begin(step, peers, relay)
             request.row.attempt, request.row.began_at, request.row.due_at = attempt, self._now, due_at
             self._changes.keep(request)
         return attempt
 
-    def _ask(self, step: Step, peers: Sequence[str], requests: list[Request]) -> None:
-        attempt = self._begin(step, peers, requests, self._now + self._patience)
+    def _ask(self, step: Step, peers: Sequence[str], relay: str, requests: list[Request]) -> None:
+        attempt = self._begin(step, peers, relay, requests, self._now + self._patience)
         after_commit(partial(app.send_task, ASK_TASK, args=[str(attempt)], queue="life"))
 
-    def _sign(self, peers: Sequence[str], requests: list[Request]) -> None:
+    def _sign(self, peers: Sequence[str], relay: str, requests: list[Request]) -> None:
         key, size = self._key, len(peers) + 1
         # A request that has just passed the check of its call needs no second one, if it is alone.
         is_checked = len(requests) == 1 and requests[0].row._state.adding
         left = max(request.row.deadline for request in requests) - self._now - LAST_START / 2
-        attempt = self._begin(Step.ROOM, peers, requests, None)
+        attempt = self._begin(Step.ROOM, peers, relay, requests, None)
         params = {
             "variant": VARIANT,
             "items": [request.row.item for request in requests],
             "sizes": [size, size],
             "peers": {name: self._holders.parties[name] for name in peers},
             "checked": is_checked,
+            "has_other_relay": any(request.history.has_other_relay(self._relays) for request in requests),
             "request_id": common_request_id(request.row.item["request_id"] for request in requests),
             "wait": max(0.1, min(self._patience, left).total_seconds()),
         }
-        room = Room(str(attempt), None, self._now + self._patience + CLAIM_WITHIN, size=size)
+        room = Room(str(attempt), relay, self._now + self._patience + CLAIM_WITHIN, size=size)
         data = [
             {name: request.row.item[name] for name in ("digest", "path", "operation", "request_id")}
             | {"peers": list(peers)}

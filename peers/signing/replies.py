@@ -80,13 +80,25 @@ def record_conduct(
     if not asked[0].is_in_session:
         plan(key)
     elif all(request.history.is_refused for request in asked):
-        end_room(key, str(attempt), size=len(asked[0].history.asked) + 1, reason=_reason_to_end(asked))
+        history = asked[0].history
+        end_room(key, str(attempt), history.relay, size=len(history.asked) + 1, reason=_reason_to_end(asked))
 
 
-def end_room(key: KeyShare, room: str, *, size: int, reason: str) -> None:
+def record_mishap(attempt: UUID, message: str) -> None:
+    """Record that the letters of an attempt without a room could not be sent."""
+
+    def fail(request: Request, changes: Changes) -> None:
+        if request.row.attempt == attempt:
+            request.record_mishap(message)
+            changes.keep(request)
+
+    _change_each([(request.row.share_id, request.id) for request in requests.in_attempt(attempt).values()], fail)
+
+
+def end_room(key: KeyShare, room: str, url: str, *, size: int, reason: str) -> None:
     """End an attempt's room for all its signers. If the relay fails, their sessions end by their time limits."""
     with suppress(RelayRefused, RelayUnavailable):
-        relay = relays.relay(relays.resolve(None))
+        relay = relays.relay(url or relays.resolve(None))
         relay.refuse(room, party=NOBODY, err_type=reason, group=group_of(key, room), room_size=size)
 
 
@@ -110,7 +122,8 @@ def _record(request: Request, peer: str, conduct: Conduct, decision: UUID | None
         history.decisions[peer] = decision
     if not request.is_in_session:
         request.row.due_at = request.row.began_at
-    if conduct.out and history.step != Step.PARTIES:
+    is_doubted = conduct.outcome == "unreachable" and history.has_other_relay(relays.urls())
+    if conduct.out and history.step != Step.PARTIES and not is_doubted:
         failed = conduct.outcome in ("unreachable", "clock")
         changes.count(peer, refused=int(conduct.outcome == "refused"), failed=int(failed))
     changes.keep(request)

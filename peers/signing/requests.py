@@ -14,12 +14,14 @@ from django.db import transaction
 from audit import services as audit
 from keys.calls import operations
 from keys.services.signature_counts import count
+from keys.sessions import relays
 from keys.sessions.signing_requests import may_be_signed
 from keys.signing_steps import SigningStep
 from peers.models import SigningRequest
 from peers.signing import queries
 from peers.signing.counting import initiator_ending
 from peers.signing.history import History, Step
+from vertex import liveness
 from vertex.celery import app
 from vertex.errors import ApiError
 
@@ -50,8 +52,28 @@ class Request:
         """Take the request out of its attempt, and have its next step planned."""
         self.history.step, self.row.attempt, self.row.due_at = Step.NONE, None, self.row.began_at or self.row.due_at
 
+    def record_mishap(self, message: str, *, shared: bool = False) -> None:
+        """Take the request out of an attempt that has failed at this vertex or at the relay. Another one follows."""
+        self.history.record_mishap(message, shared=shared)
+        self.make_due()
+        began_at = self.row.began_at or self.row.created_at
+        self.row.due_at = min(self.row.deadline, began_at + self.history.mishap_pause(began_at - self.row.created_at))
+
+    def excuse_peers(self, *, is_silence: bool) -> bool:
+        """Take the request out of a failed attempt if this vertex or the relay can be the cause. Return whether it is.
+
+        `is_silence`: the attempt has failed only because messages were missing.
+        """
+        if is_silence and liveness.was_interrupted():
+            self.record_mishap("a worker, `listen`, the database or Redis of this vertex was away")
+            return True
+        if self.history.change_relay(relays.urls()):
+            self.make_due()
+            return True
+        return False
+
     def own_error(self, error: ApiError) -> ApiError:
-        """Return the caller's error for a refusal by this vertex."""
+        """Return the error with which the request ends. Once a signature share has left, that is `may_be_signed`."""
         return may_be_signed([self.row.item["digest"]], error.message) if self.history.released else error
 
 

@@ -9,6 +9,7 @@ from keys.views import protocols
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import perform_call, preference_in
 from peers.signing.calls import SigningCall
+from peers.signing.cancelling import end_overdue_call, unfinished_error
 
 
 class Sign(protocols.Sign):
@@ -29,7 +30,7 @@ def _with_peers(request: Request, scheme: str, asked: list[dict[str, Any]], *, b
     may_wait = preference_in(request).respond_async
     call = SigningCall(user_in(request), scheme, asked, batch, may_wait, principal_in(request).time)
     action = f"{scheme}.{'batch-sign' if batch else 'sign'}"
-    return perform_call(request, action=action, start=call.start, cancel=call.cancel, unfinished=call.unfinished)
+    return perform_call(request, action=action, start=call.start, cancel=end_overdue_call, unfinished=unfinished_error)
 
 
 class EcdsaSign(Sign, protocols.EcdsaSign):

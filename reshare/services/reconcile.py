@@ -25,6 +25,7 @@ from keys.receipts import audit_heads
 from keys.selectors import public_key_hex
 from keys.services import keygen_receipts
 from keys.services.key_export import restore_export_marks
+from keys.sessions.sweep import queue_woken_sessions
 from keys.shares.bans import destroy_banned_pairs
 from keys.shares.erasure import share_key_exists
 from keys.shares.kits import reconcile_kits
@@ -104,6 +105,7 @@ def reconcile() -> None:
     _compare_parties(generations, over)
     repair.restore_outcomes()
     set_reconciled(True)
+    queue_woken_sessions()
     log.info("reconciled", vertex=settings.VERTEX_NAME)
 
 

@@ -1,6 +1,7 @@
 """Tests of the initiator's choice of signers and of its next step."""
 
 import random
+from datetime import timedelta
 from itertools import combinations
 
 import msgspec
@@ -66,13 +67,16 @@ def test_signers_of_a_failed_shared_room_may_get_the_request_alone():
     assert history.signers(roster) is None
 
 
-def test_mishaps_rotate_the_signers_and_end():
-    history, tried = History(), []
-    while signers := history.signers(TWO_OF_THREE):
-        tried += signers
-        history.begin(Step.ROOM, signers)
+def test_mishaps_rotate_the_signers_and_relays_without_end_and_with_growing_pauses():
+    history, tried, pauses = History(), [], []
+    for age in (0, 0, 0, 50, 3_600):
+        signers = history.signers(TWO_OF_THREE)
+        tried.append((*signers, history.relay_for(signers, "12")))
+        history.begin(Step.ROOM, signers, tried[-1][1])
         history.record_mishap("the relay is down", shared=False)
-    assert tried == ["b", "c", "b"]
+        pauses.append(history.mishap_pause(timedelta(seconds=age)).seconds)
+    assert tried == [("b", "1"), ("c", "2"), ("b", "1"), ("c", "2"), ("b", "1")]
+    assert pauses == [0, 0, 1, 5, 30]
 
 
 STEPS = {

@@ -12,7 +12,6 @@ from django.db import OperationalError, connection, transaction
 
 from cluster.ports import reserve_port
 from keys.models import Operation
-from keys.sessions.protocol_errors import TRANSIENT_ERRORS
 from node import doctor, health
 from tests.faults.wire import Wire
 from tests.vertex.servers import database_address, database_url, read_only_database, using_database
@@ -81,7 +80,7 @@ WRITES: dict[str, Callable[[], object]] = {
 @pytest.mark.parametrize("write", WRITES.values(), ids=WRITES)
 def test_write_on_a_read_only_connection_is_an_outage_and_the_next_one_works(database: Any, write: Any) -> None:
     rows.execute(BECOME_READ_ONLY)
-    with pytest.raises(TRANSIENT_ERRORS, match="read-only") as raised:
+    with pytest.raises(OperationalError, match="read-only") as raised:
         write()
     assert as_api_error(raised.value).status == 503
     database.close()

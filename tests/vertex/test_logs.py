@@ -6,9 +6,12 @@ import logging
 from collections.abc import Iterator
 
 import pytest
+import redis
 import structlog
 
 from tests.api import Api
+from vertex import logs
+from vertex.requests import bound_request_id
 
 
 @pytest.fixture
@@ -19,6 +22,7 @@ def written() -> Iterator[io.StringIO]:
     stream = io.StringIO()
     handler = logging.StreamHandler(stream)
     handler.setFormatter(next(handlers).formatter)
+    handler.addFilter(logs.OncePerOutage())
     root.addHandler(handler)
     yield stream
     root.removeHandler(handler)
@@ -74,3 +78,27 @@ def test_request_is_logged_with_its_duration_and_error_type(
     alice.call(route, body)
     [line] = [line for line in lines(written) if line.get("request") == route]
     assert (line["code"], line["err_type"], type(line["seconds"])) == (code, err_type, float)
+
+
+def test_outage_is_logged_in_one_line_for_each_request_that_it_hits(written, monkeypatch) -> None:
+    def fail(logger, error, *ids):
+        try:
+            raise error
+        except Exception:
+            with bound_request_id(*ids):
+                logger.exception("step_failed")
+
+    away = redis.ConnectionError("connection refused")
+    for logger in (logging.getLogger("django.db.backends.base"), structlog.get_logger("test")) * 2:
+        for ids in ((), ("one",), ("one", "two")):
+            fail(logger, away, *ids)
+    monkeypatch.setattr(logs, "OUTAGE_ENDS_AFTER", -1)
+    fail(structlog.get_logger("test"), away)
+    fail(structlog.get_logger("test"), ValueError("a bug"))
+    *outages, bug = lines(written)
+    hit = [line.get("request_id") or line.get("request_ids") for line in outages]
+    assert hit == [None, "one", ["one", "two"], None]
+    assert {(line["event"], line["during"], line["error"], "exception" in line) for line in outages} == {
+        ("back_end_unavailable", "step_failed", "ConnectionError: connection refused", False)
+    }
+    assert (bug["event"], "Traceback" in bug["exception"]) == ("step_failed", True)

@@ -21,7 +21,7 @@ from tests.vertex.servers import demote, own_redis, valkey
 from tests.vertex.settings.loading import load
 from vertex import back_ends, liveness, redis_commands
 from vertex.celery import Broker
-from vertex.errors import is_backend_down
+from vertex.outages import is_backend_down
 
 pytestmark = pytest.mark.check
 

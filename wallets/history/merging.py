@@ -11,7 +11,7 @@ from django.db import OperationalError, transaction
 
 from keys.effects import effects_in
 from keys.names import verified_names
-from vertex.errors import is_backend_down
+from vertex.outages import is_backend_down
 from vertex.version import VERSION
 from wallets.history.notes import INTENT, Note, is_payment
 from wallets.models import PaymentCursor, PaymentNote, PaymentRecord, PaymentTerm

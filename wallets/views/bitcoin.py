@@ -14,6 +14,7 @@ from keys.views.authentication import principal_in, user_in
 from keys.views.base import UserView, perform_call, preference_in, valid
 from keys.views.protocols import SIGN_REFUSALS
 from peers.signing.calls import SigningCall
+from peers.signing.cancelling import end_overdue_call, unfinished_error
 from vertex.errors import ApiError
 from vertex.openapi import protocol_call
 
@@ -38,5 +39,5 @@ class Psbt(UserView):
         may_wait = preference_in(request).respond_async
         call = SigningCall(user, key.scheme, [fields], False, may_wait, principal_in(request).time)
         return perform_call(
-            request, action="bitcoin.sign", start=call.start, cancel=call.cancel, unfinished=call.unfinished
+            request, action="bitcoin.sign", start=call.start, cancel=end_overdue_call, unfinished=unfinished_error
         )

@@ -72,8 +72,7 @@ def test_call_with_a_session_or_parts_is_not_abandoned(vertex: Vertex) -> None:
     Operation.objects.filter(id=part.id).update(created_at=clock.now() - abandoned.BATCH_PATIENCE - LONG)
     sweep()
     batch.refresh_from_db()
-    assert batch.state == State.DONE
-    assert [answer["Error"]["err_type"] for answer in batch.result or []] == ["not_ready"]
+    assert (batch.status, batch.result["err_type"], batch.idempotency_key) == (503, "not_ready", None)
 
 
 @pytest.mark.parametrize("stored", [{"task": "keys.audit_head"}, {"arguments": {"agreed": "x"}}], ids=str)

@@ -11,7 +11,6 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
-import redis
 from django.utils import timezone
 
 from keys.calls import operations, performing, wakes, worker_calls
@@ -112,8 +111,14 @@ def test_all_waiting_calls_receive_the_result(
     assert (late.status_code, late.json()) == expected
 
 
-def test_call_that_exceeds_its_wait_names_its_operation(alice: Api, queued: list[str]) -> None:
-    response = alice.call(CREATE, prefer="wait=1")
+def test_call_that_no_worker_finishes_in_time_can_be_repeated(alice: Api, queued: list[str]) -> None:
+    assert error_of(alice.call(CREATE, prefer="wait=1", idempotency_key="k")) == (503, "not_ready")
+    assert alice.call(CREATE, prefer="respond-async", idempotency_key="k").json() == {"operation_id": queued[1]}
+
+
+def test_repetition_that_waits_less_than_its_call_names_the_operation(alice: Api, queued: list[str]) -> None:
+    alice.call(CREATE, prefer="respond-async", idempotency_key="k")
+    response = alice.call(CREATE, prefer="wait=1", idempotency_key="k")
     assert error_of(response) == (400, "executor_result")
     assert f"/operations/{queued[0]}" in response.json()["err_msg"]
     assert Operation.objects.get().state == "pending"
@@ -158,7 +163,7 @@ def test_number_of_waiting_calls_is_limited(alice: Api, queued: list[str], monke
         assert (queued, Operation.objects.count()) == ([], 0)
         assert alice.call(CREATE, prefer="respond-async").status_code == 202
     # Each call must free its place, however it ends.
-    assert error_of(alice.call(CREATE, prefer="wait=1")) == (400, "executor_result")
+    assert "no worker" in alice.call(CREATE, prefer="wait=1").text
     assert error_of(alice.call("POST /ecdsa/sign", {})) == (400, "bad_request_params")
     with places.take("another caller"):
         pass
@@ -201,7 +206,7 @@ def test_dry_run_of_a_policy_needs_a_waiting_place(alice: Api, monkeypatch: pyte
 
 
 def test_call_that_could_not_start_leaves_no_operation(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(worker_calls, "queue_task", Mock(side_effect=ApiError("not_ready", "no broker")))
+    monkeypatch.setattr(worker_calls, "send_to_worker", Mock(side_effect=ApiError("not_ready", "no broker")))
     assert error_of(alice.call(CREATE, idempotency_key="k")) == (503, "not_ready")
     assert not Operation.objects.exists()
 
@@ -223,7 +228,7 @@ def test_sweep_fails_operations_after_their_deadline(alice: Api, queued: list[st
     assert operations.end_overdue() == 1
     late.refresh_from_db()
     early.refresh_from_db()
-    assert (late.state, late.status, late.result["err_type"]) == ("failed", 400, "executor_result")
+    assert (late.state, late.status, late.result["err_type"]) == ("failed", 503, "not_ready")
     assert early.state == "pending"
 
 
@@ -244,8 +249,7 @@ def test_wait_ends_if_redis_stops_answering(settings: Any, monkeypatch: pytest.M
         monkeypatch.setattr(wakes, "READ_AGAIN", 0.1)
         try:
             waiting = pool.submit(wakes.wait_for, uuid.uuid4(), seconds=0.1)
-            with pytest.raises(redis.TimeoutError):
-                waiting.result(timeout=60)
+            assert waiting.result(timeout=60) is None
         finally:
             silent.close()  # otherwise the thread in `pool` could wait for ever
 

@@ -5,18 +5,19 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from datetime import timedelta
 from typing import Any
-from unittest.mock import Mock, patch
+from unittest.mock import patch
 
 import pytest
-import redis
+from django.utils import timezone
 
-from keys.calls import operations, performing, wakes
-from keys.calls.call import Preference
+from keys.calls import operations, performing
+from keys.calls.answers import Answer
 from keys.models import Operation, ProtocolSession
 from keys.services.sign_handler import RELEASED
-from keys.services.signing import signing_cancel
-from keys.sessions import driver, sweep, worker
+from keys.services.signing import signing_cancel, signing_unfinished_error
+from keys.sessions import driver, services, worker
 from mpc.wire import Bundle, SignShare, decode, encode
 from relay.client import Message, RelayUnavailable
 from tests.decided import SIGNING
@@ -24,7 +25,6 @@ from tests.keys.services.test_batch_signing import request_batch
 from tests.keys.session_runs import signing_session
 from tests.life import Party, Vertex, in_parallel
 from tests.mpc.simulator import Lie, flipped
-from vertex.errors import ApiError
 
 MESSAGE = bytes(range(32))
 LAST_ROUND = {"ecdsa": 3, "ed25519": 2, "bip340": 2}
@@ -107,42 +107,50 @@ def running(vertex: Vertex, number: int) -> ProtocolSession:
 @pytest.mark.parametrize(("number", "err_type"), [(0, "executor_result"), (RELEASED, "may_be_signed")])
 def test_call_of_a_lost_worker_may_be_signed_only_after_the_release(vertex: Vertex, number: int, err_type: str) -> None:
     session = running(vertex, number)
-    sweep._end_lost_session(session)
+    services.end_lost_session(session)
     assert session.operation is not None
     session.operation.refresh_from_db()
     assert session.operation.result["err_type"] == err_type
 
 
-def test_cancelled_call_that_is_running_may_be_signed(vertex: Vertex) -> None:
-    session = running(vertex, 0)
-    with pytest.raises(ApiError) as error:
-        signing_cancel(session.operation_id)
-    assert (error.value.err_type, error.value.digests) == ("may_be_signed", [SIGNING["digest"]])
-    ProtocolSession.objects.filter(id=session.id).update(state="waiting")
-    signing_cancel(session.operation_id)
-    session.refresh_from_db()
-    assert session.state == "failed"
+def concluded(operation: Operation) -> Answer:
+    return performing.conclude(operation, cancel=signing_cancel, unfinished=signing_unfinished_error)
 
 
-def test_cancelled_batch_names_all_digests_that_may_be_signed(vertex: Vertex) -> None:
-    # Only the fourth request has not begun. The other three may be signed, so the error must name their digests.
+HELD, EXPIRED = timedelta(minutes=1), timedelta(minutes=-1)
+AT_THE_DEADLINE = {
+    "a worker has it": ("running", 0, HELD, "may_be_signed", "pending"),
+    "a worker is joining": ("joining", 0, HELD, "may_be_signed", "pending"),
+    "no worker has taken it": ("joining", 0, None, "executor_result", "failed"),
+    "it waits for its room": ("waiting", 0, None, "executor_result", "failed"),
+    "its worker died while joining": ("joining", 0, EXPIRED, "executor_result", "failed"),
+    "its worker died before the release": ("running", 0, EXPIRED, "executor_result", "failed"),
+    "its worker died after the release": ("running", RELEASED, EXPIRED, "may_be_signed", "failed"),
+}
+
+
+@pytest.mark.parametrize(("state", "number", "lease", "err_type", "end"), AT_THE_DEADLINE.values(), ids=AT_THE_DEADLINE)
+def test_call_whose_time_is_over_may_be_signed_only_if_its_share_has_left_or_can(
+    vertex: Vertex, state, number, lease, err_type, end
+) -> None:
+    session = running(vertex, number)
+    ProtocolSession.objects.filter(id=session.id).update(state=state, lease_until=lease and timezone.now() + lease)
+    body = concluded(session.operation).body
+    digests = [SIGNING["digest"]] if err_type == "may_be_signed" else None
+    assert (body["err_type"], body.get("digests"), session.operation.state) == (err_type, digests, end)
+
+
+def test_each_request_of_a_batch_whose_time_is_over_has_its_own_answer(vertex: Vertex) -> None:
     [party, _] = vertex.keygen("ab", 2)
     whole = vertex.operation(party)
-    for number, (part, state) in enumerate(
-        zip(operations.create_parts(whole, parts=4), ("done", "running", "running", "waiting"), strict=True)
-    ):
-        signing_session(
-            party.share,
-            state=state,
-            operation=part,
-            params=SIGNING | {"digest": f"{number:064x}"},
-            room=f"room {number}",
-            round=RELEASED if number < 2 else 0,
-            finished_at=part.created_at if state == "done" else None,
-        )
-    with pytest.raises(ApiError) as error:
-        signing_cancel(whole.id)
-    assert error.value.digests == [f"{number:064x}" for number in range(3)]
+    signed, *others = operations.create_parts(whole, parts=3)
+    operations.finish(operation_id=signed.id, result={"signature": "00"})
+    for part, state, lease in zip(others, ("running", "waiting"), (timezone.now() + HELD, None), strict=True):
+        signing_session(party.share, state=state, operation=part, room=state, lease_until=lease)
+    first, second, third = concluded(whole).body
+    assert first == {"Signature": {"signature": "00"}}
+    assert (second["Error"]["err_type"], second["Error"]["digests"]) == ("may_be_signed", [SIGNING["digest"]])
+    assert third["Error"]["err_type"] == "executor_result"
 
 
 def test_call_can_be_repeated_in_its_room_if_the_answer_of_the_relay_was_lost(vertex: Vertex) -> None:
@@ -163,13 +171,3 @@ def test_call_can_be_repeated_in_its_room_if_the_answer_of_the_relay_was_lost(ve
     for call in calls:
         call.refresh_from_db()
         assert call.state == "done"
-
-
-def test_call_that_has_not_begun_fails_if_redis_is_unavailable(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
-    [party, _] = vertex.keygen("ab", 2)
-    operation = vertex.ask_sign(party, vertex.room(2), MESSAGE)
-    monkeypatch.setattr(wakes, "wait_for", Mock(side_effect=redis.ConnectionError("Redis is away")))
-    with pytest.raises(redis.ConnectionError):
-        performing.respond(operation, Preference(False, 1.0), cancel=signing_cancel)
-    operation.refresh_from_db()
-    assert operation.state == "failed"

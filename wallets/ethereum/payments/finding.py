@@ -12,9 +12,9 @@ from django.db.models import F, QuerySet
 from django.db.models.functions import Now
 
 from keys.calls.operations import check_idempotency_key
-from keys.calls.performing import with_new_connection_if_broken
 from vertex.errors import ApiError
 from vertex.link import LinkState
+from vertex.outages import despite_outages
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import queries
 from wallets.models import Payment
@@ -82,7 +82,7 @@ class Payer:
         closed = self._answered if self._visit.link.state is LinkState.ANSWERED else []
         own = Payment.objects.filter(id__in=self._attended, visit=self._visit.id)
         try:
-            with_new_connection_if_broken(lambda: own.filter(id__in=closed).update(is_closed=True))
+            despite_outages(lambda: own.filter(id__in=closed).update(is_closed=True))
             own.filter(id__in=set(self._attended) - set(closed)).update(visit=None)
         except Exception as error:
             log.exception("payments_left_open", payments=list(map(str, closed)), error=type(error).__name__)

@@ -108,7 +108,7 @@ def _check(asker: Asker, signer: Signer, payment: Payment, proposal: Proposal) -
         operation = asker.new_operation("ecdsa.ask")
         call.store(operation, checked)
         yield
-        asker.result_of(call, operation)
+        asker.result_of(operation)
 
 
 def _sign(asker: Asker, signer: Signer, payment: Payment, operation: Operation) -> Steps[Payment]:

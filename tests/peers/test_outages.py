@@ -1,0 +1,229 @@
+"""Tests of a signature through one vertex while this vertex or a relay fails: its attempts, and its answer."""
+
+from datetime import timedelta
+from uuid import uuid4
+
+import pytest
+from django.db.models import F
+from django.utils import timezone
+
+from keys.models import Operation, ProtocolSession
+from keys.services.sign_handler import RELEASED
+from keys.sessions import relays
+from keys.sessions.faults import PartyFault
+from keys.sessions.protocol_errors import api_error
+from keys.sessions.rooms import refused_error
+from keys.sessions.services import session_fail
+from keys.sessions.sweep import queue_woken_sessions
+from peers.letters.kinds import Answer, Reply
+from peers.models import SigningRequest
+from peers.signing import initiator, inviting, replies
+from peers.signing.cancelling import end_overdue_call
+from peers.signing.history import Conduct
+from relay.client import RelayUnavailable
+from tests.peers.test_generations import BODY, blamed, key, scene
+from vertex import liveness
+
+__all__ = ["key", "scene"]
+pytestmark = pytest.mark.usefixtures("heartbeats")
+RELAYS = {"http://one.test": "1", "http://two.test": "2"}
+
+
+@pytest.fixture(autouse=True)
+def running(scene, settings, monkeypatch):
+    """Let a worker and `listen` have run for long, with one relay and nothing of other tests in Redis."""
+    prefix = uuid4().hex
+    monkeypatch.setattr(liveness, "_name", lambda what: f"{prefix}:{what}")
+    monkeypatch.setattr(liveness, "LATE", 14.0)
+    monkeypatch.setattr(relays, "_preferred", lambda: f"{prefix}:relay")
+    monkeypatch.setattr(replies, "end_room", lambda *_, **__: None)
+    settings.VERTEX_RELAY_URL = "http://one.test"
+    for process in ("worker", "listen"):
+        liveness.send_heartbeat(process)
+    liveness.connection().delete(f"{prefix}:interrupted")
+
+
+def ask(key):
+    body = BODY | {"key_id": str(key.old.id)}
+    return key.user.call("POST /ecdsa/sign", body, prefer="respond-async", idempotency_key="k")
+
+
+def open_session():
+    return ProtocolSession.objects.filter(finished_at=None).first()
+
+
+def end(error, **stored):
+    session = open_session()
+    ProtocolSession.objects.filter(id=session.id).update(**{"fence": 1} | stored)
+    session_fail(session_id=session.id, error=error, actor="system", tell=False)
+
+
+def reply(peer, conduct):
+    replies.record_conduct(SigningRequest.objects.get().attempt, peer, others=conduct)
+
+
+def silent(peer):
+    end(PartyFault("not all have joined in time", initiator.SILENT))
+
+
+def relay_down(peer):
+    end(api_error(RelayUnavailable("the relay does not answer")))
+
+
+def relay_down_after_release(peer):
+    end(api_error(RelayUnavailable("the relay does not answer")), round=RELEASED)
+
+
+def no_letterbox(peer):
+    reply(peer, Conduct("unreachable", "letterbox_not_found", out=True))
+    end(PartyFault("can't be reached", "unreachable"))
+
+
+def refuses(peer):
+    replies.record_answer(
+        peer, Answer(SigningRequest.objects.get().attempt, others=Reply("refused", "policy_validation_failed"))
+    )
+    end(refused_error("signer_refused"))
+
+
+def refused_unsigned(peer):
+    end(refused_error("policy_validation_failed"))
+
+
+def silent_without_listen(peer):
+    name = liveness._name("heartbeat:listen")
+    liveness.connection().delete(name)
+    silent(peer)
+    liveness.connection().set(name, 1, ex=liveness.ALIVE_FOR)
+
+
+def silent_after_restart(peer):
+    liveness.connection().delete(liveness._name("heartbeat:worker"))
+    liveness.send_heartbeat("worker")
+    silent(peer)
+    liveness.connection().delete(liveness._name("interrupted"))
+
+
+def play(faults):
+    """Let each attempt fail by the next fault, and skip all pauses. Return each attempt's peer and relay."""
+    made = []
+    for fault in (*faults, None):
+        SigningRequest.objects.exclude(due_at=None).update(due_at=F("created_at"))
+        replies.sweep()
+        SigningRequest.objects.exclude(due_at=None).update(due_at=F("created_at"))
+        replies.sweep()
+        if (session := open_session()) is None:
+            assert fault is None, "the request has ended early"
+            break
+        [peer] = session.params["peers"]
+        made.append(peer + RELAYS[session.relay])
+        if fault is not None:
+            fault(peer)
+    return " ".join(made)
+
+
+# The relays, the faults of the attempts, all attempts, the answer when the time is over, and its words.
+STORIES = {
+    "no worker takes it": (1, [], "b1", "not_ready", "no worker of this vertex has taken it"),
+    "the relay stays down": (1, [relay_down] * 6, "b1 c1 b1 c1 b1 c1 b1", "not_ready", "failed at this vertex or its"),
+    "a share has left": (1, [relay_down_after_release, relay_down], "b1 c1 b1", "may_be_signed", "Repeat only exactly"),
+    "peers are silent": (1, [silent] * 2, "b1 c1", "executor_result", "b gave no answer through relay one.test; c"),
+    "peers refuse": (1, [refuses] * 2, "b1 c1", "policy_validation_failed", "b refused"),
+    "one refuses, then an outage": (1, [refuses, relay_down], "b1 c1 c1", "not_ready", "b refused"),
+    "silence after an outage is checked once": (
+        1,
+        [relay_down, *[silent] * 4],
+        "b1 c1 b1 c1 b1",
+        "executor_result",
+        "b gave no answer",
+    ),
+    "missing letterboxes are checked once": (1, [no_letterbox] * 4, "b1 c1 b1 c1", "executor_result", "be reached"),
+    "own listen is away": (1, [silent_without_listen] * 3, "b1 c1 b1 c1", "not_ready", "failed at this vertex"),
+    "own worker has just returned": (1, [silent_after_restart] * 2, "b1 c1 b1", "not_ready", "failed at this vertex"),
+    "the first relay is down": (2, [relay_down], "b1 c2", "not_ready", "failed at this vertex or its relay"),
+    "the first relay drops all": (2, [silent], "b1 b2", "not_ready", "failed at this vertex or its relay"),
+    "the first relay forges a refusal": (2, [refused_unsigned], "b1 b2", "not_ready", "failed at this vertex"),
+    "the peers share only the relay that is down": (
+        2,
+        [relay_down, no_letterbox] * 2,
+        "b1 c2 c1 b2 b1",
+        "not_ready",
+        "failed at this vertex",
+    ),
+    "peers are silent at both": (2, [silent] * 4, "b1 b2 c1 c2", "executor_result", "relay one.test or two.test"),
+    "a signed refusal needs no other relay": (2, [refuses] * 2, "b1 c1", "policy_validation_failed", "c refused"),
+}
+
+
+@pytest.mark.parametrize(("count", "faults", "attempts", "err_type", "words"), STORIES.values(), ids=STORIES)
+def test_attempts_and_answer(key, settings, count, faults, attempts, err_type, words):
+    settings.VERTEX_RELAY_ALLOWED = {"two.test": "key"} if count == 2 else {}
+    ask(key)
+    SigningRequest.objects.update(may_wait=False)
+    assert play(faults) == attempts
+    operation = Operation.objects.get()
+    end_overdue_call(operation.id)
+    operation.refresh_from_db()
+    assert (operation.result["err_type"], open_session()) == (err_type, None)
+    assert words in operation.result["err_msg"]
+    assert (operation.idempotency_key is None) == (err_type == "not_ready")
+    if err_type == "not_ready" and refuses not in faults:
+        assert (blamed(), {peer["outcome"] for peer in operation.result["peers"]} - {"unknown", "not_asked"}) == (
+            [],
+            set(),
+        )
+        assert ask(key).json() != {"operation_id": str(operation.id)}
+        assert open_session() is not None
+
+
+@pytest.mark.parametrize(
+    ("faults", "state"), [([], "pending"), ([relay_down], "failed")], ids=["usual", "in an outage"]
+)
+def test_session_that_a_worker_has_outlasts_its_call_unless_it_waits_for_an_outage(key, faults, state):
+    ask(key)
+    play(faults)
+    ProtocolSession.objects.filter(finished_at=None).update(fence=1, lease_until=timezone.now() + timedelta(minutes=1))
+    end_overdue_call(Operation.objects.get().id)
+    assert (Operation.objects.get().state, open_session() is None) == (state, state == "failed")
+
+
+def test_next_request_begins_at_the_relay_that_has_worked(key, settings, django_capture_on_commit_callbacks):
+    settings.VERTEX_RELAY_ALLOWED = {"two.test": "key"}
+    ask(key)
+    play([silent])
+    session = open_session()
+    with django_capture_on_commit_callbacks(execute=True):
+        initiator.InitiatorHandler().answer_calls(session, [b"signature"])
+    ProtocolSession.objects.update(finished_at=timezone.now(), state="done")
+    Operation.objects.update(idempotency_key=None)
+    ask(key)
+    assert (play([]), blamed()) == ("b2", [])
+
+
+def test_question_that_the_relay_does_not_take_blames_no_peer_and_takes_the_other_relay(key, settings, monkeypatch):
+    def send(contents, *, relay):
+        used.append(RELAYS[relay])
+        raise RelayUnavailable("the relay does not answer")
+
+    used = []
+    settings.VERTEX_RELAY_ALLOWED = {"two.test": "key"}
+    monkeypatch.setattr(inviting, "send", send)
+    monkeypatch.setattr(inviting, "invitations", lambda key, topic, peers, items, room: peers)
+    ask(key)
+    SigningRequest.objects.update(item=SigningRequest.objects.get().item | {"only_asks": True})
+    end(api_error(RelayUnavailable("the relay does not answer")))
+    replies.sweep()
+    for _ in range(2):
+        inviting.ask_task(str(SigningRequest.objects.get().attempt))
+    assert (used, blamed(), Operation.objects.get().state) == (["2", "1"], [], "pending")
+
+
+def test_session_that_was_put_off_during_the_comparison_is_queued_again(
+    key, monkeypatch, django_capture_on_commit_callbacks
+):
+    queued = []
+    ask(key)
+    monkeypatch.setattr("keys.sessions.signature_queue.push", queued.append)
+    with django_capture_on_commit_callbacks(execute=True):
+        queue_woken_sessions()
+    assert queued == [open_session().id]
