@@ -1,16 +1,14 @@
 """The start of a worker. Celery imports this module, because `CELERY_IMPORTS` names it."""
 
+import math
 import signal
 import sys
-import time
-from itertools import count
 from threading import Thread
 from typing import Any
 
 import structlog
 from celery.signals import worker_init, worker_ready, worker_shutdown
 from django.conf import settings
-from django.db import connections
 
 from keys.calls.sealed_secrets import ensure_box
 from keys.host_changes import MarkKeeper, check_restore
@@ -19,49 +17,43 @@ from keystore import KeystoreError, keystore
 from peers.own_keys import ensure_card
 from server.tuning import tune_process
 from vertex import liveness, metrics, probe
-from vertex.outages import is_backend_down
+from vertex.outages import despite_outages
 from vertex.postgres.pool import Pool
 
 log = structlog.get_logger()
-RETRY_IN = 1.0  # seconds until the next try, if a back end does not answer
 
 
 @worker_init.connect
 def _worker_init(**kwargs: Any) -> None:
-    """Check that the keystore can be used and belongs to this database. Otherwise end the worker."""
+    """Check that the keystore can be used and belongs to this database. Otherwise end the worker.
+
+    Wait while PostgreSQL or Redis is down.
+    """
     tune_process()
+    # Celery sets its handler later, and a container's first process ignores a signal without one.
+    usual = signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     try:
-        _prepare()
+        despite_outages(_prepare, until=math.inf)
     except KeystoreError as error:
         raise SystemExit(f"this worker can't use its keystore: {error}") from error
     except Exception as error:  # Celery would log the error and start the worker anyway
         log.exception("worker_can_not_start")
         raise SystemExit(f"this worker can't start: {error}") from error
+    finally:
+        signal.signal(signal.SIGTERM, usual)
     Pool.patience = 10.0
     if keystore().kind == "files" and not settings.VERTEX_KEYSTORE_UNCOPIED:
         log.warning("keystore_may_be_copied", advice="if it never is, set VERTEX_KEYSTORE_UNCOPIED=1: docs/keystore.md")
 
 
 def _prepare() -> None:
-    """Compare the keystore with the database, and create the vertex's own keys. Wait while a back end is down."""
-    for tries in count():
-        try:
-            liveness.connection().ping()
-            ensure_node()
-            ensure_box()
-            ensure_card()
-            check_restore()
-            return
-        except Exception as error:
-            if not is_backend_down(error):
-                raise
-            if not tries:
-                log.warning("worker_waits_for_back_end", error=str(error))
-                # Celery sets its handler later, and a container's first process ignores a signal without one.
-                signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-        connections.close_all()
-        probe.touch()
-        time.sleep(RETRY_IN)
+    """Compare the keystore with the database, and create the vertex's own keys."""
+    probe.touch()
+    liveness.connection().ping()
+    ensure_node()
+    ensure_box()
+    ensure_card()
+    check_restore()
 
 
 @worker_ready.connect
