@@ -6,10 +6,9 @@ can use one database during an upgrade. `tests/vertex/test_locks.py` lists the n
 A lock belongs to a database connection, not to a transaction. It is lost if the connection breaks.
 """
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Hashable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from itertools import compress
-from threading import Lock
 
 from django.db import connection
 from django.db.backends.base.base import BaseDatabaseWrapper
@@ -17,44 +16,37 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from vertex import queries
 from vertex.postgres.prepared import Connection
 
-_WAITING = tuple(Lock() for _ in range(64))  # the queues of `queued_database_lock`; numbers share them
+
+def queued(*lock: Hashable) -> AbstractContextManager[None]:
+    """Wait without a connection until no other thread of this process holds a lock, or waits for it in PostgreSQL.
+
+    Put this before a transaction that begins with a lock which many threads may want. `lock` is any name for it.
+    The next thread goes on when that transaction ends. This only saves connections, and doesn't replace the lock.
+    A thread that is in a transaction or holds an advisory lock doesn't wait here, because it needs its connection.
+    """
+    return connection.queued(lock)  # type: ignore[attr-defined, no-any-return]
 
 
 @contextmanager
 def database_lock(number: int) -> Iterator[None]:
     """Wait for a lock, and hold it on this thread's connection."""
-    queries.lock(number)
-    try:
-        yield
-    finally:
-        queries.unlock(number)
-
-
-@contextmanager
-def queued_database_lock(number: int) -> Iterator[None]:
-    """Hold a lock as `database_lock` does, but first wait for this process's other threads.
-
-    A thread that must wait for them closes its connection, so that waiting threads can't use up the pool.
-    """
-    queue = _WAITING[number % len(_WAITING)]
-    if not queue.acquire(blocking=False):
-        connection.close()
-        queue.acquire()
-    try:
-        with database_lock(number):
+    with queued(number), connection.same_session():  # type: ignore[attr-defined]
+        queries.lock(number)
+        try:
             yield
-    finally:
-        queue.release()
+        finally:
+            queries.unlock(number)
 
 
 @contextmanager
 def free_database_locks(numbers: Sequence[int]) -> Iterator[list[bool]]:
     """Hold those of these locks that are free now, on this thread's connection. Yield whether each is held."""
-    held = queries.try_lock_each(numbers)
-    try:
-        yield held
-    finally:
-        queries.unlock_each(compress(numbers, held))
+    with connection.same_session():  # type: ignore[attr-defined]
+        held = queries.try_lock_each(numbers)
+        try:
+            yield held
+        finally:
+            queries.unlock_each(compress(numbers, held))
 
 
 def check_locks_held() -> None:

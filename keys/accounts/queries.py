@@ -1,9 +1,9 @@
 """The SQL about API tokens."""
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from keys.models import ApiKey, ApiUser
-from vertex.postgres.rows import execute_later, fetch
+from vertex.postgres.rows import execute, execute_later, fetch
 
 # The condition in SQL under which a token is valid.
 _VALID = "revoked_at IS NULL AND (expires_at IS NULL OR expires_at > statement_timestamp())"
@@ -18,6 +18,20 @@ def find_valid_token(public_id: str) -> tuple[ApiKey, ApiUser | None, datetime] 
     """Return a token's row, its API user and the database's time. Return None if no valid token has this id."""
     found = fetch(_TOKEN, [public_id], token=ApiKey, owner=ApiUser)
     return found[0] if found else None
+
+
+def record_use(public_id: str, *, every: timedelta) -> None:
+    """Record that a token was used now, unless that was done within `every`.
+
+    Skip a locked row. Otherwise all calls with this token would wait for a release, each with a connection.
+    """
+    query = """
+        UPDATE keys_apikey SET last_used_at = statement_timestamp()
+         WHERE public_id = (SELECT public_id FROM keys_apikey
+                             WHERE public_id = %s AND (last_used_at > statement_timestamp() - %s::interval) IS NOT TRUE
+                               FOR NO KEY UPDATE SKIP LOCKED)
+    """
+    execute(query, [public_id, every])
 
 
 def lock_valid_token_later(public_id: str, *, if_invalid: Exception) -> None:

@@ -7,8 +7,6 @@ from datetime import datetime, timedelta
 
 import structlog
 from django.conf import settings
-from django.db.models import Q
-from django.db.models.functions import Now
 
 from keys import clock
 from keys.accounts import queries
@@ -96,15 +94,9 @@ def principal_of(token: str) -> TokenPrincipal | None:
     if row.operator is not None and not row.operator.may_sign_in:
         return None
     if row.last_used_at is None or time - row.last_used_at >= USED_EVERY:
-        _record_use(row)
+        queries.record_use(row.public_id, every=USED_EVERY)
     return TokenPrincipal(user=user, operator=row.operator, token_id=row.public_id, scope=row.scope, time=time)
 
 
 def _well_formed(token: str) -> bool:
     return 0 < len(token) <= MAX_TOKEN and token.isascii() and token.isprintable()
-
-
-def _record_use(row: ApiKey) -> None:
-    """Record when a token was used, at most once a minute even if many calls use it at the same time."""
-    due = Q(last_used_at=None) | Q(last_used_at__lte=Now() - USED_EVERY)
-    ApiKey.objects.filter(due, public_id=row.public_id).update(last_used_at=Now())

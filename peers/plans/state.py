@@ -25,6 +25,7 @@ from peers.plans.causes import Refusal, worded
 from peers.plans.content import Content, digest_of, parse
 from peers.plans.members import Members
 from reshare.models import MovedKey, Reshare
+from vertex.locks import queued
 
 # An attempt goes from `starting` (no session yet) through `joining`, `running` and, in a move, `stored` to `complete`.
 # A step turns `complete` into `done`, and `failed` into `idle`.
@@ -240,7 +241,7 @@ def read(plan: Plan) -> PlanState:
 @contextmanager
 def changing(plan_id: UUID) -> Iterator[PlanState | None]:
     """Lock a plan, and store its changes at the block's end. Yield None if there is no such plan."""
-    with transaction.atomic(), audit.recorded_last():
+    with queued("plan", plan_id), transaction.atomic(), audit.recorded_last():
         plan = Plan.objects.select_for_update(no_key=True).defer("rules").filter(id=plan_id).first()
         if plan is None:
             yield None

@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager, contextmanager
 from itertools import compress
 
 from mpc.hashing import TH
-from vertex.locks import free_database_locks, queued_database_lock
+from vertex.locks import database_lock, free_database_locks
 
 
 def exclusively(identity: bytes, gid: bytes) -> AbstractContextManager[None]:
@@ -14,7 +14,7 @@ def exclusively(identity: bytes, gid: bytes) -> AbstractContextManager[None]:
     The lock is lost if the database connection breaks. So call `check_locks_held` before you replace the acceptor
     record.
     """
-    return queued_database_lock(_number(identity, gid))
+    return database_lock(_number(identity, gid))
 
 
 @contextmanager

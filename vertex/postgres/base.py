@@ -1,6 +1,9 @@
 """Django's database backend for PostgreSQL, with the connection pool of `vertex.postgres.pool`."""
 
 import threading
+from collections.abc import Hashable, Iterator
+from contextlib import ExitStack, contextmanager
+from contextvars import ContextVar
 from functools import cache, cached_property
 from inspect import unwrap
 from typing import Any
@@ -16,6 +19,7 @@ from vertex.postgres.pool import Connection, Pool
 # and is five times as slow.
 connections._connections = threading.local()  # type: ignore[attr-defined]
 pool_of = cache(Pool)  # returns the same pool for the same size
+caller: ContextVar[str | None] = ContextVar("caller", default=None)  # the name of this thread in `Pool.callers`
 
 
 class DatabaseWrapper(base.DatabaseWrapper):
@@ -24,6 +28,12 @@ class DatabaseWrapper(base.DatabaseWrapper):
     `OPTIONS["pool"]` is the maximum number of connections in a process. 0 means that there is no pool and no limit."""
 
     pool = None  # disables Django's own pool
+    # The thread's places in the queues of the pool.
+    _lock: Hashable | None = None
+    _caller: str | None = None
+    _is_locker = False
+    _sessions = 0  # the open blocks of `same_session`
+    _has_cursor = False  # whether a cursor on the server may need this connection
 
     @cached_property
     def _pool(self) -> Pool | None:
@@ -50,12 +60,75 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def set_autocommit(self, autocommit: bool, force_begin_transaction_with_broken_autocommit: bool = False) -> None:
         """Begin or end a transaction as Django does, without its health check and its log of queries."""
         self.validate_no_atomic_block()
+        if autocommit and not self._sessions:
+            self._leave_lockers()
         self.ensure_connection()
+        if not autocommit:
+            self._enter_lockers()
         self._set_autocommit(autocommit)  # type: ignore[attr-defined]
         self.autocommit = autocommit
         if autocommit and self.run_commit_hooks_on_set_autocommit_on:
             self.run_and_clear_commit_hooks()
             self.run_commit_hooks_on_set_autocommit_on = False
+
+    @contextmanager
+    def queued(self, lock: Hashable) -> Iterator[None]:
+        """Do what `vertex.locks.queued` describes."""
+        if self._pool is None or self._lock is not None or self._needs_connection():
+            yield
+            return
+        self._pool.locks.enter(lock, before_wait=self.close)
+        self._lock = lock
+        try:
+            yield
+        finally:
+            self._leave_lock()
+
+    @contextmanager
+    def same_session(self) -> Iterator[None]:
+        """Keep one connection between the transactions of this block, for a lock or a setting of its session."""
+        self.ensure_connection()
+        self._enter_lockers()
+        self._sessions += 1
+        try:
+            yield
+        finally:
+            self._sessions -= 1
+            if not (self._sessions or self.in_atomic_block):
+                self._leave_lockers()
+
+    def chunked_cursor(self) -> Any:
+        cursor = super().chunked_cursor()
+        self._has_cursor = self._has_cursor or not self.in_atomic_block  # otherwise it ends with the transaction
+        return cursor
+
+    def _needs_connection(self) -> bool:
+        """Return whether the thread would lose something with its connection. It then waits in no queue."""
+        return self._is_locker or self._has_cursor or self.in_atomic_block or self._sessions > 0
+
+    def _enter_lockers(self) -> None:
+        """Wait until this thread may wait for locks. It may then have another connection than before."""
+        if self._pool is None or self._needs_connection():
+            return
+        with ExitStack() as after_failure, self.wrap_database_errors:
+            after_failure.callback(self._close)
+            self._pool.enter(self._pool.lockers, before_wait=self._give_back)
+            after_failure.callback(self._pool.lockers.leave)
+            self.ensure_connection()
+            after_failure.pop_all()
+        self._is_locker = True
+
+    def _leave_lockers(self) -> None:
+        if self._pool is not None and self._is_locker:
+            self._is_locker = False
+            self._pool.lockers.leave()
+            if not self._sessions:
+                self._leave_lock()
+
+    def _leave_lock(self) -> None:
+        if self._pool is not None and self._lock is not None:
+            lock, self._lock = self._lock, None
+            self._pool.locks.leave(lock)
 
     def _commit(self) -> None:
         if self.connection is not None:
@@ -77,7 +150,15 @@ class DatabaseWrapper(base.DatabaseWrapper):
         if self._pool is None:
             connect()
             return
-        self.connection = taken = self._pool.take(connect)
+        if self._caller is None and (name := caller.get()) is not None:
+            self._pool.enter(self._pool.callers, name)
+            self._caller = name
+        try:
+            self.connection = taken = self._pool.take(connect)
+        except BaseException:
+            self.connection = None  # Django may have set one that the pool doesn't count
+            self._leave_callers()
+            raise
         if not taken.autocommit:
             taken.autocommit = True
         self.autocommit = True
@@ -91,10 +172,21 @@ class DatabaseWrapper(base.DatabaseWrapper):
             self._pool.close()
 
     def _close(self) -> None:
-        """Give the connection back to the pool."""
+        """Give the connection back to the pool, and the places that belong to it."""
         if self._pool is None:
             super()._close()  # type: ignore[misc]
-        elif self.connection is not None:
-            given, self.connection = self.connection, None
+        else:
+            self._give_back()
+            self._leave_lockers()
+            self._leave_callers()
+
+    def _give_back(self) -> None:
+        if self._pool is not None and self.connection is not None:
+            given, self.connection, self._has_cursor = self.connection, None, False
             given.unsent.clear()
             self._pool.give_back(given)
+
+    def _leave_callers(self) -> None:
+        if self._pool is not None and self._caller is not None:
+            name, self._caller = self._caller, None
+            self._pool.callers.leave(name)

@@ -2,18 +2,29 @@
 
 Django's own pool connects in a background thread, so callers wait while the server is down. Here the calling thread
 connects itself, and gets an error at once.
+
+Neither one lock nor one caller can occupy all connections. A thread passes these queues in this order, and has no
+connection while it waits in one:
+
+| queue | for | threads inside |
+| --- | --- | --- |
+| `locks` | a lock that `vertex.locks.queued` names | one for each lock |
+| `callers` | the connections of one API user's requests | three quarters of the pool, for each user |
+| `lockers` | transactions and advisory locks, which may wait for any lock | all connections but one |
+| the pool's own | a connection | all connections |
 """
 
 import select
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from contextlib import suppress
-from queue import Empty, SimpleQueue
 from typing import Any
 
 import psycopg
 from psycopg.pq import TransactionStatus
+
+from vertex.postgres.queues import Queues
 
 Connection = psycopg.Connection[Any]
 
@@ -21,33 +32,41 @@ BUSY = 10.0  # seconds that a caller waits while all connections are in use
 RETRY = 0.2  # seconds between two attempts to connect
 
 
+class Busy(psycopg.OperationalError):
+    """The database answers, but no connection of this process has become free in time."""
+
+    def __init__(self) -> None:
+        super().__init__("busy: no connection of this process has become free in time; increase VERTEX_DB_POOL")
+
+
 class Pool:
     """A pool of at most `size` connections, each used by one thread at a time."""
 
     patience = 0.0
-    """Seconds for which a caller retries to connect. Workers set it, because no client waits for their answer and a
-    running protocol should survive a short failure."""
+    """Seconds for which a caller retries to connect, and by which it waits longer for a free connection. Workers set
+    it, because no client waits for their answer and a running protocol should survive a short failure."""
 
     def __init__(self, size: int) -> None:
-        self._places: SimpleQueue[None] = SimpleQueue()  # a semaphore; that of `threading` is not compiled
-        for _ in range(size):
-            self._places.put(None)
+        self.locks = Queues(1)
+        self.callers = Queues(max(1, size * 3 // 4))
+        self.lockers = Queues(max(1, size - 1))
+        self._places = Queues(size)
         self._kept: deque[Connection] = deque()
         self._failure, self._failed_at = "", 0.0
 
+    def enter(self, queues: Queues, name: Hashable = None, before_wait: Callable[[], None] | None = None) -> None:
+        """Pass one of the queues. Raise Busy after `BUSY` and `patience` seconds."""
+        if not queues.enter(name, timeout=BUSY + self.patience, before_wait=before_wait):
+            raise Busy
+
     def take(self, connect: Callable[[], Connection]) -> Connection:
-        """Return a connection. Raise OperationalError if all stay in use for `BUSY` seconds or connecting fails."""
+        """Return a connection. Raise Busy if all stay in use, and another OperationalError if connecting fails."""
         begun = time.monotonic()
-        try:
-            self._places.get(timeout=BUSY)
-        except Empty:
-            raise psycopg.OperationalError(
-                f"all connections of this process were in use for {BUSY:.0f} s: increase VERTEX_DB_POOL"
-            ) from None
+        self.enter(self._places)
         try:
             return self._take_kept() or self._connect(connect, begun)
         except BaseException:
-            self._places.put(None)
+            self._places.leave()
             raise
 
     def give_back(self, connection: Connection) -> None:
@@ -61,7 +80,7 @@ class Pool:
             if connection.closed:
                 self.close()
             connection.close()
-        self._places.put(None)
+        self._places.leave()
 
     def close(self) -> None:
         """Close the unused connections."""

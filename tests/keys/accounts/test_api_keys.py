@@ -2,6 +2,7 @@
 
 from datetime import timedelta
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from django.db import connection
@@ -10,6 +11,7 @@ from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
 from audit.models import Event
+from keys.accounts import queries
 from keys.accounts.tokens import principal_of
 from keys.models import ApiKey, ApiUser
 from tests.api import Api, error_of
@@ -98,9 +100,9 @@ def test_last_use_of_a_key_is_written_once_a_minute(alice: Api) -> None:
     for age, writes in [(None, True), (0, False), (59, False), (61, True), (3600, True)]:
         used = None if age is None else timezone.now() - timedelta(seconds=age)
         ApiKey.objects.update(last_used_at=used)
-        with CaptureQueriesContext(connection) as queries:
+        with patch.object(queries, "execute", wraps=queries.execute) as execute:
             assert principal_of(alice.token) is not None
-        assert [query["sql"].split()[0] for query in queries] == ["UPDATE"] * writes, age
+        assert execute.called is writes, age
         now = ApiKey.objects.get().last_used_at
         assert now is not None
         assert (now != used) is writes

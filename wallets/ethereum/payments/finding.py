@@ -14,6 +14,7 @@ from django.db.models.functions import Now
 from keys.calls.operations import check_idempotency_key
 from vertex.errors import ApiError
 from vertex.link import LinkState
+from vertex.locks import queued
 from vertex.outages import despite_outages
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import queries
@@ -43,7 +44,7 @@ class Payer:
         check_idempotency_key(self._key)
         if self._key is None and request.nonce is None:
             return self._attend(request)
-        with transaction.atomic():
+        with queued("account", request.chain, request.sender), transaction.atomic():
             queries.lock_account(request.chain, request.sender)
             found = self._with_key(request, position)
             if found is None or not found.is_fixed:

@@ -21,6 +21,7 @@ from keys.models import Operation
 from transactions.chains import amount
 from transactions.ethereum import Unsigned
 from vertex.errors import ApiError
+from vertex.locks import queued
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, queries
 from wallets.ethereum.payments.rivals import means_to_replace
@@ -71,7 +72,7 @@ def _overtaken() -> ApiError:
 @contextmanager
 def locked(payment: Payment) -> Iterator[Payment]:
     """Lock the payment's account, and yield its present row. Raise ApiError `not_ready` if the row was deleted."""
-    with transaction.atomic():
+    with queued("account", payment.chain, payment.sender), transaction.atomic():
         queries.lock_account(payment.chain, payment.sender)
         yield _locked_row(payment)
 
