@@ -79,7 +79,7 @@ NO_CHAIN_ID = (
 _CONSOLE_BACKEND_DOWN = """<!doctype html>
 <html lang="en">
 <title>Vertex is not ready</title>
-<h1>The database or Redis does not answer</h1>
+<h1>{cause}</h1>
 <p>Nothing was changed. Load this page again in a moment. <code>/health/ready</code> names what is missing.</p>
 </html>
 """
@@ -248,5 +248,6 @@ def server_error(request: HttpRequest) -> HttpResponse:
     if error.err_type != "not_ready":
         return with_err_type(defaults.server_error(request), "internal_problem")
     headers = {"Retry-After": str(RETRY_AFTER)}
-    page = HttpResponse(_CONSOLE_BACKEND_DOWN, status=status.HTTP_503_SERVICE_UNAVAILABLE, headers=headers)
+    text = _CONSOLE_BACKEND_DOWN.format(cause=error.message[:1].upper() + error.message[1:])
+    page = HttpResponse(text, status=status.HTTP_503_SERVICE_UNAVAILABLE, headers=headers)
     return with_err_type(page, "not_ready")

@@ -10,6 +10,8 @@ import structlog
 from django.db import InterfaceError, OperationalError, ProgrammingError, connection
 from kombu import exceptions as kombu_exceptions
 
+from vertex.postgres.pool import Busy
+
 log = structlog.get_logger()
 T = TypeVar("T")
 RETRY_IN = 0.5  # seconds between two tries while a back end is away
@@ -23,6 +25,8 @@ def is_backend_down(exc: BaseException | None) -> bool:
 def cause_of_outage(exc: BaseException | None) -> str:
     """Return the outage that an exception means, without addresses or other details. Return "" for other exceptions."""
     match exc:
+        case Busy() | OperationalError(__cause__=Busy()):
+            return "this vertex is busy: all database connections of a process are in use"
         case OperationalError() | InterfaceError() | psycopg.OperationalError():
             return "the database of this vertex does not answer"
         case ProgrammingError(__cause__=psycopg.errors.UndefinedTable() | psycopg.errors.InsufficientPrivilege()):

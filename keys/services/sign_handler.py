@@ -51,6 +51,7 @@ from mpc.protocol import Checkpoint, Protocol, Release, Rng
 from mpc.schemes import scheme_of
 from mpc.sign import ClaimSid, Offered, PairCheck, SignRequest, sign
 from vertex.errors import ApiError
+from vertex.locks import queued
 
 RELEASED = 4  # value of a session's `round` once its signature share may have been sent
 
@@ -222,7 +223,7 @@ def pair_check(key: KeyShare, check: PairCheck) -> Any:
     allows only one check at a time. With parallel checks, the counterparty could guess at this party's secret several
     times before the ban.
     """
-    with transaction.atomic():
+    with queued("pair", key.id, check.peer), transaction.atomic():
         row = next(iter(queries.find_pairs(key.id, [check.peer], lock=True)), None)
         if row is None or is_banned(row):
             raise Abort("this counterparty is banned: an operator must lift the ban, then the key needs a refresh")
@@ -243,7 +244,7 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
     From now on the signature counts for the limits of policies. `checkpoint.items` are the indices of requests.
     """
     event_data = releases_for_log(session, checkpoint.items)
-    with denials_recorded(), transaction.atomic():
+    with denials_recorded(), queued("share", session.share_id), transaction.atomic():
         key = queries.lock_share(session.share_id)
         require(key, "sign")
         cast("SignHandler", handler_of(session)).guard_callers(session, checkpoint)

@@ -30,6 +30,7 @@ from peers.signing.planning import plan, store_due
 from peers.signing.psbts import check_psbt
 from peers.signing.requests import Request
 from vertex.errors import ApiError
+from vertex.locks import queued
 from vertex.postgres.rows import new
 
 LONGEST_OPEN = timedelta(days=7)
@@ -142,7 +143,8 @@ class SigningCall:
     def store(self, operation: Operation, checked: CheckedCall) -> None:
         """Store the call with its checked requests, and begin their first attempts."""
         keys, refused = checked.keys, checked.refused
-        with counting_errors("peers", len(self.asked)), transaction.atomic(), audit.recorded_last():
+        in_turn = queued("requests", *(about.key.id for about in keys))
+        with counting_errors("peers", len(self.asked)), in_turn, transaction.atomic(), audit.recorded_last():
             was_stored, operation.with_peers = not operation._state.adding, True
             abandoned.require_pending(operation)
             if was_stored:

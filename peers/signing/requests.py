@@ -24,6 +24,7 @@ from peers.signing.history import History, Step
 from vertex import liveness
 from vertex.celery import app
 from vertex.errors import ApiError
+from vertex.locks import queued
 
 SETTLE_TASK = "peers.settle"
 _CHANGING = ("share_id", "decision", "history", "attempt", "due_at", "began_at")
@@ -156,7 +157,7 @@ def after_commit(work: Callable[[], object]) -> None:
 @contextmanager
 def changing(*share_ids: UUID) -> Iterator[Changes]:
     """Lock the requests of these shares' keys, in the caller's transaction or a new one. Then store the changes."""
-    with transaction.atomic(savepoint=False), audit.recorded_last():
+    with queued("requests", *share_ids), transaction.atomic(savepoint=False), audit.recorded_last():
         queries.lock_requests_later(share_ids)
         changes = Changes()
         yield changes
