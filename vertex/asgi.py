@@ -4,6 +4,7 @@ import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Iterable, Iterator, MutableMapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, nullcontext
 from io import BytesIO
 from typing import Any, cast
 from urllib.parse import unquote_to_bytes
@@ -13,18 +14,26 @@ from django.conf import settings
 from django.db import connection
 from django.http import StreamingHttpResponse
 
-from vertex import metrics
+from vertex.wsgi import application as django  # this sets Django up, which the next imports need
+
+# isort: split
+from vertex import door, metrics
+from vertex.errors import CONSOLE
 from vertex.link import LINK, WatchedLink
 from vertex.requests import DROPPED_HEADERS
-from vertex.wsgi import application as django
 
 Scope = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
 Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
+Answer = tuple[int, list[tuple[bytes, bytes]], bytes | Iterable[bytes]]  # status, headers and body
 
 PIECE = 65_536  # size in bytes of the pieces in which an answer is sent
-SPARE_THREADS = 16  # threads for requests that don't wait for a worker
+SPARE_THREADS = 2 * door.LANE + door.STRANGERS_LANE  # threads for requests that don't wait for a worker
+_door = door.Door(door.waiting_places)
 _threads = ThreadPoolExecutor(settings.VERTEX_MAX_WAITERS + SPARE_THREADS, thread_name_prefix="request")
+# Probes and the console don't pass the door. They have threads of their own, which no call of the API can occupy.
+_probe_threads = ThreadPoolExecutor(8, thread_name_prefix="probe")
+_console_threads = ThreadPoolExecutor(32, thread_name_prefix="console")
 
 
 def start() -> Callable[[Scope, Receive, Send], Awaitable[None]]:
@@ -48,7 +57,10 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
         more = event["more_body"]
     loop, link = asyncio.get_running_loop(), WatchedLink(receive)
     environ |= {"wsgi.input": BytesIO(body), "CONTENT_LENGTH": str(max(length, len(body))), LINK: link}
-    status, headers, pieces = await loop.run_in_executor(_threads, _answer, environ)
+    try:
+        threads, (status, headers, pieces) = await _answer_in_turn(environ, receive)
+    except door.ClientLeft:
+        return
     try:
         if link.work is not None:
             await link.begin_answer()
@@ -57,7 +69,7 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
             await send({"type": "http.response.body", "body": pieces})
             return
         if isinstance(pieces, StreamingHttpResponse):
-            await _stream(iter(pieces), receive, send)
+            await _stream(threads, iter(pieces), receive, send)
             return
         for piece in pieces:
             await send({"type": "http.response.body", "body": piece, "more_body": True})
@@ -68,10 +80,28 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
         if isinstance(pieces, _File | StreamingHttpResponse):
             pieces.close()
         if link.work is not None:
-            await loop.run_in_executor(_threads, _after_answer, link.work)
+            await loop.run_in_executor(threads, _after_answer, link.work)
 
 
-async def _stream(pieces: Iterator[bytes], receive: Receive, send: Send) -> None:
+async def _answer_in_turn(environ: dict[str, Any], receive: Receive) -> tuple[ThreadPoolExecutor, Answer]:
+    """Return the threads that work for a request, and its answer. Raise ClientLeft."""
+    run, path = asyncio.get_running_loop().run_in_executor, environ["PATH_INFO"]
+    if path.startswith("/health/"):
+        return _probe_threads, await run(_probe_threads, _answer_within, nullcontext(), environ)
+    if path.startswith((CONSOLE, settings.STATIC_URL)):
+        return _console_threads, await run(_console_threads, _answer_within, door.connections_of(CONSOLE), environ)
+    ticket, status = await _door.enter(environ, receive), 500
+    if ticket.refusal is not None:  # ContractMiddleware answers without a view and without I/O, so this needs no thread
+        return _threads, _answer(environ | {door.REFUSED: ticket})
+    try:
+        answer = await run(_threads, _answer_within, door.admitted(ticket), environ)
+        status = answer[0]
+    finally:
+        _door.leave(ticket, status)
+    return _threads, answer
+
+
+async def _stream(threads: ThreadPoolExecutor, pieces: Iterator[bytes], receive: Receive, send: Send) -> None:
     """Have threads compute an answer piece by piece, until it ends or the client leaves.
 
     After an error the server closes the connection without the last chunk, so no client takes a part for the whole.
@@ -79,7 +109,7 @@ async def _stream(pieces: Iterator[bytes], receive: Receive, send: Send) -> None
     loop, left = asyncio.get_running_loop(), asyncio.ensure_future(receive())
     try:
         while not left.done():
-            piece = await loop.run_in_executor(_threads, _next_piece, pieces)
+            piece = await loop.run_in_executor(threads, _next_piece, pieces)
             await send({"type": "http.response.body", "body": piece or b"", "more_body": piece is not None})
             if piece is None:
                 return
@@ -134,7 +164,12 @@ class _File(FileWrapper):
         super().__init__(file, PIECE)
 
 
-def _answer(environ: dict[str, Any]) -> tuple[int, list[tuple[bytes, bytes]], bytes | Iterable[bytes]]:
+def _answer_within(context: AbstractContextManager[None], environ: dict[str, Any]) -> Answer:
+    with context:
+        return _answer(environ)
+
+
+def _answer(environ: dict[str, Any]) -> Answer:
     """Let Django answer a request. Return the status, the headers and the body, in pieces if it is long."""
     begun: list[tuple[int, list[tuple[bytes, bytes]]]] = []
 

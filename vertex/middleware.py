@@ -17,7 +17,7 @@ from django.middleware.csrf import CsrfViewMiddleware
 from django.template.loader import render_to_string
 from django.utils.deprecation import MiddlewareMixin
 
-from vertex import metrics
+from vertex import door, metrics
 from vertex.errors import CONSOLE, ApiError, json_error
 from vertex.requests import valid_request_id
 from vertex.throttles import address_of
@@ -46,7 +46,7 @@ class ContractMiddleware:
         begun = time.monotonic()
         structlog.contextvars.bind_contextvars(request_id=request_id, ip=address_of(request))
         try:
-            response = _refused(request) or self.get_response(request)
+            response = _refused(request) or _busy(request) or self.get_response(request)
             _report(request, response, time.monotonic() - begun)
         finally:
             structlog.contextvars.clear_contextvars()
@@ -67,7 +67,9 @@ def _report(request: HttpRequest, response: HttpResponse, seconds: float) -> Non
         level = logging.DEBUG  # a proxy probes several times a second
     line = f"{request.method} {request.path}"
     outcome = {"code": status, "err_type": _err_type(response), "seconds": round(seconds, 4)}
-    log.log(level, "request_finished", request=line, user_id=getattr(user, "pk", None), **outcome)
+    refused: door.Ticket | None = request.META.get(door.REFUSED)
+    user_id = refused.caller if refused and refused.caller != door.STRANGERS else getattr(user, "pk", None)
+    log.log(level, "request_finished", request=line, user_id=user_id, **outcome)
     route = f"/{request.resolver_match.route}" if request.resolver_match else ""
     metrics.requests.labels(route, status).observe(seconds)
 
@@ -95,6 +97,19 @@ def _refused(request: HttpRequest) -> HttpResponse | None:
         message = f"the body is longer than {settings.VERTEX_MAX_BODY} bytes"
         return json_error(ApiError("bad_request_params", message, http_status=413))
     return None
+
+
+def _busy(request: HttpRequest) -> HttpResponse | None:
+    """Return the answer to a request that the door has refused, else None. This runs in the event loop.
+
+    A view whose errors have another form than the API's has the static method `busy_answer(request, error)`."""
+    ticket: door.Ticket | None = request.META.get(door.REFUSED)
+    if ticket is None or ticket.refusal is None:
+        return None
+    request.resolver_match, view = ticket.match, door.view_of(ticket.match)
+    answer = view.busy_answer(request, ticket.refusal) if hasattr(view, "busy_answer") else json_error(ticket.refusal)
+    answer.headers["Content-Length"] = str(len(answer.content))
+    return answer
 
 
 class HostMiddleware(CommonMiddleware):

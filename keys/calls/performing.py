@@ -11,16 +11,15 @@ from typing import Any, TypeVar
 from uuid import UUID
 
 import structlog
-from django.conf import settings
 from django.db import connection, transaction
 
 from keys.calls import abandoned, answers, operations, wakes
 from keys.calls.answers import Answer, Pending, Unfinished
 from keys.calls.call import Call
 from keys.calls.sealed_secrets import AnswerKey
-from keys.calls.waiting_places import WaitingPlaces
 from keys.models import Operation
 from vertex import liveness
+from vertex.door import waiting_places
 from vertex.errors import ApiError
 from vertex.outages import cause_of_outage, despite_outages
 
@@ -29,7 +28,6 @@ T = TypeVar("T")
 State = Operation.State
 Make = Callable[[], tuple[dict[str, Any], dict[str, Any]]]
 Cancel = Callable[[UUID], object]
-waiting_places = WaitingPlaces(settings.VERTEX_MAX_WAITERS)
 
 
 def perform(

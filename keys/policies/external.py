@@ -25,12 +25,12 @@ from django.db import connection, transaction
 
 from keys import clock, vertex_identity
 from keys.calls import wakes
-from keys.calls.waiting_places import WaitingPlaces
 from keys.models import Rule, RuleRequest
 from keys.policies.request import GuardedCall
 from vertex import certificate_faults, outbound
 from vertex.celery import app
 from vertex.errors import ApiError
+from vertex.waiting_places import WaitingPlaces
 
 log = structlog.get_logger()
 ALGORITHMS = ("ES256", "RS256")

@@ -1,6 +1,7 @@
 """The authentication of requests by the token in their `Authorization` header."""
 
-from typing import cast
+from collections.abc import Mapping
+from typing import Any, cast
 
 from rest_framework.authentication import BaseAuthentication
 from rest_framework.exceptions import AuthenticationFailed
@@ -8,6 +9,7 @@ from rest_framework.request import Request
 
 from keys.accounts.tokens import TokenPrincipal, access_denied, is_admin_token, principal_of, record_denial
 from keys.models import ApiUser
+from vertex import door
 from vertex.errors import ApiError
 from vertex.throttles import GuessThrottle
 
@@ -33,17 +35,22 @@ class TokenAuthentication(BaseAuthentication):
     proxy.
     """
 
+    @classmethod
+    def token_in_headers(cls, environ: Mapping[str, Any]) -> str:
+        """Return the token in a request's headers, or empty text. `vertex.door` calls this too, in the event loop."""
+        given: str = environ.get("HTTP_AUTHORIZATION", "")
+        return (given[7:] if given[:7].lower() == "bearer " else given).strip()
+
     def token_in(self, request: Request) -> str:
         """Return the token that a request has, or empty text."""
-        given: str = request.META.get("HTTP_AUTHORIZATION", "")
-        return (given[7:] if given[:7].lower() == "bearer " else given).strip()
+        return self.token_in_headers(request.META)
 
     def authenticate(self, request: Request) -> tuple[TokenPrincipal, None]:
         token = self.token_in(request)
-        if token and (principal := principal_of(token)) is not None:
+        principal = principal_of(token) or (TokenPrincipal() if is_admin_token(token) else None)
+        if principal is not None:
+            door.report_caller(principal.actor)
             return principal, None
-        if is_admin_token(token):
-            return TokenPrincipal(), None
         if token:
             guesses = GuessThrottle(request)
             if wait := guesses.wait():

@@ -31,6 +31,7 @@ from keys.views.invalid_calls import report_invalid_call
 from keys.views.refusals import RecordingView
 from keys.views.request_check import check_request
 from vertex.auth import IsAdmin, IsUser
+from vertex.door import prefers_async
 from vertex.errors import RETRY_AFTER, ApiError
 from vertex.requests import request_id
 
@@ -150,7 +151,7 @@ def preference_in(request: Request) -> Preference:
     Other preferences are ignored. Raises ApiError `bad_request_params` if `wait` is not a positive whole number.
     """
     parts = [part.strip().lower() for part in request.META.get("HTTP_PREFER", "").split(",")]
-    respond_async = "respond-async" in parts
+    respond_async = prefers_async(request.META)
     limit: float = settings.VERTEX_ASYNC_TIMEOUT if respond_async else settings.VERTEX_SYNC_TIMEOUT
     wait = None
     for part in parts:

@@ -12,7 +12,6 @@ from audit.models import Decision
 from keys import selectors
 from keys.address_book.vocabulary import vocabulary_of
 from keys.address_book.wording import Wording
-from keys.calls import performing
 from keys.chains.table import is_recognised, read_request
 from keys.effects import stored_effects
 from keys.key_ids import parse_public_key
@@ -45,6 +44,7 @@ from keys.serializers.policies import (
 from keys.views.authentication import principal_in
 from keys.views.base import AdminView, ApiView, ReaderView, body_or_query, run_call_now, valid
 from transactions.effects import Unreadable
+from vertex.door import waiting_places
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, Waiting, refuses
 
 
@@ -266,7 +266,7 @@ class Evaluate(ApiView):
             asked |= valid(_serializer_of(key, asked), asked)
             for name in ("payment", "recipient_path", "document") if "psbt" in asked else ():
                 asked.pop(name, None)  # the route for PSBTs ignores these, so nothing has validated them
-        with performing.waiting_places.take(principal_in(request).actor):  # rule servers may answer slowly
+        with waiting_places.take(principal_in(request).actor):  # rule servers may answer slowly
             found = explain(key=key, action=fields["action"], fields=asked)
         results = [
             {

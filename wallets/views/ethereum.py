@@ -4,14 +4,15 @@ import re
 from functools import cached_property
 from typing import Any
 
+from django.http import HttpRequest, HttpResponse, JsonResponse
 from drf_spectacular.utils import OpenApiResponse, extend_schema
 from rest_framework.exceptions import AuthenticationFailed, NotAuthenticated, ParseError
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.calls.performing import waiting_places
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import UserView
+from vertex.door import waiting_places
 from vertex.errors import NO_CHAIN_ID, ApiError, with_err_type
 from vertex.http import parse_strictly
 from vertex.link import LINK, Link
@@ -35,6 +36,13 @@ _described = extend_schema(
 
 def _response(answers: json_rpc.Json | list[json_rpc.Json]) -> Response:
     return with_err_type(Response(answers), json_rpc.first_err_type(answers))
+
+
+def _parsed(body: bytes) -> Any:
+    try:
+        return parse_strictly(body)
+    except ParseError as error:
+        return json_rpc.invalid(str(error.detail), json_rpc.PARSE_ERROR)
 
 
 class Ethereum(UserView):
@@ -68,10 +76,13 @@ class Ethereum(UserView):
         """The request's JSON, or the error for a body that is none."""
         if self.request.content_type.partition(";")[0].strip().lower() not in ("", "application/json"):
             return json_rpc.invalid("send the header Content-Type: application/json")
-        try:
-            return parse_strictly(self.request.body)
-        except ParseError as error:
-            return json_rpc.invalid(str(error.detail), json_rpc.PARSE_ERROR)
+        return _parsed(self.request.body)
+
+    @staticmethod
+    def busy_answer(request: HttpRequest, error: ApiError) -> HttpResponse:
+        """Return the door's refusal as the error of each call."""
+        answers = json_rpc.refuse(_parsed(request.body), error)
+        return with_err_type(JsonResponse(answers, safe=False, headers=error.headers), error.err_type)
 
     def perform_authentication(self, request: Request) -> None:
         super().perform_authentication(request)

@@ -7,10 +7,10 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.calls.performing import waiting_places
 from keys.selectors import seen_by
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, UserView, paged, valid
+from vertex.door import waiting_places
 from vertex.errors import get_or_refuse
 from vertex.openapi import refuses
 from wallets.ethereum.chain import Chain

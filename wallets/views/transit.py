@@ -2,18 +2,19 @@
 
 from typing import Any
 
+from django.http import HttpRequest, HttpResponse, JsonResponse
 from drf_spectacular.utils import extend_schema
 from rest_framework.exceptions import AuthenticationFailed, NotAuthenticated
 from rest_framework.parsers import BaseParser
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.calls.performing import waiting_places
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import TokenAuthentication, principal_in, user_in
 from keys.views.base import UserView, valid
 from keys.views.protocols import SIGN_REFUSALS
-from vertex.errors import ApiError
+from vertex.door import waiting_places
+from vertex.errors import ApiError, with_err_type
 from vertex.http import OneRendererNegotiation
 from vertex.openapi import refuses
 from vertex.requests import request_id
@@ -39,6 +40,10 @@ def _answer(**content: dict[str, Any]) -> Response:
     return Response({"request_id": request_id(), "lease_id": "", **_NO_LEASE, **content})
 
 
+def _with_errors(body: dict[str, Any]) -> dict[str, Any]:
+    return body | {"errors": ["{err_type}: {err_msg}".format_map(body)]}
+
+
 class AnyContentType(OneRendererNegotiation):
     """Negotiation that reads every body as JSON, as Vault does. Its examples with curl declare a form."""
 
@@ -59,8 +64,14 @@ class TransitView(UserView):
         if isinstance(exc, AuthenticationFailed | NotAuthenticated):
             exc = ApiError("access_denied", f"no valid API key was given: send it as {self.place_of_token}")
         response = super().handle_exception(exc)
-        response.data["errors"] = ["{err_type}: {err_msg}".format_map(response.data)]
+        response.data = _with_errors(response.data)
         return response
+
+    @staticmethod
+    def busy_answer(request: HttpRequest, error: ApiError) -> HttpResponse:
+        """Return the door's refusal, with `errors`."""
+        answer = JsonResponse(_with_errors(error.body), status=error.status, headers=error.headers)
+        return with_err_type(answer, error.err_type)
 
 
 class Key(TransitView):

@@ -14,12 +14,13 @@ import pytest
 from django.utils import timezone
 
 from keys.calls import operations, performing, wakes, worker_calls
-from keys.calls.waiting_places import WaitingPlaces
 from keys.models import Operation
 from tests.api import Api, error_of
 from tests.life import in_parallel
 from vertex import liveness
+from vertex.door import waiting_places
 from vertex.errors import ApiError
+from vertex.waiting_places import WaitingPlaces
 
 pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
 CREATE = "GET /ecdsa/create"
@@ -153,9 +154,13 @@ def test_wait_is_limited_by_the_settings(alice: Api, queued: list[str], settings
     assert Operation.objects.get().deadline >= before + timedelta(seconds=100)
 
 
+def only_places(monkeypatch: pytest.MonkeyPatch, number: int) -> WaitingPlaces:
+    monkeypatch.setattr(waiting_places, "_free", number)
+    return waiting_places
+
+
 def test_number_of_waiting_calls_is_limited(alice: Api, queued: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    places = WaitingPlaces(1)
-    monkeypatch.setattr(performing, "waiting_places", places)
+    places = only_places(monkeypatch, 1)
     with places.take("another caller"):
         response = alice.call(CREATE)
         assert error_of(response) == (503, "not_ready")
@@ -187,8 +192,7 @@ def test_one_caller_cannot_take_all_waiting_places() -> None:
 
 @pytest.mark.usefixtures("worker")
 def test_waiting_calls_of_a_user_are_counted_together(alice: Api, bob: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    places = WaitingPlaces(3)
-    monkeypatch.setattr(performing, "waiting_places", places)
+    places = only_places(monkeypatch, 3)
     dry_run = {"key_id": alice.call(CREATE).json()["key_id"], "action": "refresh", "request": {}}
     caller = Operation.objects.get().caller
     with places.take(caller), places.take(caller):
@@ -200,7 +204,7 @@ def test_waiting_calls_of_a_user_are_counted_together(alice: Api, bob: Api, monk
 @pytest.mark.usefixtures("worker")
 def test_dry_run_of_a_policy_needs_a_waiting_place(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     key_id = alice.call(CREATE).json()["key_id"]
-    monkeypatch.setattr(performing, "waiting_places", WaitingPlaces(0))
+    only_places(monkeypatch, 0)
     answer = alice.call("POST /policies/evaluate", {"key_id": key_id, "action": "refresh", "request": {}})
     assert error_of(answer) == (503, "not_ready")
 

@@ -19,13 +19,13 @@ from django.utils import timezone
 from jwt.utils import base64url_encode
 
 from keys import vertex_identity
-from keys.calls.waiting_places import WaitingPlaces
 from keys.models import ApiUser, KeyShare, PartyIdentity, Rule, RuleRequest
 from keys.policies import external
 from keys.policies.external import NoServerApproval, ask_server, check_key, delete_old_questions
 from keys.policies.request import GuardedCall
 from tests.keys.conftest import NameServer
 from vertex.celery import app
+from vertex.waiting_places import WaitingPlaces
 
 pytestmark = pytest.mark.check
 

@@ -7,6 +7,8 @@ from threading import Lock
 
 from vertex.errors import ApiError
 
+_ADVICE = "repeat the call later, or use Prefer: respond-async"
+
 
 class WaitingPlaces:
     """A limited number of places for waiting calls. No caller can take all of them.
@@ -28,9 +30,9 @@ class WaitingPlaces:
         """
         with self._lock:
             if not self._free:
-                raise ApiError("not_ready", "too many calls are waiting; repeat the call, or use Prefer: respond-async")
+                raise ApiError("not_ready", f"this vertex is busy: too many calls are waiting; {_ADVICE}")
             if self._held[caller] >= 2 * self._free:
-                text = "too many of your calls are waiting; repeat the call later, or use Prefer: respond-async"
+                text = f"this vertex is busy: too many of your calls are waiting; {_ADVICE}"
                 raise ApiError("too_many_requests", text, retry_after=1)
             self._free -= 1
             self._held[caller] += 1
