@@ -6,6 +6,7 @@
 * ``delay`` measures signatures of vertices that are far from the relay, behind a ``link``.
 * ``peers`` compares signatures through one vertex with those in a room. ``waiting`` measures calls that wait for
   operators. Both sign ``payments``.
+* ``burst`` and ``loaded_move`` measure an overloaded vertex.
 * ``queries`` reads and fills the databases of vertices.
 * ``figures`` prints the results.
 """

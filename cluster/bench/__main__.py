@@ -9,12 +9,14 @@ from typing import Any
 
 from cluster.bench import (
     bitcoin,
+    burst,
     company,
     cpu,
     delay,
     generations,
     growth,
     kit_plans,
+    loaded_move,
     metrics,
     move,
     pause,
@@ -34,6 +36,7 @@ IN_ORDER: dict[str, Any] = {
     "metrics": metrics,
     "move": move,
     "peers": peers,
+    "burst": burst,
     "wallet": wallet,
     "bitcoin": bitcoin,
     "pause": pause,
@@ -41,7 +44,13 @@ IN_ORDER: dict[str, Any] = {
     "generations": generations,
     "kit-plans": kit_plans,
 }
-ALONE: dict[str, Any] = {"delay": delay, "growth": growth, "company": company, "vault": vault_start}
+ALONE: dict[str, Any] = {
+    "delay": delay,
+    "growth": growth,
+    "company": company,
+    "vault": vault_start,
+    "loaded-move": loaded_move,
+}
 
 
 def main() -> int:

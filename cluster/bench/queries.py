@@ -49,6 +49,16 @@ def is_at_rest(connection: Connection, since: datetime) -> bool:
     return connection.execute(query, {"since": since}).fetchone() == (True,)
 
 
+def repeated_attempts(connection: Connection, since: datetime) -> int:
+    """Return how many attempts the keys of a vertex's plans since a time have needed beyond one each."""
+    query = """
+        SELECT coalesce(sum(attempts - 1), 0) FROM peers_plannedkey JOIN peers_plan ON peers_plan.id = plan_id
+         WHERE attempts > 0 AND peers_plan.created_at >= %s
+    """
+    [(repeated,)] = connection.execute(query, [since])
+    return int(repeated)
+
+
 def undecided_moves(connection: Connection, since: datetime) -> list[str]:
     """Return the ids of the moves about which a vertex has asked its operators since a time, and that still wait."""
     query = "SELECT subject FROM audit_decision WHERE kind = 'move' AND state = 'proposed' AND created_at >= %s"

@@ -26,6 +26,15 @@ from cluster.caller import Refused, new_room
 
 CLIENTS = (1, 8, 32, 64)
 _LENGTH = re.compile(rb"content-length: (\d+)", re.IGNORECASE)
+_RETRY_AFTER = re.compile(rb"retry-after: (\d+)", re.IGNORECASE)
+
+
+class Busy(Refused):
+    """A refusal that says "busy", and names the seconds after which to repeat the call."""
+
+    def __init__(self, call: str, status: int, answer: Any, retry_after: int) -> None:
+        super().__init__(call, status, answer)
+        self.retry_after = retry_after
 
 
 class Connection:
@@ -48,6 +57,8 @@ class Connection:
         self._writer.write(f"{route} HTTP/1.1\r\n{headers}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
         head = await self._reader.readuntil(b"\r\n\r\n")
         status, answer = int(head[9:12]), json.loads(await self._reader.readexactly(int(_LENGTH.findall(head)[0])))
+        if status != 200 and "busy" in answer["err_msg"] and (seconds := _RETRY_AFTER.search(head)):
+            raise Busy(route, status, answer, int(seconds[1]))
         if status != 200:
             raise Refused(route, status, answer)
         return answer

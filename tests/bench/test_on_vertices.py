@@ -7,11 +7,13 @@ import pytest
 
 from cluster.bench import (
     bitcoin,
+    burst,
     company,
     delay,
     generations,
     growth,
     kit_plans,
+    loaded_move,
     metrics,
     move,
     peers,
@@ -95,6 +97,19 @@ def test_many_keys_move_while_another_key_signs(cluster: Cluster) -> None:
     ]
     assert minutes.more["signed meanwhile"] > 0
     assert pause.more["n"] >= 3
+
+
+def test_burst_is_refused_in_part_while_another_user_signs(cluster: Cluster) -> None:
+    with patch.multiple(burst, ROUNDS=1, LONE_TURN=0.2, TURN=0.5):
+        refusal, other, rate = burst.measure(cluster)
+    assert refusal.value == pytest.approx(refusal.more["refusal ms"] / refusal.more["lone ms"])
+    assert other.value == pytest.approx(other.more["ms"] / refusal.more["lone ms"])
+    assert rate.value == pytest.approx(rate.more["300 callers /s"] / rate.more["32 callers /s"])
+
+
+def test_keys_move_beside_busy_loops_without_a_failed_attempt(cluster: Cluster) -> None:
+    with patch.multiple(loaded_move, KEYS=3, LOOPS=1):
+        assert [figure.value for figure in loaded_move.measure(cluster)] == [0, 0]
 
 
 def test_signatures_are_measured_with_each_delay_to_the_relay(cluster: Cluster) -> None:
