@@ -135,9 +135,11 @@ async def _answer_probe(service: Service, scope: Scope, path: str, send: Send) -
         await answer_bytes(send, 200, report, CONTENT_TYPE_LATEST.encode())
     elif path == "/version":
         await answer(send, 200, {"version": VERSION, "relay_api_version": RELAY_API_VERSION})
-    elif path == "/health/ready" and (fault := await service.fault()):
-        raise Refusal("not_ready", fault)
-    else:
+    elif path == "/health/live":
+        await answer(send, 200, {})
+    elif path == "/health/ready":
+        if fault := await service.fault():
+            raise Refusal("not_ready", fault)
         await answer(send, 200, {})
 
 
