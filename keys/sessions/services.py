@@ -52,15 +52,16 @@ UNSTARTED = (State.JOINING, State.WAITING, State.READY)
 def report_refusal(room: Room, user: ApiUser | None = None) -> Iterator[None]:
     """Report an ApiError raised in the `with` block to the other parties in the room, so that they stop at once.
 
-    Don't report RoomRefused, because it means that this vertex can't use the room. The report names the party if
-    ``user``, the caller, is given.
+    Don't report RoomRefused, because it means that this vertex can't use the room, nor `not_ready`, because the
+    repeated call needs the room. The report names the party if ``user``, the caller, is given.
     """
     try:
         yield
     except RoomRefused:
         raise
     except ApiError as error:
-        send_refusal(room, error.err_type, user=user)
+        if error.err_type != "not_ready":
+            send_refusal(room, error.err_type, user=user)
         raise
 
 

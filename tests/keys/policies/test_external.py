@@ -25,6 +25,7 @@ from keys.policies.external import NoServerApproval, ask_server, check_key, dele
 from keys.policies.request import GuardedCall
 from tests.keys.conftest import NameServer
 from vertex.celery import app
+from vertex.errors import ApiError
 from vertex.waiting_places import WaitingPlaces
 
 pytestmark = pytest.mark.check
@@ -284,9 +285,9 @@ def test_call_is_refused_if_no_worker_signs_the_question(
 ) -> None:
     monkeypatch.setattr(app, "send_task", lambda *args, **options: None)
     settings.VERTEX_RULE_TIMEOUT = 0.1
-    with pytest.raises(NoServerApproval, match="no worker"):
+    with pytest.raises(ApiError, match="no worker") as refused:
         ask_server(rule(server), call)
-    assert server.received == []
+    assert (refused.value.err_type, server.received) == ("not_ready", [])
 
 
 @pytest.mark.parametrize(

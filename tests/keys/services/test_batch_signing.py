@@ -367,4 +367,4 @@ def test_batch_expires_with_its_parts(batch_with_parts: tuple[Operation, list[Op
     Operation.objects.update(deadline=timezone.now() - timedelta(seconds=1))
     assert operations.end_overdue() == 2
     operation.refresh_from_db()
-    assert result_types(operation.result) == ["Signature", "executor_result", "executor_result"]
+    assert result_types(operation.result) == ["Signature", "not_ready", "not_ready"]

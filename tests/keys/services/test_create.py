@@ -64,9 +64,9 @@ def test_number_of_keys_without_a_share_is_limited(alice: Api, bob: Api, setting
 
 def test_create_fails_without_a_keystore(alice: Api, settings: object) -> None:
     settings.VERTEX_KEYSTORE = ""  # type: ignore[attr-defined]
-    before = row_counts()
-    assert error_of(alice.call("GET /ecdsa/create")) == (500, "internal_problem")
-    assert row_counts() == before
+    shares = KeyShare.objects.count()
+    assert error_of(alice.call("GET /ecdsa/create", prefer="wait=1")) == (503, "not_ready")
+    assert (KeyShare.objects.count(), PartyIdentity.objects.count()) == (shares, shares)
 
 
 def test_lost_task_is_queued_again(alice: Api, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,7 +17,7 @@ from django.db.models.functions import Now
 from django.test.utils import CaptureQueriesContext
 
 from audit.names import TypedName
-from keys.calls.performing import unfinished_error
+from keys.calls.answers import unfinished_error
 from keys.models import Operation, PairState, PartyName, ProtocolSession
 from keys.services.sign_handler import SignHandler
 from keys.sessions import driver, lateness, relays, services, timing, worker

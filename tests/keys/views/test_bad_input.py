@@ -340,7 +340,7 @@ def test_key_id_that_is_no_uuid_is_answered_like_an_unknown_key(
 ) -> None:
     monkeypatch.setattr(services, "relay", lambda url: MemoryRelay())
     monkeypatch.setattr("keys.sessions.relays.relay", lambda url: MemoryRelay())
-    monkeypatch.setattr(wakes, "wait_for", lambda operation_id, seconds: None)  # don't wait for the batch
+    monkeypatch.setattr(wakes, "wait_for", lambda operation_id, **_: None)  # don't wait for the batch
     BoxKey.objects.create(public=AnswerKey().public, sealed_secret=b"sealed", data_key="none")
 
     def answer(key_id: str) -> tuple[int, Any]:
