@@ -63,6 +63,7 @@ __all__ = [
     "NOBODY",
     "PROTOCOL_SLOT",
     "RELEASES_DIFFER",
+    "TIMEOUT",
     "TOO_OLD",
     "ExchangeQuery",
     "Exchanged",

@@ -61,7 +61,8 @@ def django_db_setup(django_db_setup: None, django_db_blocker) -> Iterator[None]:
 
 @pytest.fixture(autouse=True)
 def no_repeats_to_the_relay(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let calls to the default relay, which doesn't run, fail without waiting for its restart."""
+    """Let calls to the default relay, which doesn't run, fail without waiting for its restart or marking it later."""
+    monkeypatch.setattr("keys.sessions.relays._avoided_until", {})
     monkeypatch.setattr("relay.client.REPEAT_FOR", 0.0)
 
 

@@ -132,7 +132,7 @@ class KeygenHandler(SessionHandler):
         with transaction.atomic():
             receipts.store_statement(subject=result.sid, digest=result.digest, preimage=result.preimage)
             receipts.store(stored, receipts.parse(stored))
-            lease.update(state=ProtocolSession.State.SETTLING, sid=result.sid)
+            lease.update(state=ProtocolSession.State.SETTLING, sid=result.sid, params=session.params)
 
     def _stored(self, key: KeyShare, lease: Lease, result: KeygenResult) -> bytes:
         """Store the sealed share, then return this party's `STORED` receipt.

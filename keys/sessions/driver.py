@@ -14,6 +14,7 @@ from django.db import connection
 
 from keys import clock
 from keys.models import ProtocolSession
+from keys.sessions import failover
 from keys.sessions.attendance import describe, first_round_attendance, refusal_error
 from keys.sessions.computing import computing
 from keys.sessions.evidence import EVIDENCE, equivocation_blame, judge_evidence, second_hello_abort
@@ -24,7 +25,7 @@ from keys.sessions.lateness import SLOW
 from keys.sessions.lease import Lease
 from keys.sessions.long_frames import FrameReader, to_messages
 from keys.sessions.message_log import SessionLog
-from keys.sessions.receipt_exchange import RECEIPT
+from keys.sessions.receipt_exchange import RECEIPT, keep_last_round
 from keys.sessions.relays import exchange
 from keys.sessions.rooms import JOIN_WAIT, PartyRefused, is_unknown_room, join, releases_differ, restore_room
 from keys.sessions.timing import Timing
@@ -82,6 +83,7 @@ class Driver:
         self._log = SessionLog(session, lease) if handler.durable else None
         self._computing = computing[handler.queue]
         self._cursor = ""
+        self._sent: list[list[Message]] = []  # a durable session's messages of each round, for further relays
         self._reader = FrameReader()
         self._unread: list[Frame] = []  # some are for later rounds, because another party may be ahead
         self._unread_bytes = 0
@@ -111,6 +113,8 @@ class Driver:
                 with self._computing, self._timing.phase("compute"):
                     item = generator.send(value)
             except StopIteration as done:
+                if self._sent:
+                    keep_last_round(self._session, self._sent[-1])
                 return done.value
             if isinstance(item, Step):
                 value = self._round(item)
@@ -123,6 +127,7 @@ class Driver:
         self._is_new = not (self._log and self._log.has_sent(step.round))
         if self._log:
             self._log.send(step.round, step.frames)
+            self._sent.append(list(to_messages(step.frames)))
             inbound += [frame for frame in self._log.inbound(step.round) if step.accept(frame)]
         stored = len(inbound)
         self._wait_for_messages(step, inbound)
@@ -254,11 +259,41 @@ class Driver:
         # replay the session at once instead of parking it.
         self._lease.update(woken=False)
         self._exchange([])
-        if self._missing(step, inbound):
+        if self._missing(step, inbound) and not self._complete_elsewhere(step, inbound):
             self._log.receive(step.round, inbound)
             if waited > SLOW and not self._session.params.get("batch"):
                 self._note_awaited(step, inbound, waited)
             raise Parked
+
+    def _complete_elsewhere(self, step: Step, inbound: list[Frame]) -> bool:
+        """Collect the round's messages at further relays, and move to one that has some. Return whether all are in."""
+        for url, answer in failover.further_answers(self._session, self._lease, self._sent):
+            known = len(inbound)
+            self._read_anew(answer)
+            missing = self._missing(step, inbound)
+            if len(inbound) > known:
+                failover.move(self._session, self._lease, url)
+            if not missing:
+                return True
+        return False
+
+    def _change_relay(self) -> bool:
+        """Move to the first further relay that answers. Return False if there is none."""
+        for url, answer in failover.further_answers(self._session, self._lease, self._sent):
+            failover.move(self._session, self._lease, url)
+            self._read_anew(answer)
+            return True
+        return False
+
+    def _read_anew(self, answer: Exchanged) -> None:
+        """Replace the unread messages by a further relay's, so that one relay can't crowd out those of another.
+
+        Unsigned reports are ignored, so that asking a relay doesn't let it end the session.
+        """
+        self._reader, self._unread, self._unread_bytes, self._unread_of = FrameReader(), [], 0, Counter()
+        signed = [notice for notice in read_notices(self._session, answer.messages) if notice.signed]
+        self._notices = [*signed, *self._notices][:MAX_FRAMES]
+        self._read(answer)
 
     def _note_awaited(self, step: Step, inbound: list[Frame], waited: float) -> None:
         """Store the parties for which a parked session waits, for a caller whose own wait ends meanwhile."""
@@ -274,7 +309,7 @@ class Driver:
         The session is then replayed later, and posts all its messages again.
         """
         try:
-            restore_room(self._session)
+            restore_room(self._session, self._session.relay)
         except RelayUnavailable as error:
             raise Parked from error
         raise Parked from refusal
@@ -287,19 +322,23 @@ class Driver:
         self._lease.renew()
         connection.close()  # don't hold a database connection while waiting
         try:
+            if self._log:
+                failover.check_relay(self._session)
             if self._session.state == ProtocolSession.State.JOINING:
                 with self._timing.phase("join"):
                     answer = self._enter_room(outgoing)
             else:
                 with self._timing.phase("wait"):
                     answer = exchange(self._session, outgoing, after=self._cursor, wait=wait, want=want)
-        except RelayUnavailable as error:
-            if self._log:
+        except (RelayRefused, RelayUnavailable) as error:
+            if not self._log:
+                raise
+            if self._change_relay():
+                return
+            if isinstance(error, RelayUnavailable):
                 raise Parked from error
-            raise
-        except RelayRefused as refusal:
-            if self._log and is_unknown_room(refusal):
-                self._restore_room(refusal)
+            if is_unknown_room(error):
+                self._restore_room(error)
             raise
         for message in answer.messages:
             if message.session == EVIDENCE:
@@ -312,6 +351,9 @@ class Driver:
             message.session == PROTOCOL_SLOT for message in answer.messages
         ):
             self._session.cursor = answer.cursor  # the exchange of receipts need not read these messages again
+        self._read(answer)
+
+    def _read(self, answer: Exchanged) -> None:
         self._cursor = answer.cursor
         for message in answer.messages:
             if message.session.startswith(RECEIPT):

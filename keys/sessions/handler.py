@@ -76,7 +76,8 @@ class SessionHandler(ABC):
     def finish(self, session: ProtocolSession, lease: Lease, result: Any) -> None:
         """Store the protocol's result. Idempotent.
 
-        Also set the session's state: `settling` if the parties must still exchange receipts, else `done`.
+        Also set the session's state: `settling` if the parties must still exchange receipts, else `done`. With
+        `settling`, also store ``session.params``.
         """
 
     def record_bans(self, session: ProtocolSession, blame: Blame) -> None:

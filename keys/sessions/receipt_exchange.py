@@ -5,23 +5,24 @@ description (the statement).
 """
 
 import time
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+import msgspec
 from django.db import connection, transaction
 
 from keys.models import ProtocolSession
 from keys.receipts import receipts
-from keys.sessions import queries
+from keys.sessions import failover, queries
 from keys.sessions.crews import commit_all, together
 from keys.sessions.failure_notices import Notice, read_notices
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.relays import exchange
 from keys.sessions.rooms import is_unknown_room, restore_room
-from relay.client import Exchanged, Message, RelayRefused
+from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
 
 RECEIPT, STATEMENT, LEDGER = "receipt/", "statement/", "ledger/"
 SETTLED = "settled"  # name of the unsigned message by which a party says that it no longer needs the room
@@ -43,6 +44,24 @@ class ExchangeResult:
     notices: list[Notice] = field(default_factory=list)
     entries: list[bytes] = field(default_factory=list)  # messages for the ledger, not verified yet
 
+    def __add__(self, other: "ExchangeResult") -> "ExchangeResult":
+        """Join the results of two relays."""
+        return ExchangeResult(
+            self.receipts + other.receipts,
+            self.statements + other.statements,
+            self.unfinished or other.unfinished,
+            self.notices + other.notices,
+            list(dict.fromkeys(self.entries + other.entries)),
+        )
+
+
+def keep_last_round(session: ProtocolSession, messages: list[Message]) -> None:
+    """Put this party's last messages of the protocol into `session.params`, which the handler stores with its result.
+
+    Another party still needs them if the relay loses them now. They need no seal, because the relay has seen them too.
+    """
+    session.params["last_round"] = msgspec.to_builtins(messages)
+
 
 def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, settled: bool = False) -> ExchangeResult:
     """Post the stored receipts that the room lacks, and store the other parties' valid new receipts.
@@ -51,34 +70,69 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
     the key can change, or until all parties have settled. With fewer messages, the caller would have to update the key
     after each of them.
 
-    If the relay has lost the room, only create the room again. The next call then posts everything.
+    If the relay fails or has no new receipts, do the same at the further relays, without waiting. If there is none and
+    the relay has lost the room, only create the room again. The next call then posts everything.
     """
     party = bytes(session.share.identity.public).hex()
     signers = handler_of(session).expected_receipts(session)
     stored = _stored_messages(session, list(signers)) | ({SETTLED: b""} if settled else {})
     if session.poll_at is not None:  # no news have woken this session, so the relay may have lost messages
         session.poll_at, session.posted, wait = None, [], 0.0
-    outgoing, posted = _outgoing(session, party, stored)
+    outgoing, posted = _outgoing(session, party, stored, session.posted)
+    everything, all_posted = _outgoing(session, party, stored, ())
+    further = failover.further_answers(session, lease, [everything])
+    take = partial(_take_answer, session, lease, signers, stored)
     lease.renew()
     connection.close()
     try:
+        failover.check_relay(session)
         answer = _post_and_read(session, party, outgoing, stored, wait=wait, settled=settled)
-    except RelayRefused as refusal:
-        if not is_unknown_room(refusal):
-            raise
-        restore_room(session)
-        lease.update(cursor="", posted=[])
-        session.cursor, session.posted = "", []
-        return ExchangeResult([], [])
-    new, changes = together(commit_all, partial(_store_answer, session, lease, answer, signers, stored, posted))
+    except (RelayRefused, RelayUnavailable) as error:
+        if (first := next(further, None)) is None:
+            if not is_unknown_room(error):
+                raise
+            restore_room(session, session.relay)
+            lease.update(cursor="", posted=[])
+            session.cursor, session.posted = "", []
+            return ExchangeResult([], [])
+        (url, answer), posted = first, all_posted
+        failover.move(session, lease, url)
+    result = take(session.relay, answer, posted)
+    while not (result.receipts or result.unfinished or (settled and _have_settled(session))):
+        if (found := next(further, None)) is None:
+            break
+        result += take(*found, all_posted)
+    return result
+
+
+def _have_settled(session: ProtocolSession) -> bool:
+    """Return whether all other parties have reported that they no longer need the room."""
+    return len(session.settled) + 1 >= (session.room_size or 0)
+
+
+def _take_answer(
+    session: ProtocolSession,
+    lease: Lease,
+    signers: dict[bytes, set[str]],
+    stored: dict[str, bytes],
+    url: str,
+    answer: Exchanged,
+    posted: set[str],
+) -> ExchangeResult:
+    """Store a relay's answer. If a further relay has new receipts, the session moves there."""
+    store = partial(_store_answer, session, lease, answer, signers, stored, posted, is_own=url == session.relay)
+    new, changes = together(commit_all, store)
     vars(session).update(changes)
+    unfinished = url == session.relay and not posted >= stored.keys()
+    if new and url != session.relay:
+        failover.move(session, lease, url)
     statements = [each for each in answer.messages if each.session.startswith(STATEMENT)]
     unknown = [each.body for each in statements if stored.get(each.session) != each.body]
     entries = {
         x.body: None for x in answer.messages if x.session.startswith(LEDGER) and stored.get(x.session) != x.body
     }
     notices = read_notices(session, answer.messages)
-    return ExchangeResult(new, unknown, not posted >= stored.keys(), notices, list(entries))
+    return ExchangeResult(new, unknown, unfinished, notices, list(entries))
 
 
 @transaction.atomic(savepoint=False)
@@ -89,19 +143,24 @@ def _store_answer(
     signers: dict[bytes, set[str]],
     stored: dict[str, bytes],
     posted: set[str],
+    *,
+    is_own: bool,
 ) -> tuple[list[bytes], dict[str, Any]]:
-    """Store the valid new receipts in the relay's answer. Return them, and the new values of the session's fields."""
+    """Store the valid new receipts in a relay's answer. Return them, and the new values of the session's fields.
+
+    `is_own`: whether that relay is the session's. Nothing is remembered about the room at a further one.
+    """
     named = [(_receipt_name(each.body), each) for each in answer.messages if each.session.startswith(RECEIPT)]
     new = _store_receipts({each.body: None for name, each in named if name not in stored}, session, signers)
     known = {*stored, *map(_receipt_name, new)}
     in_room = {name for name, each in named if name in known and not each.receiver}
     settled = {each.sender for each in answer.messages if each.session == SETTLED}
     settled &= signers.get(bytes(session.sid or b""), set())
-    fields: dict[str, Any] = {
-        "cursor": answer.cursor,
-        "posted": sorted(posted | in_room),
-        "settled": sorted({*session.settled, *settled}),
-    }
+    fields: dict[str, Any] = {"settled": sorted({*session.settled, *settled})}
+    if is_own:
+        fields |= {"cursor": answer.cursor, "posted": sorted(posted | in_room)}
+    if SETTLED in stored and session.params.get("last_round"):  # no party needs it after the outcome
+        fields["params"] = session.params | {"last_round": []}
     if any(getattr(session, name) != value for name, value in fields.items()):
         # After new receipts, the worker reads the orders and the room again. That covers all reasons to wake it.
         fields |= {"woken": False} if new else {}
@@ -151,10 +210,12 @@ def _receipt_name(encoded: bytes) -> str:
     return RECEIPT + receipts.fingerprint(encoded).hex()
 
 
-def _outgoing(session: ProtocolSession, party: str, stored: dict[str, bytes]) -> tuple[list[Message], set[str]]:
-    """Return the messages to post, and the names of all messages that the room then has."""
-    posted = set(session.posted)
-    messages: list[Message] = []
+def _outgoing(
+    session: ProtocolSession, party: str, stored: dict[str, bytes], in_room: Collection[str]
+) -> tuple[list[Message], set[str]]:
+    """Return the messages to post to a room that has those named `in_room`, and the names of all that it then has."""
+    posted = set(in_room)
+    messages = [] if posted else msgspec.convert(session.params.get("last_round", []), list[Message])
     size = 0
     for slot, body in stored.items():
         if slot in posted:

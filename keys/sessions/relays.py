@@ -1,8 +1,8 @@
 """The relays that this vertex may use, and its inbox: the address at which relays leave notifications for it."""
 
 import time
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import lru_cache, partial
 from typing import Any
@@ -15,12 +15,14 @@ from keys.models import Inbox, ProtocolSession
 from keys.models.node import new_address
 from keys.sessions.crews import step_aside, together
 from mpc.hashing import TH
-from relay.client import MAX_WAIT, Exchanged, ExchangeQuery, Message, Relay, RoomExchange
+from relay.client import MAX_WAIT, TIMEOUT, Exchanged, ExchangeQuery, Message, Relay, RelayUnavailable, RoomExchange
 from vertex import metrics, redis_commands
 from vertex.errors import ApiError
 from vertex.outbound import relay_authorities
 
 PREFERRED_FOR = 600  # seconds after which new work tries the default relay again
+AVOIDED_FOR = 20  # seconds for which a process avoids a relay that has failed, because each try costs seconds
+_avoided_until: dict[str, float] = {}  # by URL
 
 
 def api_keys() -> dict[str, str]:
@@ -81,6 +83,33 @@ def _preferred() -> str:
     return f"{settings.VERTEX_NAME}:preferred-relay"
 
 
+def has_failed(url: str) -> bool:
+    """Return whether this process's last call to a relay has failed, within the last `AVOIDED_FOR` seconds."""
+    return time.monotonic() < _avoided_until.get(url, 0.0)
+
+
+def working() -> list[str]:
+    """Return the `urls` that have not just failed, or all if all have."""
+    return [url for url in urls() if not has_failed(url)] or urls()
+
+
+@contextmanager
+def watching(url: str, *, wait: float = 0.0) -> Iterator[None]:
+    """Record for `has_failed` whether the block's call to a relay fails. The relay may `wait` so many seconds.
+
+    A very slow answer counts as a failure, because a relay could otherwise outlast each worker's lease.
+    """
+    is_down, late_at = False, time.monotonic() + wait + TIMEOUT
+    try:
+        yield
+    except RelayUnavailable:
+        is_down = True
+        raise
+    finally:
+        now = time.monotonic()
+        _avoided_until[url] = now + AVOIDED_FOR if is_down or now > late_at else 0.0
+
+
 @lru_cache(maxsize=16)
 def relay(url: str) -> Relay:
     """Return the HTTP client for a relay. Each process has one client per relay, so that connections are reused.
@@ -127,7 +156,7 @@ class _Exchange:
 def exchange(session: ProtocolSession, messages: Sequence[Message], *, after: str, wait: float, want: int) -> Exchanged:
     """Do `Relay.exchange` in a session's room, with `wait` in seconds. The sessions of a crew share the request."""
     asked = _Exchange(session, messages, after, want, time.monotonic() + wait)
-    while (answer := together(_exchange_all, asked, remote=True)) is None:
+    while (answer := together(_shared_step(session.relay), asked, remote=True)) is None:
         asked.messages = ()
         if time.monotonic() > asked.until:  # the relay must not keep a session here by answering only the others
             step_aside()
@@ -138,11 +167,20 @@ def exchange(session: ProtocolSession, messages: Sequence[Message], *, after: st
 
 
 def _exchange_alone(asked: _Exchange) -> Exchanged:
-    return relay(asked.session.relay).exchange(asked.session.room, messages=asked.messages, **asked.query())
+    url, query = asked.session.relay, asked.query()
+    with watching(url, wait=query["wait"] / 1000):
+        return relay(url).exchange(asked.session.room, messages=asked.messages, **query)
 
 
-def _exchange_all(asked: list[_Exchange]) -> Sequence[Exchanged | Exception | None]:
-    if len(asked) == 1:
-        return [_exchange_alone(asked[0])]
-    rooms = [RoomExchange(each.session.room, ExchangeQuery(**each.query()), tuple(each.messages)) for each in asked]
-    return relay(asked[0].session.relay).exchange_all(rooms)
+@lru_cache(maxsize=16)
+def _shared_step(url: str) -> Callable[[list[_Exchange]], Sequence[Exchanged | Exception | None]]:
+    """Return a crew's step for one relay. Each relay has its own, because a session can change its relay."""
+
+    def exchange_all(asked: list[_Exchange]) -> Sequence[Exchanged | Exception | None]:
+        if len(asked) == 1:
+            return [_exchange_alone(asked[0])]
+        rooms = [RoomExchange(each.session.room, ExchangeQuery(**each.query()), tuple(each.messages)) for each in asked]
+        with watching(url, wait=max(each.query.wait for each in rooms) / 1000):
+            return relay(url).exchange_all(rooms)
+
+    return exchange_all

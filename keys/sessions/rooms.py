@@ -8,13 +8,14 @@ from datetime import datetime, timedelta
 from typing import Any, Self
 
 from django.conf import settings
+from django.db import connection
 
 from keys import clock
 from keys.key_ids import KeyId
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.crews import step_aside
 from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED, PartyFault
-from keys.sessions.relays import inbox, relay
+from keys.sessions.relays import inbox, relay, watching
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
 from relay.client import RELEASES_DIFFER, TOO_OLD, Joined, Message, Parties, RelayRefused, RelayUnavailable
@@ -121,20 +122,21 @@ def join(
     # A stored session may have no `sizes`.
     min_size, max_size = session.params.get("sizes", (1, settings.VERTEX_MAX_PARTIES * 2))
     try:
-        return relay(session.relay).join(
-            session.room,
-            party=bytes(session.share.identity.public).hex(),
-            inbox=inbox(),
-            kind=session.kind,
-            until=_until(session.deadline + AFTER_DEADLINE - (now or session.created_at)),
-            min_size=min_size,
-            max_size=max_size,
-            group=group_of(session.share, session.room) if session.kind == "sign" else "",
-            signers=session.share.parties if session.kind == "sign" else (),
-            wait=int(1000 * wait),
-            room_size=session.room_size or 0,
-            messages=messages,
-        )
+        with watching(session.relay, wait=wait):
+            return relay(session.relay).join(
+                session.room,
+                party=bytes(session.share.identity.public).hex(),
+                inbox=inbox(),
+                kind=session.kind,
+                until=_until(session.deadline + AFTER_DEADLINE - (now or session.created_at)),
+                min_size=min_size,
+                max_size=max_size,
+                group=group_of(session.share, session.room) if session.kind == "sign" else "",
+                signers=session.share.parties if session.kind == "sign" else (),
+                wait=int(1000 * wait),
+                room_size=session.room_size or 0,
+                messages=messages,
+            )
     except RelayRefused as refusal:
         if refusal.err_type == TOO_OLD:
             raise RoomRefused("executor_result", refusal.message) from refusal
@@ -178,8 +180,8 @@ def is_unknown_room(refusal: BaseException | None) -> bool:
     return isinstance(refusal, RelayRefused) and refusal.err_type in UNKNOWN_ROOM
 
 
-def restore_room(session: ProtocolSession) -> None:
-    """Create a session's room again after the relay has lost it, and join the room.
+def restore_room(session: ProtocolSession, url: str) -> None:
+    """Create a session's room at a relay that has lost it or has never had it, and join the room.
 
     The new room lasts at least a day, because the other parties may return late. Raises RelayUnavailable or
     RelayRefused.
@@ -187,16 +189,19 @@ def restore_room(session: ProtocolSession) -> None:
     if session.room_size is None:
         raise RelayRefused("room_not_found", "the relay has lost the room, whose size is unknown")
     step_aside()
-    relay(session.relay).join(
-        session.room,
-        party=bytes(session.share.identity.public).hex(),
-        inbox=inbox(),
-        kind=session.kind,
-        until=_until(max(session.deadline - clock.now(), RESTORED_ROOM_LIFE)),
-        min_size=1,
-        max_size=session.room_size,
-        room_size=session.room_size,
-    )
+    address, until = inbox(), _until(max(session.deadline - clock.now(), RESTORED_ROOM_LIFE))
+    connection.close()
+    with watching(url):
+        relay(url).join(
+            session.room,
+            party=bytes(session.share.identity.public).hex(),
+            inbox=address,
+            kind=session.kind,
+            until=until,
+            min_size=1,
+            max_size=session.room_size,
+            room_size=session.room_size,
+        )
 
 
 def rejoin(session: ProtocolSession) -> Joined:

@@ -166,7 +166,7 @@ class ReshareHandler(SessionHandler):
     def finish(self, session: ProtocolSession, lease: Lease, result: ReshareResult) -> None:
         row = session.reshare
         with transaction.atomic():
-            lease.update(round=6)
+            lease.update(round=6, params=session.params)
             if not queries.store_digest(row.id, result.digest, new_gid=result.gid_new, run=Run.THROUGH):
                 raise Abort("this vertex knows another digest of this attempt, so a party has signed two digests")
             receipts.store_statement(subject=result.rid, digest=result.digest, preimage=result.preimage)

@@ -1,0 +1,98 @@
+"""The failover of a key generation, import or reshare to another relay.
+
+The parties need not agree on a relay. A party that lacks messages creates its room at each further relay, as it would
+after a loss of the room, posts all its messages there, and reads the others'. It moves to a relay that has new ones.
+
+`params["relays"]` lists the relays at which a session has joined its room. A session without it keeps its relay.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+import structlog
+from django.db import connection
+
+from keys.models import ProtocolSession
+from keys.sessions import relays
+from keys.sessions.lease import Lease
+from keys.sessions.rooms import restore_room
+from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
+
+log = structlog.get_logger()
+State = ProtocolSession.State
+
+
+def allow(session: ProtocolSession) -> None:
+    """Let a session that is not stored yet use all relays of this vertex."""
+    session.params["relays"] = [session.relay]
+
+
+def further_relays(session: ProtocolSession) -> list[str]:
+    """Return the other relays that a session may use, except those that have just failed."""
+    allowed = relays.urls() if "relays" in session.params else []
+    return [url for url in allowed if url != session.relay and not relays.has_failed(url)]
+
+
+def check_relay(session: ProtocolSession) -> None:
+    """Raise RelayUnavailable if the session's relay has just failed and another has not. That saves a second wait."""
+    if relays.has_failed(session.relay) and further_relays(session):
+        raise RelayUnavailable(f"no answer through relay {session.relay}")
+
+
+def further_answers(
+    session: ProtocolSession, lease: Lease, batches: Sequence[Sequence[Message]]
+) -> Iterator[tuple[str, Exchanged]]:
+    """Post these messages at each further relay. Yield the URL and the room's messages of each relay that answers."""
+    for url in further_relays(session):
+        if url not in session.params["relays"]:
+            session.params["relays"].append(url)
+            lease.update(params=session.params)
+        try:
+            answer = _post_and_read(session, lease, url, batches)
+        except (RelayRefused, RelayUnavailable):
+            continue
+        yield url, answer
+
+
+def _post_and_read(session: ProtocolSession, lease: Lease, url: str, batches: Sequence[Sequence[Message]]) -> Exchanged:
+    party, cursor, read = bytes(session.share.identity.public).hex(), "", list[Message]()
+    lease.renew()
+    restore_room(session, url)
+    for messages in batches:
+        lease.renew()
+        connection.close()
+        with relays.watching(url):
+            answer = relays.relay(url).exchange(session.room, party=party, after=cursor, messages=messages)
+        read += answer.messages
+        cursor = answer.cursor
+    return Exchanged(tuple(read), cursor, None)
+
+
+def move(session: ProtocolSession, lease: Lease, url: str) -> None:
+    """Let a session that a worker has begun continue at one of its further relays."""
+    lease.update(relay=url, cursor="", posted=[])
+    _log_move(session, url)
+    session.relay, session.cursor, session.posted = url, "", []
+
+
+def move_unstarted(session: ProtocolSession, url: str) -> bool:
+    """Let a session wait for its room at another relay. Return False if the room has filled meanwhile."""
+    params = session.params | {"relays": list(dict.fromkeys([*session.params.get("relays", [session.relay]), url]))}
+    waiting = ProtocolSession.objects.filter(id=session.id, state__in=(State.JOINING, State.WAITING), lease_until=None)
+    if not waiting.update(relay=url, params=params):
+        return False
+    _log_move(session, url)
+    session.relay, session.params = url, params
+    return True
+
+
+def _log_move(session: ProtocolSession, url: str) -> None:
+    log.warning("relay_changed", session=str(session.id), kind=session.kind, left=session.relay, relay=url)
+
+
+def leave_further_relays(session: ProtocolSession) -> None:
+    """Tell the other relays at which this party has joined that it no longer needs the room."""
+    for url in further_relays(session):
+        if url in session.params["relays"]:
+            with suppress(RelayRefused, RelayUnavailable), relays.watching(url):
+                relays.relay(url).done(session.room, party=bytes(session.share.identity.public).hex())
