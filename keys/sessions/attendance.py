@@ -85,6 +85,8 @@ def missing_parties_error(session: ProtocolSession, *, ask_relay: bool = True) -
     if attendance is None or attendance.is_incomplete:
         size = session.room_size or "?"
         cause, why = TIMED_OUT, f"not all {size} parties joined room {session.room} in time{describe(attendance)}"
+    elif session.state == State.JOINING and handler_of(session).durable:  # it needs no worker to join
+        cause, why = TOO_LATE, f"no answer through relay {session.relay}"
     else:
         cause, why = TOO_LATE, "this vertex did not begin the call in time, so check its workers and `listen`"
     return WaitEnded(f"timed out before round 0: {why}; nothing was changed", cause, attendance)

@@ -21,7 +21,7 @@ from audit.peer_names import name_peers_in
 from keys import clock
 from keys.calls import abandoned
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
-from keys.sessions import lateness, queries
+from keys.sessions import failover, lateness, queries
 from keys.sessions.attendance import missing_parties_error, refusal_error
 from keys.sessions.crews import step_aside
 from keys.sessions.dispatch import dispatch
@@ -96,6 +96,8 @@ def session_open(
             if operation is not None:
                 abandoned.require_pending(operation)
             session = new_session(kind, share, params | {"sizes": [min_size, max_size]}, room, operation=operation)
+            if handler_of(session).durable and (operation is None or room.relay_address is None):
+                failover.allow(session)
             session_store(session, actor=actor, data=data if isinstance(data, list) else [data], begin=begin)
             if session.woken:
                 return session
@@ -106,6 +108,8 @@ def session_open(
     try:
         joined = join(session, now=now)
     except ApiError as error:
+        if operation is None and error.err_type == "not_ready":  # no caller waits, and its plan joins again
+            return session
         if session_fail(session_id=session.id, error=error, actor=actor):
             raise
         return session  # a worker has begun the session meanwhile, so the call goes on
@@ -395,6 +399,7 @@ def leave(session: ProtocolSession, *, refused: str | None = None) -> bool:
     client, party = relay(session.relay), bytes(session.share.identity.public).hex()
     step_aside()
     connection.close()
+    failover.leave_further_relays(session)
     try:
         if refused:
             group = group_of(session.share, session.room) if session.kind == "sign" else ""
