@@ -19,16 +19,18 @@ def request_letterboxes() -> None:
 
 @shared_task(name=_TASK)
 def letterboxes_task() -> None:
-    """Do what `request_letterboxes` asks for. If the relay fails, `listen` registers the letterboxes later."""
+    """Do what `request_letterboxes` asks for. If a relay fails, `listen` registers the letterboxes later."""
     for peer in Peer.objects.filter(letterbox=None):
         Peer.objects.filter(id=peer.id, letter_key=peer.letter_key).update(letterbox=channel_to(peer).inbound)
-    register(relays.resolve(None), queries.open_letterboxes())
+    for url in relays.working():
+        register(url, queries.open_letterboxes())
 
 
 def register(relay: str, letterboxes: list[str]) -> Exception | None:
     """Have a relay deliver the letters of these letterboxes, and of no others. Return the relay's error, if any."""
     try:
-        relays.relay(relay).put_letterboxes(relays.inbox(), letterboxes)
+        with relays.watching(relay):
+            relays.relay(relay).put_letterboxes(relays.inbox(), letterboxes)
     except (RelayRefused, RelayUnavailable) as error:
         return error
     return None

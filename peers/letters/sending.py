@@ -35,12 +35,20 @@ def send(contents: Mapping[str, Content], *, relay: str | None = None) -> dict[s
     for peer, now in found:
         way = channel_to(peer)
         letters[peer.name] = Letter(way.outbound, way.write(contents[peer.name], now=int(now.timestamp())), seconds)
-    causes = relays.relay(relay or relays.resolve(None)).post_letters(list(letters.values())) if letters else []
+    url, causes = relay or relays.resolve(None), list[str | None]()
+    if letters:
+        with relays.watching(url):
+            causes = relays.relay(url).post_letters(list(letters.values()))
     unsent = {name: cause for name, cause in zip(letters, causes, strict=True) if cause is not None}
     return unsent | dict.fromkeys(contents.keys() - letters.keys(), PEER_SUSPENDED)
 
 
 def send_if_possible(peer: str, content: Content, *, relay: str | None = None) -> None:
-    """Send a letter, and ignore a failure of the relay. The relay's client logs it."""
-    with suppress(RelayRefused, RelayUnavailable):
-        send({peer: content}, relay=relay)
+    """Send a letter, and ignore a failure of the relay. The relay's client logs it.
+
+    Without `relay`, send a copy through each relay that works, because a relay can drop letters unnoticed. The peer
+    then handles each copy.
+    """
+    for url in [relay] if relay else relays.working():
+        with suppress(RelayRefused, RelayUnavailable):
+            send({peer: content}, relay=url)

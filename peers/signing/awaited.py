@@ -40,6 +40,6 @@ def sweep() -> None:
 
 
 @shared_task(name=_TASK)
-def decided_task(peer: str, relay: str, decisions: list[str]) -> None:
-    """Inform a peer that these decisions no longer wait."""
-    send_if_possible(peer, Decided(list(map(UUID, decisions))), relay=relay)
+def decided_task(peer: str, _relay: str, decisions: list[str]) -> None:
+    """Inform a peer through all relays that these decisions no longer wait. Earlier releases use only `_relay`."""
+    send_if_possible(peer, Decided(list(map(UUID, decisions))))
