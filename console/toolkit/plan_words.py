@@ -23,6 +23,7 @@ class _Outcome(NamedTuple):
 
 _OUTCOMES = {
     "silent": _Outcome("no answer yet", "warn", "an answer from {}"),
+    "not_asked": _Outcome("not asked yet", "warn", "this vertex's question to {}"),
     "unreachable": _Outcome("can't be reached", "bad", "an answer from {}"),
     "suspended": _Outcome("suspended here", "bad", "the end of the suspension of {}"),
     "checked": _Outcome("has checked it", "busy"),

@@ -33,7 +33,8 @@ class Plan(models.Model):
     # The vertex that collects the answers and starts the attempts. A vertex that takes over raises `turn`.
     driver = models.CharField(max_length=64)
     turn = models.PositiveIntegerField(default=0)
-    relay = models.CharField(max_length=300, null=True)  # the driver's relay, or null for the default one
+    relay = models.CharField(max_length=300, null=True)  # the driver's relay, or null before its first step
+    relays = models.JSONField(default=dict, db_default={})  # the driver's `peers.plans.state.RelayRecord`, by URL
     absent = models.JSONField(default=list)
     # The vertices that had signed no party when operators were asked, and the true holders' names.
     unseated = models.JSONField(default=dict)

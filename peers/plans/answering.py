@@ -13,7 +13,7 @@ from audit import services as audit
 from peers.letters.opening import MAX_SKEW, Received
 from peers.letters.plan_kinds import Ask, Cause, End, Position, Start
 from peers.models import Peer, Plan
-from peers.plans import attempts, driving, ending, grants, own_part, seating, signatures
+from peers.plans import attempts, driving, ending, grants, own_part, relay_choice, seating, signatures
 from peers.plans.causes import Refused, worded
 from peers.plans.content import LIFE, Content, digest_of, is_sound, parse, works_without
 from peers.plans.members import Members, fingerprint
@@ -47,7 +47,7 @@ def _handle(received: Received, letter: Ask | Position | Start | End) -> None:
         elif isinstance(letter, Ask):
             _on_ask(received, sender, letter)
         elif isinstance(letter, Position):
-            step(letter.plan, partial(_on_position, sender, letter))
+            step(letter.plan, partial(_on_position, received, sender, letter))
         elif isinstance(letter, Start):
             step(letter.plan, partial(_on_start, received, sender, letter))
         else:
@@ -71,7 +71,8 @@ def _answer_untimely(received: Received, sender: str, letter: Ask | Position | S
     if isinstance(letter, Ask) and letter.text:
         raise Refused("clock")
     if isinstance(letter, Position) and letter.cause is not None and letter.cause.code == "clock":
-        step(letter.plan, partial(_on_position, sender, Position(letter.plan, "refused", cause=letter.cause)))
+        refusal = Position(letter.plan, "refused", cause=letter.cause)
+        step(letter.plan, partial(_on_position, received, sender, refusal))
 
 
 def _on_ask(received: Received, sender: str, letter: Ask) -> None:
@@ -211,7 +212,7 @@ def _open(state: PlanState, letter: Ask) -> None:
     own_part.open_plan(state)
 
 
-def _on_position(sender: str, letter: Position, state: PlanState) -> None:
+def _on_position(received: Received, sender: str, letter: Position, state: PlanState) -> None:
     plan = state.plan
     if sender not in state.heard or not state.drives:
         return
@@ -227,6 +228,7 @@ def _on_position(sender: str, letter: Position, state: PlanState) -> None:
     else:
         if letter.driver == state.own:
             plan.turn = max(plan.turn, letter.turn)  # this vertex's database may have been restored
+        relay_choice.record_answer(state, sender, received.relay)
         driving.record(state, sender, letter)
 
 

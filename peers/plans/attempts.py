@@ -1,20 +1,23 @@
 """This vertex's attempts at a plan's keys. They use the same services as calls that name a room."""
 
+from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 from typing import Any
+from uuid import UUID
 
 from django.conf import settings
 
 from keys.models import KeyShare, ProtocolSession
 from keys.services.keygen import keygen_request
+from keys.sessions import failover, relays
 from keys.sessions.refusals import send_refusal
-from keys.sessions.rooms import Room
-from keys.sessions.services import report_refusal, session_fail
+from keys.sessions.rooms import Room, rejoin
+from keys.sessions.services import process_join_answer, report_refusal, session_fail
 from peers.kits.session import kit_session_open
 from peers.letters.plan_kinds import Attempt
 from peers.models import PlannedKey
-from peers.plans import seating
+from peers.plans import relay_choice, seating
 from peers.plans.causes import Refused
 from peers.plans.facts import keygen_id
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState
@@ -41,6 +44,8 @@ def accept(state: PlanState, attempt: Attempt) -> None:
     if key.row.room == room:
         if key.stage == "starting":
             state.afterwards.append(partial(_join, state, key, _new_parties(state, key)))
+        elif key.stage == "joining" and key.seen.session_id is not None:
+            state.afterwards.append(partial(_rejoin, key.seen.session_id, relay_choice.chosen(state)))
         return
     if key.stage in ("starting", "joining"):  # the driver has given that room up
         abandon(state, key)
@@ -82,13 +87,28 @@ def _join(state: PlanState, key: KeyState, parties: list[str]) -> None:
     """Open the session of an attempt. If that is refused, record the reason, and inform the others in the room."""
     share = KeyShare.objects.select_related("user").defer("sealed_share").get(id=key.share_id)
     room = room_of(state, key.row.room, key)
+    # A repeated letter may open the session in another thread, also at another relay.
+    opened = ProtocolSession.objects.filter(room=room.uuid, share=share)
+    if opened.exists():
+        return
     try:
         with report_refusal(room, share.user):
             _open_session(state, key, share, room, list(map(keygen_id, parties)))
     except ApiError as error:
-        # A repeated letter may have opened the session in another thread.
-        if not ProtocolSession.objects.filter(room=room.uuid, share=share).exists():
+        if not opened.exists():
             PlannedKey.objects.filter(pk=key.row.pk, room=room.uuid).update(error=error.message, tried_at=state.now)
+
+
+def _rejoin(session_id: UUID, url: str) -> None:
+    """Join a room that is not full again, at the relay that the driver uses now. The relay may have lost the room."""
+    state = ProtocolSession.State
+    waiting = ProtocolSession.objects.filter(state__in=(state.JOINING, state.WAITING), woken=False, lease_until=None)
+    session = waiting.select_related("share__identity").defer("share__sealed_share").filter(id=session_id).first()
+    if session is None or (session.relay != url and not failover.move_unstarted(session, url)):
+        return
+    if not relays.has_failed(url):
+        with suppress(ApiError):  # a refusal has ended the session, or the driver's next letter repeats this
+            process_join_answer(session, rejoin(session))
 
 
 def _open_session(state: PlanState, key: KeyState, share: KeyShare, room: Room, parties: list[str]) -> None:

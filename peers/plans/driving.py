@@ -7,15 +7,16 @@ import msgspec
 from django.conf import settings
 
 from mpc.hashing import TH
+from mpc.hello import HELLO_ROUND
 from peers.letters.plan_kinds import Ask, Attempt, Cause, Position, Seat, Stage, Start
 from peers.models import Activity
-from peers.plans import attempts, grants, own_part, seating
+from peers.plans import attempts, grants, own_part, relay_choice, seating
 from peers.plans.causes import Refused, worded
 from peers.plans.state import IN_FLIGHT, Heard, KeyState, PlanState
 
 AT_ONCE = 10  # keys whose shares are made at the same time
 KITS_AT_ONCE = 2  # fewer, because such a session keeps its thread while it waits
-MAX_ATTEMPTS = 5  # at one key
+MAX_ATTEMPTS = 5  # at one key, unless the parties could not meet
 QUICK = 0.25  # the fewest seconds between two steps or two questions
 
 
@@ -87,13 +88,13 @@ def _all_checked(state: PlanState) -> bool:
 def start_attempts(state: PlanState) -> None:
     """Start attempts at the next keys if all vertices are ready, and announce those again whose room is not full."""
     for key in state.in_stage("idle"):
-        if key.row.attempts >= MAX_ATTEMPTS:
-            text = f"{MAX_ATTEMPTS} attempts have failed, the last because {key.row.error}"
+        if key.row.attempts >= (attempts.MAX_JOINED if key.seen.never_met else MAX_ATTEMPTS):
+            text = f"{key.row.attempts} attempts have failed, the last because {key.row.error}"
             state.leave_out(key, state.own_refusal("failed", text))
     if any(state.heard[vertex].stage != "ready" for vertex in state.others) or own_part.stage_of(state) != "ready":
         return
     again = state.now - timedelta(seconds=settings.VERTEX_PEER_TIMEOUT)
-    unfilled = [key for key in state.in_stage("starting", "joining") if (key.row.tried_at or again) <= again]
+    unfilled = [key for key in state.keys if _may_be_unfilled(state, key) and (key.row.tried_at or again) <= again]
     announced = [_attempt(state, key, key.row.room) for key in unfilled]
     for key in unfilled:
         state.update(key, tried_at=state.now)
@@ -108,14 +109,23 @@ def start_attempts(state: PlanState) -> None:
         state.letters += [(vertex, letter) for vertex in state.others]
 
 
+def _may_be_unfilled(state: PlanState, key: KeyState) -> bool:
+    """Return whether a vertex may still wait for a key's room. A relay can fail before all know that it is full."""
+    if key.stage == "running":
+        return key.seen.round == HELLO_ROUND and key.seen.first_relay != relay_choice.chosen(state)
+    return key.stage in ("starting", "joining")
+
+
 def _may_start(state: PlanState, key: KeyState) -> bool:
     """Return whether all parties are known. After a failure, wait a while, and until all have ended that attempt."""
     heard = [state.heard[vertex] for vertex in state.others]
+    if not relay_choice.is_shared(state):
+        return False
     if state.plan.kind == "kit" and (key.index in state.waiting or any(key.index in each.busy for each in heard)):
         return False
     if key.row.tried_at is not None:
         failed = key.row.tried_at.timestamp()
-        if state.now.timestamp() < failed + settings.VERTEX_SWEEP * 2 ** (key.row.attempts - 2):
+        if state.now.timestamp() < failed + min(settings.VERTEX_SWEEP * 2 ** (key.row.attempts - 2), longest_pause()):
             return False
         if any(each.at <= failed or key.index in each.busy for each in heard):
             return False
@@ -144,6 +154,7 @@ def ask(state: PlanState) -> None:
     closing, now = is_closing(state), state.now.timestamp()
     pause = pause_of(state, QUICK if closing else settings.VERTEX_PEER_TIMEOUT)
     failures = sum(key.row.attempts for key in state.in_stage("idle"))
+    state.asks_everywhere = relay_choice.is_in_doubt(state)
     for vertex in state.others:
         heard = state.heard[vertex]
         opens = heard.stage == "checked" and _all_checked(state)
@@ -153,8 +164,17 @@ def ask(state: PlanState) -> None:
         asked = TH("ask", msgspec.json.encode(news)).hex()[:16]
         if asked != heard.asked or now - heard.asked_at >= pause:
             heard.asked, heard.asked_at = asked, now
+            relay_choice.record_question(state, vertex)
             letter = _question(state, vertex, heard, opens=opens)
             state.letters.append((vertex, msgspec.structs.replace(letter, stages=stages, left_out=left_out)))
+
+
+def is_behind(state: PlanState, vertex: str) -> bool:
+    """Return whether this driver is late with its question to a vertex, whose silence then means nothing."""
+    plan, asked_at = state.plan, state.heard[vertex].asked_at
+    quiet = min(asked_at - plan.changed_at.timestamp(), 2 * longest_pause())  # it bounds the pause between questions
+    due_at = asked_at + max(quiet, settings.VERTEX_PEER_TIMEOUT) + 3 * settings.VERTEX_SWEEP
+    return state.drives and (plan.ended_at or state.now).timestamp() > due_at
 
 
 def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> Ask:

@@ -50,6 +50,8 @@ def plan_continue(*, plan_id: UUID, absent: Collection[str] = (), actor: str) ->
         plan.absent = sorted(away | set(plan.absent))
         plan.driver, plan.turn, plan.relay, plan.due_at = state.own, min(plan.turn + 1, MAX_TURN), None, state.now
         state.heard.update({vertex: Heard() for vertex in state.heard})
+        for record in state.relays.values():
+            record.unanswered.clear()
         state.changed()
         audit.record(action="move.continued", actor=actor, subject=str(plan.id), data={"absent": members.names(away)})
         wake(plan.id)

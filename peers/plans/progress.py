@@ -5,8 +5,9 @@ from typing import Any
 from uuid import UUID
 
 from audit.names import uuids_in
+from keys.sessions import relays
 from peers.models import Plan
-from peers.plans import facts, own_part
+from peers.plans import driving, facts, own_part, relay_choice
 from peers.plans.causes import Refusal
 from peers.plans.content import parse
 from peers.plans.state import PlanState, read
@@ -14,8 +15,10 @@ from reshare.models import Move
 from vertex.errors import ApiError
 
 _MISSING = {
-    "silent": "{} has not answered",
-    "unreachable": "{} can't be reached: it is down, has suspended this vertex, or has not accepted its card",
+    "silent": "no answer from {} through relay {}",
+    "not_asked": "this vertex is late in asking {}, so check its workers and `listen`",
+    "unreachable": "{} can't be reached through relay {}: it is down, has suspended this vertex, or has not accepted "
+    "its card, unless the relay has lost its data",
     "suspended": "{} is suspended here",
     "approval": "the operators of {} have not decided",
     "paused": "{} is stopped, or has paused the move",
@@ -29,7 +32,11 @@ def refusal_of(state: PlanState) -> Refusal | None:
 
 def outcomes_of(state: PlanState) -> list[dict[str, str]]:
     """Return the name and outcome of each vertex, and the decision that waits there if it is known."""
-    found, stop = [], state.stop.cause if state.stop is not None else None
+    return sorted(_outcomes(state).values(), key=lambda each: each["name"].lower())
+
+
+def _outcomes(state: PlanState) -> dict[str, dict[str, str]]:
+    found, stop = {}, state.stop.cause if state.stop is not None else None
     for vertex in state.content.members:
         heard = state.heard.get(vertex)
         stage, decision = (heard.stage, heard.decision) if heard else (_own_stage(state), state.plan.decision)
@@ -44,9 +51,11 @@ def outcomes_of(state: PlanState) -> list[dict[str, str]]:
             outcome = "suspended"
         elif heard is not None and heard.unreachable:
             outcome = "unreachable"
+        elif outcome == "silent" and driving.is_behind(state, vertex):
+            outcome = "not_asked"
         waiting = {"decision_id": str(decision)} if outcome == "approval" and decision else {}
-        found.append({"name": state.members.name(vertex), "outcome": outcome, **waiting})
-    return sorted(found, key=lambda each: each["name"].lower())
+        found[vertex] = {"name": state.members.name(vertex), "outcome": outcome, **waiting}
+    return found
 
 
 def _own_stage(state: PlanState) -> str:
@@ -58,8 +67,15 @@ def _own_stage(state: PlanState) -> str:
 
 def missing_of(state: PlanState) -> str:
     """Return in words whose answer or approval is missing."""
-    outcomes = outcomes_of(state)
-    missing = [_MISSING[each["outcome"]].format(each["name"]) for each in outcomes if each["outcome"] in _MISSING]
+    chosen, missing = relay_choice.chosen(state), []
+    silent = {url: relay_choice.silent_at(state, url) for url in {*relays.urls(), chosen} if state.drives}
+    for vertex, shown in sorted(_outcomes(state).items(), key=lambda pair: pair[1]["name"].lower()):
+        outcome = shown["outcome"]
+        if outcome not in _MISSING and vertex in silent.get(chosen, ()):  # it has answered earlier, or elsewhere
+            outcome = "not_asked" if driving.is_behind(state, vertex) else "silent"
+        if outcome in _MISSING:
+            tried = sorted(url for url, vertices in silent.items() if vertex in vertices) or [chosen]
+            missing.append(_MISSING[outcome].format(shown["name"], " or ".join(tried)))
     return "; ".join(missing) or "the protocol has not ended"
 
 

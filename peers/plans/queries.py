@@ -1,5 +1,6 @@
 """The SQL of plans."""
 
+from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
 
@@ -20,17 +21,27 @@ class Seen(NamedTuple):
     run: str | None
     rid: str | None
     new_share_id: UUID | None
+    relay: str | None  # the session's relay now
+    first_relay: str | None
+    opened_at: datetime | None  # when the session was stored
+    round: int | None
+    never_met: bool  # whether the session has ended without a full room, and not by a party's refusal
 
 
 def keys_with_attempts(plan_id: UUID) -> list[tuple[PlannedKey, Seen]]:
     """Return the keys of a plan in their order, without their seats."""
     query = """
         SELECT {key:-seats}, moved.refused, share.state, session.id, session.state, session.filled IS NOT NULL,
-               session.error ->> 'err_msg', attempt.state, attempt.run, encode(attempt.rid, 'hex'), attempt.new_share_id
+               session.error ->> 'err_msg', attempt.state, attempt.run, encode(attempt.rid, 'hex'),
+               attempt.new_share_id, session.relay, coalesce(session.relays ->> 0, session.relay), session.created_at,
+               session.round,
+               (session.filled IS NULL AND (session.is_late OR session.error ->> 'err_type' = 'not_ready')) IS TRUE
           FROM peers_plannedkey AS key
           LEFT JOIN reshare_movedkey AS moved ON moved.id = key.moved_id
           LEFT JOIN keys_keyshare AS share ON share.id = key.share_id
-          LEFT JOIN LATERAL (SELECT id, state, filled, error FROM keys_protocolsession
+          LEFT JOIN LATERAL (SELECT id, state, filled, error, relay, params -> 'relays' AS relays, created_at, round,
+                                    finished_at >= deadline AS is_late
+                               FROM keys_protocolsession
                               WHERE room = key.room AND share_id = key.share_id
                                 AND kind IN ('keygen', 'reshare', 'kit')
                               ORDER BY created_at DESC LIMIT 1) AS session ON key.room <> ''

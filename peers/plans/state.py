@@ -1,5 +1,6 @@
 """A stored plan with its keys, as one step reads and changes it."""
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -46,6 +47,14 @@ class Heard(msgspec.Struct, omit_defaults=True):
     asked: str = ""  # the hash of the last question
     unreachable: bool = False
     no_grant: bool = False
+
+
+class RelayRecord(msgspec.Struct, omit_defaults=True):
+    """The driver's record of one relay. Times are Unix seconds."""
+
+    answered: dict[str, float] = {}  # the last position of each vertex through this relay
+    unanswered: dict[str, float] = {}  # the first question to each vertex since then
+    failed_at: float = 0  # the last attempt that has failed or stalled there
 
 
 @dataclass
@@ -110,6 +119,7 @@ class PlanState:
 
     `answers` is the vertex whose question this step answers, and whether it wants this vertex's seats.
     `waiting` has the indexes of the idle keys that can't get their kit yet.
+    With `asks_everywhere`, this step's questions go through all relays.
     """
 
     plan: Plan
@@ -119,6 +129,7 @@ class PlanState:
     afterwards: list[Callable[[], object]] = field(default_factory=list)
     answers: tuple[str, bool] | None = None
     waiting: set[int] = field(default_factory=set)
+    asks_everywhere: bool = False
 
     @cached_property
     def content(self) -> Content:
@@ -137,6 +148,11 @@ class PlanState:
         """The position of each other vertex of the plan."""
         stored = msgspec.convert(self.plan.positions, dict[str, Heard])
         return {each: stored.get(each) or Heard() for each in self.content.members if each != self.own}
+
+    @cached_property
+    def relays(self) -> defaultdict[str, RelayRecord]:
+        """The record of each relay, by its URL."""
+        return defaultdict(RelayRecord, msgspec.convert(self.plan.relays, dict[str, RelayRecord]))
 
     @cached_property
     def seats(self) -> dict[int, dict[str, Seat]]:
@@ -250,6 +266,8 @@ def changing(plan_id: UUID) -> Iterator[PlanState | None]:
         yield state
         if "heard" in vars(state):
             plan.positions = msgspec.to_builtins(state.heard)
+        if "relays" in vars(state):
+            plan.relays = msgspec.to_builtins(dict(state.relays))
         changes = [name for name, value in _fields(plan).items() if name not in before or before[name] != value]
         if changes:
             plan.save(update_fields=changes)

@@ -10,11 +10,14 @@ import msgspec
 from celery import shared_task
 from django.conf import settings
 
+from keys.sessions import relays
 from mpc.hashing import TH
+from peers.letters.fields import Letter
 from peers.letters.kinds import Content
+from peers.letters.plan_kinds import Ask, Position, Start
 from peers.letters.sending import send
 from peers.models import Plan
-from peers.plans import completion, driving, ending, grants, own_part, waking
+from peers.plans import completion, driving, ending, grants, own_part, relay_choice, waking
 from peers.plans.state import IN_FLIGHT, PlanState, changing
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.liveness import reconciled
@@ -79,6 +82,8 @@ def _continue(state: PlanState) -> None:
     if state.drives:
         driving.open_if_checked(state)
     own_part.advance(state)
+    if state.drives:
+        relay_choice.choose(state)
     if state.drives and state.plan.stop is None:
         driving.start_attempts(state)
     if not state.in_stage("idle", *IN_FLIGHT) and not (state.drives and driving.is_closing(state)):
@@ -125,19 +130,38 @@ def _schedule(state: PlanState) -> float | None:
 
 def _deliver(state: PlanState) -> None:
     """Send a step's letters. Later steps repeat what gets lost."""
-    peers, waiting = state.members.peers, [each for each in state.letters if state.members.is_active(each[0])]
-    unreachable: set[str] = set()
+    letters = [each for each in state.letters if state.members.is_active(each[0])]
+    chosen, working, not_found = relay_choice.chosen(state), relays.working(), dict[str, set[str]]()
+    for url in dict.fromkeys([*working, chosen]):
+        through = [each for each in letters if url in (working if _goes_everywhere(state, *each) else [chosen])]
+        not_found[url] = _send_through(state, url, through)
+    unreachable = set.intersection(*(not_found.get(url, set()) for url in relays.urls()))
+    if state.drives and any(not state.heard[vertex].unreachable for vertex in unreachable):
+        _mark_unreachable(state.plan.id, unreachable)
+
+
+def _goes_everywhere(state: PlanState, recipient: str, letter: Letter) -> bool:
+    """Return whether a copy of a letter goes through each relay.
+
+    The relay of a `Start` is that of its rooms, and the relay of an answer shows the driver that it works.
+    """
+    if isinstance(letter, Position):
+        return state.answers is None or recipient != state.plan.driver
+    return state.asks_everywhere if isinstance(letter, Ask) else not isinstance(letter, Start)
+
+
+def _send_through(state: PlanState, url: str, waiting: list[tuple[str, Letter]]) -> set[str]:
+    """Send letters through one relay. Return the recipients that have no letterbox there."""
+    peers, not_found = state.members.peers, set[str]()
     while waiting:
         batch = dict(reversed(waiting))  # the first letter to each vertex
         waiting = [(vertex, letter) for vertex, letter in waiting if batch[vertex] is not letter]
         try:
-            contents = {peers[vertex].name: cast("Content", letter) for vertex, letter in batch.items()}
-            unsent = send(contents, relay=state.plan.relay)
+            unsent = send({peers[vertex].name: cast("Content", letter) for vertex, letter in batch.items()}, relay=url)
         except (RelayRefused, RelayUnavailable):  # the relay's client logs it
-            return
-        unreachable |= {vertex for vertex in batch if unsent.get(peers[vertex].name) == "letterbox_not_found"}
-    if state.drives and any(not state.heard[vertex].unreachable for vertex in unreachable):
-        _mark_unreachable(state.plan.id, unreachable)
+            break
+        not_found |= {vertex for vertex in batch if unsent.get(peers[vertex].name) == "letterbox_not_found"}
+    return not_found
 
 
 def _mark_unreachable(plan_id: UUID, vertices: set[str]) -> None:

@@ -189,7 +189,7 @@ def test_replacement_lists_its_moves_and_the_keys_left_out(operator: Client, sce
     form = operator.get(url)
     assert "4 keys first 2 of 3 second" in visible(form)
     text = visible(operator.post(url, filled(form) | typed, follow=True))
-    assert "Move of 2 keys: c leaves and d joins. Missing: an answer from b, c and d." in text
+    assert "Move of 2 keys: c leaves and d joins. Missing: this vertex's question to b, c and d." in text
     assert "Move of 1 key, “other quorum”" in text
     assert text.endswith("Keys that are left out has d d holds a share of this key already")
     assert operator.get(url, {"sent": "0" * 64}).status_code == 404

@@ -23,6 +23,7 @@ OPEN_STAGES = frozenset({"waiting", "moving", "stored", "committed"})
 # What is missing from the vertices with each outcome.
 MISSING = {
     "silent": "an answer of {}",
+    "not_asked": "its own question to {}",
     "unreachable": "{}, which can't be reached",
     "suspended": "{}, which is suspended here",
     "approval": "the approval of the operators of {}",

@@ -67,6 +67,7 @@ class Scene:
         self.others = {name: Other.accepted(name) for name in "bcde"}
         self.ids = {OWN: Members.read().own} | {name: other.id for name, other in self.others.items()}
         self.sent: list[tuple[str, Any]] = []
+        self.relay = ""  # the URL of the relay that delivers the peers' letters, if that is not the default one
         self.declined: list[str] = []  # the rooms to which this vertex has said that it won't come
         self.joined: dict[str, list[str]] = {}  # the keygen ids of the new quorum, for each room that it has joined
         self._made: dict[str | None, MadeKey] = {}
@@ -133,7 +134,7 @@ class Scene:
         other, before = self.others[sender], len(self.sent)
         sealed = channel_between(other.keys, own_keys()).write(letter, now=int(time.time()) - age)
         claims = channel_to(other.peer).read(sealed)
-        received = Received(other.peer, relays.resolve(None), claims.content, claims.iat, timezone.now())
+        received = Received(other.peer, self.relay or relays.resolve(None), claims.content, claims.iat, timezone.now())
         answering.handle(received, claims.content)
         return self.sent[before:]
 

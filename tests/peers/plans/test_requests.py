@@ -183,7 +183,8 @@ def test_users_new_key_needs_no_decision_here_and_shows_who_is_missing(scene: Sc
         {"name": "b", "outcome": "approval", "decision_id": str(theirs)},
         {"name": "c", "outcome": "silent"},
     ]
-    assert progress.missing_of(scene.state(plan)) == "the operators of b have not decided; c has not answered"
+    missing = "the operators of b have not decided; no answer from c through relay http://127.0.0.1:8900"
+    assert progress.missing_of(scene.state(plan)) == missing
     assert [(share.user, share.name) for share in KeyShare.objects.all()] == [(alice.user, "hot")]
     scene.report(plan, "c", "rejected", cause=scene.cause("c", "rejected"))
     error = alice.call(f"GET /operations/{plan.operation_id}").json()["error"]
