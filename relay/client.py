@@ -82,6 +82,7 @@ __all__ = [
 TIMEOUT = 5.0  # seconds without any data after which a call fails, not counting the wait for messages
 MAX_ERR_MSG = 500  # characters of an error message that are kept
 REPEAT_FOR = 2.0  # seconds for which a failed call is repeated; a relay restarts in about one second
+RECOVERED_AFTER = 5.0  # seconds without a failure that end an outage in the log; a full relay fails only some calls
 REPEAT_EVERY = 0.1
 TOO_OLD = "relay_too_old"  # the error type for a relay that doesn't know the route or a field of the request
 _UPGRADE = "the relay is too old for this vertex: its operator must upgrade it"
@@ -162,6 +163,7 @@ class Relay:
     ) -> None:
         self._url, self._timeout, self._trust = base_url.rstrip("/"), timeout, trust
         self._logged_failure = ""  # the last failure, to log it only once; empty while the relay answers
+        self._failed_at = 0.0
         self._api_key, self._on_failure = api_key, on_failure
 
     @cached_property
@@ -426,11 +428,12 @@ class Relay:
             yield
         except RelayUnavailable as error:
             self._on_failure()
+            self._failed_at = time.monotonic()
             if str(error) != self._logged_failure:
                 self._logged_failure = str(error)
                 log.warning("%s: %s", self._url, error)
             raise
-        if self._logged_failure:
+        if self._logged_failure and time.monotonic() - self._failed_at >= RECOVERED_AFTER:
             self._logged_failure = ""
             log.warning("%s: the relay answers again", self._url)
 

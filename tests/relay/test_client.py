@@ -297,6 +297,23 @@ def test_reason_of_an_outage_is_in_each_error_but_logged_once(
     assert line.startswith(f"{url}: the relay does not answer: ")
 
 
+def test_relay_that_fails_only_some_calls_is_logged_once(
+    fake_relay: FakeRelay, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(client, "REPEAT_FOR", 0.0)
+    monkeypatch.setattr(client, "RECOVERED_AFTER", 3600.0)
+    relay = fake_relay.answers_with(200, b"")
+    for _ in range(3):
+        fake_relay.answers_with(429, b'{"err_msg": "the memory is full", "err_type": "too_many_requests"}')
+        with pytest.raises(RelayUnavailable):
+            create(relay)
+        fake_relay.answers_with(200, exchanged(GOOD))
+        exchange(relay)
+    monkeypatch.setattr(client, "RECOVERED_AFTER", 0.0)
+    exchange(relay)
+    assert [line.rpartition(": ")[2] for line in caplog.messages] == ["the memory is full", "the relay answers again"]
+
+
 @pytest.mark.parametrize("url", ["http://127.0.0.1:1", "http://", "no url", "http://[:::1", "ftp://x"])
 def test_unreachable_or_invalid_address_makes_the_relay_unavailable(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client, "REPEAT_FOR", 0.0)
