@@ -20,8 +20,8 @@ from tests.faults.restarts import OUTAGES, Network
 from tests.vertices.outside import in_parallel, until
 from tests.vertices.test_client_peers import verify
 
-SHORT = ("web", "worker", "postgres", "redis_lost", "redis_full", "relay_redis_lost")
-MOST_LINES = 5  # of one warning or error, for one request in one process
+SHORT = ("web", "worker", "postgres", "redis_lost", "relay")
+MOST_LINES = 5  # of one warning or error, for one request or session in one process
 EARLY = ("waiting", "moving")  # a key's stages before its new shares are stored
 
 
@@ -114,7 +114,7 @@ def outlast(owner, signers, name, seconds, stages):
     lines = [(process, line) for process, lines in logs.items() for line in lines]
     assert [(process, line) for process, line in lines if "Traceback" in str(line)] == []
     faults = Counter(
-        (process, line["event"], line.get("request_id"), *line.get("request_ids", ()))
+        (process, line["event"], line.get("request_id"), line.get("session"), *line.get("request_ids", ()))
         for process, line in lines
         if line.get("level", "info") != "info"
     )
