@@ -27,16 +27,18 @@ from tests.peers.plans.scene import scene
 __all__ = ["operator", "scene"]
 pytestmark = pytest.mark.check
 
-# The pages of release 0.2.0 (c41db5d5), below /console/. `*` stands for an id. Never remove one.
+# The pages of the releases up to 0.3.0 (5fced2a8), below /console/. `*` stands for an id. Never remove one.
 RELEASED_LISTS = """
     audit/audithead audit/decision audit/deletion audit/event audit/segment keys/apikey keys/apiuser keys/consolesession
     keys/keyshare keys/namedaddress keys/operator keys/policy keys/protocolsession keys/rule keys/webhookdelivery
-    keys/webhookendpoint peers/peer peers/plan reshare/move reshare/reshare
+    keys/webhookendpoint peers/peer peers/plan reshare/move reshare/reshare keys/recipient peers/custodian
 """
 RELEASED_OTHERS = """
     account password_change keys/stop audit/decision/about/*/* peers/peer/*/replace keys/keyshare/*/quorum
     keys/keyshare/*/refresh keys/policy/of-key/* keys/policy/of-user/* keys/policy/*/add-rule keys/keyshare/add
-    keys/policy/add keys/rule/add keys/namedaddress/add keys/apiuser/add
+    keys/policy/add keys/rule/add keys/namedaddress/add keys/apiuser/add keys/recipient/add peers/custodian/add
+    audit/deletion/drills audit/deletion/receipts changes keys/keyshare/*/kit keys/keyshare/kit keys/policy/*/schedule
+    payments payments/* payments/all reshare/reshare/report search
 """
 SIGN_IN = {"console/login/", "console/login/passkey/"}
 

@@ -3,8 +3,10 @@
 import fcntl
 import hashlib
 import os
+import re
 import subprocess
 import sys
+import sysconfig
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -52,7 +54,7 @@ def resolve(commit, repository=CHECKOUT):
 
 
 def export(commit, source, unlocked=""):
-    """Write the files of a commit into the new folder `source`, and install its packages unless they are cached.
+    """Write the files of a commit into the new folder `source`, and install the packages that differ from today's.
 
     `unlocked` has lines that the commit's lock file lacks.
     """
@@ -61,32 +63,40 @@ def export(commit, source, unlocked=""):
         raise Unavailable(f"git can't export {commit}: {archive.stderr.decode().strip()}")
     source.mkdir()
     subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-    lock = source / "requirements.lock"
-    lock.write_text(lock.read_text() + unlocked)
-    if lock.read_text() == (CHECKOUT / "requirements.lock").read_text():
-        return Checkout(source, Path(sys.executable))
-    return Checkout(source, _environment(lock) / "bin" / "python")
+    today = _entries((CHECKOUT / "requirements.lock").read_text())
+    other = [each for each in _entries((source / "requirements.lock").read_text() + unlocked) if each not in today]
+    return Checkout(source, _environment("".join(other)) / "bin" / "python" if other else Path(sys.executable))
 
 
-def _environment(lock):
-    """Return a virtual environment with the packages of a lock file, from the user's cache folder."""
+def _entries(lock):
+    """Return the pins of a lock file, each with the lines of its hashes."""
+    return re.findall(r"^\w.*\n(?: .*\n)*", lock, re.MULTILINE)
+
+
+def _environment(pins):
+    """Return a virtual environment from the user's cache folder, with these packages in front of today's."""
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vertex" / "upgrade-test"
     cache.mkdir(parents=True, exist_ok=True)
-    interpreter = f"{sys.version} {sys.base_prefix}".encode()
-    venv = cache / hashlib.sha256(interpreter + lock.read_bytes()).hexdigest()[:16]
+    venv = cache / hashlib.sha256(f"{sys.version} {sys.prefix} {pins}".encode()).hexdigest()[:16]
     with venv.with_suffix(".lock").open("w") as guard:
         fcntl.flock(guard, fcntl.LOCK_EX)
         if not (venv / ".installed").exists():
             print(f"installing the packages of this commit into {venv}", flush=True)
-            _install(venv, lock)
+            _install(venv, pins)
             (venv / ".installed").touch()
     return venv
 
 
-def _install(venv, lock):
-    log = venv.with_suffix(".log")
-    pip = [venv / "bin" / "python", "-m", "pip", "install", "--disable-pip-version-check"]
+def _install(venv, pins):
+    log, wanted = venv.with_suffix(".log"), venv.with_suffix(".txt")
+    wanted.write_text(pins)
+    create = [sys.executable, "-m", "venv", "--clear", "--without-pip", venv]
+    pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--python", venv / "bin" / "python"]
+    install = [*pip, "install", "--no-compile", "--no-deps", "--require-hashes", "-r", wanted]
     with log.open("w") as output:
-        for command in ([sys.executable, "-m", "venv", "--clear", venv], [*pip, "--require-hashes", "-r", lock]):
+        for command in (create, install):
             if subprocess.run(command, stdout=output, stderr=output, check=False).returncode:
                 raise Unavailable(f"the packages of this commit were not installed: read {log}")
+    # Only now, so that pip doesn't see today's packages.
+    [packages] = venv.glob("lib/*/site-packages")
+    (packages / "today.pth").write_text(sysconfig.get_path("purelib"))

@@ -79,6 +79,11 @@ class Installation(Cluster):
         assert ended.returncode == 0, f"exit status {ended.returncode}: {(ended.stdout + ended.stderr)[-400:]}"
         return ended.stdout
 
+    def add_vertex(self, settings=None):
+        """Start another vertex of the release. It gets no accounts for the console, which saves time."""
+        self._operators = False
+        return super().add_vertex(settings)
+
     def upgrade_relay(self):
         """Start today's relay on the old one's port and Redis."""
         self.relay.stop()

@@ -65,17 +65,19 @@ def change_quorums(release, old, folder, check):
         with check("after the upgrade of all but c, the move completes, and then the call with its approvals"):
             for name in "ac":
                 key.approve(name, "move")
-            until(lambda: len(key.decisions("d", "move", "void")), 1)  # its terms have changed with the upgrade
+            if not release.limits_joiners:  # then the upgrade changes the terms
+                until(lambda: len(key.decisions("d", "move", "void")), 1)
             same(key.approve("d", "move")["terms"]["callers"], ["a"])
             until(lambda: move()["state"], "done")
             key.approve("b", "call")
             until(lambda: call()["state"], "done")
             same((key.decisions("b", "call", "used"), key.decisions("a", "move", "taken")), asked)
 
-        with check("the older vertex joins and signs, and the decision says that it signs for all"):
+        with check("the older vertex joins and signs, and the decision says whether it signs for all"):
             move = key.begin("a", "reshare", parties=list("abc"), new_threshold=2)
             outlook = key.approve("a", "move")["plan"]["outlook"]
-            same((outlook["sign_for_all"], outlook["new_without_this_vertex"]), (["c"], ["b"]))
+            expected = ([], []) if release.limits_joiners else (["c"], ["b"])
+            same((outlook["sign_for_all"], outlook["new_without_this_vertex"]), expected)
             key.approve("c", "move", user_id=owner_at_c)
             for name in "bd":
                 key.approve(name, "move")

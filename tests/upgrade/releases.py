@@ -1,4 +1,4 @@
-"""The releases, and how each starts its processes.
+"""The releases, how each starts its processes, and what it lacks.
 
 A new release needs a line in `RELEASES`. If its client has other names, it also needs a class in `program/dialects.py`.
 """
@@ -17,6 +17,9 @@ class Release:
     * `queues`: the `-Q` of its worker.
     * `seals`: whether it has the command `audit_seal`.
     * `has_peers`: whether it has cards, and calls through one vertex.
+    * `has_ledger`: whether it has the ledger of old shares, and files of receipts.
+    * `has_corrections`: whether it signs ECDSA with the corrected multiplication.
+    * `limits_joiners`: whether it signs only for a key's old callers after it has joined the key.
     * `unlocked`: packages that it needs although its requirements.lock lacks them, as lines of that file.
     """
 
@@ -27,10 +30,14 @@ class Release:
     web: str = "-m server web --fd {fd} --patience 5"
     queues: str = "sign,protocol,life,webhooks"
     seals: bool = True
-    has_peers: bool = False
+    has_peers: bool = True
+    has_ledger: bool = True
+    has_corrections: bool = True
+    limits_joiners: bool = True
     unlocked: str = ""
 
 
+_BEFORE_0_3 = {"has_ledger": False, "has_corrections": False, "limits_joiners": False}
 RELEASES = (
     Release(
         "24741f1",
@@ -42,13 +49,15 @@ RELEASES = (
         " --workers 1 --threads 64 --keep-alive 75 --timeout 120 --graceful-timeout 5 --no-control-socket",
         queues="sign,protocol,life",
         seals=False,
+        has_peers=False,
+        **_BEFORE_0_3,
         # kombu imports this package. The pin is that of the release's requirements-dev.lock.
         unlocked="packaging==26.3 --hash=sha256:94edc256424af38762eb31306eed28beb9f0efc50a8837492c9d6fd6004aed79"
         " --hash=sha256:d7193f7c8e4e93f444fde0262bf90af30e16fa0ad0ad44cb553c87339b23cd1c\n",
     ),
-    Release("15820cbd", dialect="Decisions", protocol=2),
-    Release("c41db5d5", dialect="Decisions", protocol=2, has_peers=True),
-    Release("5fced2a8", dialect="Decisions", protocol=2, has_peers=True),
+    Release("15820cbd", dialect="Decisions", protocol=2, has_peers=False, **_BEFORE_0_3),
+    Release("c41db5d5", dialect="Decisions", protocol=2, **_BEFORE_0_3),
+    Release("5fced2a8", dialect="Decisions", protocol=2),
 )
 
 

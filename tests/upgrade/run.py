@@ -8,6 +8,7 @@ from mpc.params import VERSION as PROTOCOL
 from tests.upgrade.checkout import CHECKOUT
 from tests.upgrade.checks import until
 from tests.upgrade.installation import Installation
+from tests.upgrade.moves import MovingKey
 from tests.upgrade.operators import Operators
 from tests.upgrade.peers import Peers
 from tests.upgrade.quorum_changes import change_quorums
@@ -53,7 +54,7 @@ def upgrade_from(release, old, folder, check, way_back=True):
         if release.has_peers:
             peers.without_c()
             peers.begin_plan()
-        _upgrade(installation, release, program, peers)
+        _upgrade(installation, release, program, peers, check)
 
         _heading(f"everything is used with the client of {release.commit}")
         operators.use_console()
@@ -81,7 +82,8 @@ def upgrade_from(release, old, folder, check, way_back=True):
         Program(installation, release, CHECKOUT, folder / "new-client").run("users.fill", *steps)
 
 
-def _upgrade(installation, release, program, peers):
+def _upgrade(installation, release, program, peers, check):
+    moving = MovingKey(installation, release, check) if release.has_peers else None
     _heading("vertex a stops, and the relay is upgraded on the same Redis")
     # So b and c return to their rooms with the old code, and a with today's.
     installation.vertex("a").stop()
@@ -96,15 +98,19 @@ def _upgrade(installation, release, program, peers):
     if release.has_peers:
         peers.sign_through_each()
         peers.finish_plan()
+        moving.move_through_new_vertex()
     _heading("vertex b is upgraded")
     installation.upgrade("b")
     program.run("mixed.new_vertices")
-    if not release.has_peers:
+    if release.has_peers:
+        moving.move_through_old_vertex()
+    else:
         peers.without_c()
     if release.protocol == PROTOCOL:
         program.run("mixed.peers_and_old_vertex")
         installation.refuse_old_form("b")
-        program.run("mixed.corrected_only")
+        with_old_vertex = "mixed.old_vertex_is_corrected" if release.has_corrections else "mixed.old_vertex_is_refused"
+        program.run("mixed.corrected_only", with_old_vertex)
         peers.sign_through_each()
     _heading("vertex c is upgraded")
     installation.upgrade("c")

@@ -28,7 +28,7 @@ def same_protocol(world):
         _sign_with_all_keys(world, "ab")
     key = world.kept.keys["ecdsa"]
     for order, first in (("ab", "new"), ("ba", "old")):
-        with world.check(f"they agree on the old multiplication ({first} one first)"):
+        with world.check(f"they agree on a form of the multiplication ({first} one first)"):
             room = world[order[0]].create_room(2).room_uuid
             calls = {
                 name: Vertex.sign("ecdsa", ToSign(key.at(name).key_id, b"mixed", room, hash_algo="sha256"))
@@ -65,6 +65,14 @@ def new_vertices(world):
 def corrected_only(world):
     with world.check("the two new vertices sign the largest batch, while one refuses the old multiplication"):
         _sign_batch(world, 200)
+
+
+def old_vertex_is_corrected(world):
+    with world.check("it still signs with the old vertex"):
+        world.sign(world.kept.keys["ecdsa"], "bc")
+
+
+def old_vertex_is_refused(world):
     with world.check("it refuses the old vertex, and both name the cause"):
         failures = world.refusals(world.kept.keys["ecdsa"], "bc")
         same([bool(re.search("old[ _]multiplication", str(failures[name]))) for name in "bc"], [True, True])
