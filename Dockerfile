@@ -6,7 +6,7 @@ RUN python -m venv /venv && /venv/bin/pip install --no-cache-dir --require-hashe
 
 FROM dependencies AS build
 COPY requirements/sbom.lock .
-RUN python -m venv /tools && /tools/bin/pip install --no-cache-dir --require-hashes -r sbom.lock
+RUN python -m venv /tools && /tools/bin/pip install --no-cache-dir --no-compile --require-hashes -r sbom.lock
 WORKDIR /build
 COPY . .
 RUN if [ -e pyproject.toml ]; then /tools/bin/hatchling build --target wheel --directory .; fi \

@@ -1,7 +1,11 @@
 """Test of a key's whole life on real vertices, which the test uses only through the REST API."""
 
+import pytest
+
 from tests.vertices.outside import Party, keygen, sign, until
 from tests.vertices.test_outcomes import key_state, refused, reshared, vote
+
+pytestmark = pytest.mark.long  # test_reshare_contract.py has the same steps
 
 
 def test_a_reshared_key_signs_and_its_old_shares_are_erased(parties: list[Party]) -> None:
