@@ -214,14 +214,14 @@ def admitted(ticket: Ticket) -> Iterator[None]:
     """Let this thread work for a request that has passed the door."""
     before = _ticket.set(ticket)
     try:
-        with connections_of(ticket.caller):
+        with connections_of(None if ticket.caller == STRANGERS else ticket.caller):  # their lane is narrow enough
             yield
     finally:
         _ticket.reset(before)
 
 
 @contextmanager
-def connections_of(caller: str) -> Iterator[None]:
+def connections_of(caller: str | None) -> Iterator[None]:
     """Count this thread's database connection towards the part of the pool that one caller can have."""
     before = pools_caller.set(caller)
     try:

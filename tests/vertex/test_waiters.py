@@ -263,3 +263,30 @@ def test_threads_enter_in_order_of_arrival_and_a_timeout_loses_no_place():
         queues.leave("name")
     assert entered == [0, 1, 2, 3, 4]
     assert queues.enter("name", timeout=0)
+
+
+@pytest.mark.parametrize(
+    ("other", "recent", "inside"),
+    [
+        pytest.param(None, 60, 6, id="alone"),
+        pytest.param("bob", 60, 2, id="beside another caller"),
+        pytest.param("bob", 0, 6, id="after another caller"),
+    ],
+)
+def test_burst_gets_fewer_connections_while_another_caller_is_active(monkeypatch, other, recent, inside):
+    monkeypatch.setattr("vertex.postgres.queues.RECENT", recent)
+    callers = pool.Pool(8).callers
+    if other:
+        callers.enter(other)
+        callers.leave(other)
+    assert [callers.enter("alice", timeout=0) for _ in range(7)] == [True] * 6 + [False]
+    with ThreadPoolExecutor(WAITERS) as threads:
+        for _ in range(WAITERS):
+            threads.submit(callers.enter, "alice", timeout=60)
+        wait_until(lambda: callers.waiting() == WAITERS, "waiters", every=0.001)
+        for _ in range(6):
+            callers.leave("alice")
+        entered = WAITERS - callers.waiting()
+        while callers.waiting():
+            callers.leave("alice")
+    assert entered == inside

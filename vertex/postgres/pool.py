@@ -9,7 +9,7 @@ connection while it waits in one:
 | queue | for | threads inside |
 | --- | --- | --- |
 | `locks` | a lock that `vertex.locks.queued` names | one for each lock |
-| `callers` | the connections of one API user's requests | three quarters of the pool, for each user |
+| `callers` | the connections of one API user's requests | three quarters of the pool, or fewer (`CallerQueues`) |
 | `lockers` | transactions and advisory locks, which may wait for any lock | all connections but one |
 | the pool's own | a connection | all connections |
 """
@@ -24,7 +24,7 @@ from typing import Any
 import psycopg
 from psycopg.pq import TransactionStatus
 
-from vertex.postgres.queues import Queues
+from vertex.postgres.queues import CallerQueues, Queues
 
 Connection = psycopg.Connection[Any]
 
@@ -48,7 +48,7 @@ class Pool:
 
     def __init__(self, size: int) -> None:
         self.locks = Queues(1)
-        self.callers = Queues(max(1, size * 3 // 4))
+        self.callers = CallerQueues(max(1, size * 3 // 4), narrow=max(2, size // 4))
         self.lockers = Queues(max(1, size - 1))
         self._places = Queues(size)
         self._kept: deque[Connection] = deque()

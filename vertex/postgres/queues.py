@@ -1,8 +1,12 @@
 """Queues in which threads wait without a database connection."""
 
+import math
+import time
 from collections import Counter, deque
 from collections.abc import Callable, Hashable
 from threading import Lock
+
+RECENT = 1.0  # seconds for which a caller counts as active after it has entered
 
 
 class Queues:
@@ -18,8 +22,10 @@ class Queues:
     ) -> bool:
         """Wait until this thread is inside. Return False after `timeout` seconds, which are unlimited by default."""
         with self._lock:
-            if self._inside[name] < self._width:
+            self._let_in(name)
+            if not self._waiting.get(name) and self._inside[name] < self._width:
                 self._inside[name] += 1
+                self._note_free_entry(name)
                 return True
             turn = Lock()
             turn.acquire()
@@ -36,10 +42,8 @@ class Queues:
     def leave(self, name: Hashable = None) -> None:
         """Give this thread's place to the thread that has waited longest."""
         with self._lock:
-            if waiting := self._waiting.get(name):
-                waiting.popleft().release()
-                return
             self._inside[name] -= 1
+            self._let_in(name)
             if not self._inside[name]:
                 del self._inside[name]
                 self._waiting.pop(name, None)
@@ -49,6 +53,19 @@ class Queues:
         with self._lock:
             return sum(map(len, self._waiting.values()))
 
+    def _let_in(self, name: Hashable) -> None:
+        waiting = self._waiting.get(name)
+        while waiting and self._inside[name] < self._width_of_queue(name):
+            self._inside[name] += 1
+            waiting.popleft().release()
+
+    def _width_of_queue(self, name: Hashable) -> int:
+        """Return how many threads may be inside for a name for which others wait."""
+        return self._width
+
+    def _note_free_entry(self, name: Hashable) -> None:
+        """Note that a thread has entered without a wait."""
+
     def _withdraw(self, name: Hashable, turn: Lock) -> bool:
         """Stop waiting. Return False if the thread has got a place meanwhile."""
         with self._lock:
@@ -56,3 +73,27 @@ class Queues:
             if waits:
                 self._waiting[name].remove(turn)
             return waits
+
+
+class CallerQueues(Queues):
+    """Queues by caller. While another caller is active and needs no queue, a queue lets only `narrow` threads inside.
+
+    Threads that have a connection compete for the interpreter's lock after each statement. So each further thread of a
+    burst delays the other caller's statements, even if the pool has free connections.
+    """
+
+    def __init__(self, width: int, narrow: int) -> None:
+        super().__init__(width)
+        self._narrow = min(width, narrow)
+        # The last two callers that have entered without a wait, each with the time.
+        self._last: tuple[Hashable, float] = (None, -math.inf)
+        self._before = self._last
+
+    def _width_of_queue(self, name: Hashable) -> int:
+        _, other_at = self._before if self._last[0] == name else self._last
+        return self._narrow if time.monotonic() - other_at < RECENT else self._width
+
+    def _note_free_entry(self, name: Hashable) -> None:
+        if self._last[0] != name:
+            self._before = self._last
+        self._last = name, time.monotonic()
