@@ -70,7 +70,9 @@ def plan(key: KeyShare, new: Sequence[Request] = (), holders: Holders | None = N
         if load.rooms >= MAX_ROOMS or load.young_rooms >= MAX_YOUNG or not (new or load.has_due):
             return
         due = list(map(Request.of, queries.due_requests(key.id, limit=AT_ONCE))) if load.has_due else []
-        _Plan(key, holders or Holders.of(key), load, changes).make([*due, *new])
+        if due or holders is None:  # a due request may have learned of a party since the caller read the holders
+            holders = Holders.of(key)
+        _Plan(key, holders, load, changes).make([*due, *new])
 
 
 class _Plan:
