@@ -11,6 +11,7 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from node import gauges
+from vertex import door
 from vertex.auth import IsAdmin
 
 
@@ -32,6 +33,7 @@ class MetricsTokenAuthentication(BaseAuthentication):
         token: str = settings.VERTEX_METRICS_TOKEN
         if not token or not hmac.compare_digest(given, token.encode()):
             return None
+        door.report_caller("metrics")
         return Scraper(), None
 
 

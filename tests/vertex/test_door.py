@@ -7,7 +7,7 @@ from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
-from functools import wraps
+from functools import partial, wraps
 from uuid import uuid4
 
 import pytest
@@ -215,6 +215,18 @@ async def test_probes_and_console_are_answered_while_the_api_has_no_thread(web, 
         assert (await web.send(f"GET {path}", None)).status == 200
     web.go_on.set()
     await asyncio.gather(*tasks)
+
+
+@pytest.mark.parametrize("setting", ["VERTEX_ADMIN_TOKEN", "VERTEX_METRICS_TOKEN"])
+@in_loop
+async def test_token_of_the_settings_passes_a_full_strangers_lane(web, settings, setting):
+    setattr(settings, setting, uuid4().hex)
+    scrape = partial(web.send, "GET /metrics", None, authorization=f"Bearer {getattr(settings, setting)}")
+    await scrape()
+    [slow] = await web.hold(1, "slow")
+    assert (await scrape()).status == 200
+    web.go_on.set()
+    await slow
 
 
 @in_loop
