@@ -24,7 +24,7 @@ def queued(*lock: Hashable) -> AbstractContextManager[None]:
     The next thread goes on when that transaction ends. This only saves connections, and doesn't replace the lock.
     A thread that is in a transaction or holds an advisory lock doesn't wait here, because it needs its connection.
     """
-    return connection.queued(lock)  # type: ignore[attr-defined, no-any-return]
+    return connection.queued(lock)  # type: ignore[attr-defined]
 
 
 @contextmanager

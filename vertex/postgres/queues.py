@@ -87,7 +87,7 @@ class CallerQueues(Queues):
         self._narrow = min(width, narrow)
         # The last two callers that have entered without a wait, each with the time.
         self._last: tuple[Hashable, float] = (None, -math.inf)
-        self._before = self._last
+        self._before: tuple[Hashable, float] = self._last
 
     def _width_of_queue(self, name: Hashable) -> int:
         _, other_at = self._before if self._last[0] == name else self._last
