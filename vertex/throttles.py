@@ -50,8 +50,8 @@ def take_calls(bucket: str, rate: Rate, *, calls: int = 1) -> float:
     name = f"{settings.VERTEX_NAME}:rate:{rate.count}/{rate.seconds}:{bucket}"
     try:
         return int(redis_commands.send(("EVAL", _TAKE, 1, name, *arguments), timeout=TIMEOUT)[0]) / 1e6
-    except redis.RedisError as error:
-        logger.warning("throttle_unavailable", error=type(error).__name__)
+    except redis.RedisError:
+        logger.exception("throttle_unavailable")
         return 0.0
 
 
