@@ -90,6 +90,11 @@ def signers(owner):
     return [partial(owner.sign, *call) for call in calls]
 
 
+def is_about_an_answer(line):
+    """Return whether a log's line reports an HTTP answer. Each retry of the client gets such lines."""
+    return line["event"] == "request_finished" or line["logger"] == "django.request"
+
+
 def outlast(owner, signers, name, seconds, stages):
     """Cause an outage while the signers sign. For each of `stages`, a move has just left these when it begins."""
     network, (restarted, outage) = owner.network, OUTAGES[name]
@@ -105,6 +110,7 @@ def outlast(owner, signers, name, seconds, stages):
                 move.wait_until_past(*left)
             with outage(network):
                 time.sleep(seconds)
+            until(lambda: network.a.ready, True)
             in_parallel(*(calls.wait_for_next for calls in callers))
         assert [calls.errors for calls in callers] == [[]] * len(callers)
         for move in moves:
@@ -116,7 +122,7 @@ def outlast(owner, signers, name, seconds, stages):
     faults = Counter(
         (process, line["event"], line.get("request_id"), line.get("session"), *line.get("request_ids", ()))
         for process, line in lines
-        if line.get("level", "info") != "info"
+        if line.get("level", "info") != "info" and not is_about_an_answer(line)
     )
     assert {fault: count for fault, count in faults.items() if count > MOST_LINES} == {}
 
