@@ -23,6 +23,7 @@ from tests.vertices.outside import until
 from tests.vertices.peers.companies import NAMES, Companies
 from tests.vertices.peers.plans import Users
 from tests.vertices.peers.test_kits import Owner
+from tests.vertices.peers.test_refreshes import confirm_deletions
 
 FAULTS = ("drops everything", "is off", "drops rooms", "hangs")
 Answer = tuple[int, str, bytes]
@@ -163,6 +164,7 @@ def test_others_remove_a_leaver_whose_relay_has_failed_before_the_move(
 def test_key_is_made_and_refreshed_without_the_first_relay(cluster: TwoRelays, users: Users, fault: str) -> None:
     cluster.begin_fault(fault)
     key = users.make_key(scheme="ecdsa")
+    confirm_deletions(key, "b")
     refresh = users.begin("POST /ecdsa/refresh", {"key_id": key.public_key})
     refresh.result()
     until(lambda: users.states(key.public_key), {name: ["erased", "active"] for name in "abc"})
