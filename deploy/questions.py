@@ -12,7 +12,7 @@ import msgspec
 
 from vertex_input import files, values
 from vertex_input.errors import InputError
-from vertex_input.kinds import pem
+from vertex_input.kinds import pem, relay_name
 
 T = TypeVar("T")
 _HOST = re.compile(r"(?=.{1,253}$)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*")
@@ -41,7 +41,7 @@ class RelayAccess(msgspec.Struct, frozen=True):
     @property
     def name(self) -> str:
         """The text that identifies the relay, whichever way its address is written."""
-        return relay(self.relay_url)
+        return relay_name(self.relay_url)
 
 
 def ask(option: str, given: str | None, question: str, read: Callable[[str], T], default: str = "") -> T:
@@ -75,11 +75,6 @@ def url(text: str) -> str:
         shown = "a URL with a user or password" if "@" in text else repr(text)
         raise InvalidAnswer(f"{shown} is not an address like https://host or https://host:port")
     return f"https://{found[1]}:{int(found[2])}" if found[2] else f"https://{found[1]}"
-
-
-def relay(text: str) -> str:
-    """Return the `host[:port]` of a relay's URL or address, without the usual port."""
-    return values.unquoted(text).lower().rpartition("://")[2].rstrip("/").removesuffix(":443")
 
 
 def host_of(address: str) -> str:

@@ -18,11 +18,10 @@ from vertex_input import values
 from vertex_input.addresses import keys_by_host
 from vertex_input.errors import InputError
 from vertex_input.files import read_text
-from vertex_input.kinds import certificates
+from vertex_input.kinds import RELAY_LABEL, certificates, certificates_by_relay, relay_name
 
 KEY, FURTHER, CERTIFICATES = "secrets/relay_api_key", "secrets/relay_allowed", "secrets/relay_certificate"
 _FILE_SETTINGS = {"VERTEX_RELAY_ALLOWED_FILE": f"/run/{FURTHER}", "VERTEX_RELAY_CA": f"/run/{CERTIFICATES}"}
-_LABEL = "# relay "  # begins the line before a relay's certificates; those before the first are the default relay's
 
 
 def read_files(paths: Sequence[str]) -> list[RelayAccess]:
@@ -49,7 +48,7 @@ def settings_of(relays: Sequence[RelayAccess]) -> dict[str, str]:
 
 def secrets_of(relays: Sequence[RelayAccess]) -> dict[str, str]:
     """Return the files in secrets/ for these relays. The first is the default."""
-    labelled = [f"{_LABEL}{each.name}\n{each.certificate}" for each in relays if each.certificate]
+    labelled = [f"{RELAY_LABEL}{each.name}\n{each.certificate}" for each in relays if each.certificate]
     trusted = "".join(labelled) if len(relays) > 1 else relays[0].certificate
     return {KEY: relays[0].api_key, CERTIFICATES: trusted, FURTHER: _listed(relays[1:])}
 
@@ -116,11 +115,10 @@ def _stored(directory: Path, variables: Mapping[str, str]) -> list[RelayAccess]:
     left_by_interruption = listed.pop(address, "")
     keys = {address: values.unquoted(read_text(directory / KEY)) or left_by_interruption} | listed
     trusted = certificates(directory / CERTIFICATES) if variables.get("VERTEX_RELAY_CA") else ""
-    unlabelled, *parts = re.split(f"(?m)^{_LABEL}(.*)\n", trusted)
-    labelled = dict(zip(parts[::2], parts[1::2], strict=True))
+    unlabelled, labelled = certificates_by_relay(trusted)
     return [
         RelayAccess(
-            f"{scheme}://{host}", key, (unlabelled if host == address else "") + labelled.get(questions.relay(host), "")
+            f"{scheme}://{host}", key, (unlabelled if host == address else "") + labelled.get(relay_name(host), "")
         )
         for host, key in keys.items()
     ]
@@ -130,7 +128,7 @@ def _changed(
     old: Sequence[RelayAccess], added: Sequence[RelayAccess], *, removed: Sequence[str], default: str | None
 ) -> list[RelayAccess]:
     """Return the relays after a change. A relay that is both removed and added keeps its place."""
-    relays, gone = {each.name: each for each in old}, set(map(questions.relay, removed))
+    relays, gone = {each.name: each for each in old}, set(map(relay_name, removed))
     if unknown := sorted(gone - relays.keys()):
         raise InvalidAnswer(f"this vertex has no relay {unknown[0]!r} to remove. {about_relays(old)}")
     for each in added:
@@ -146,8 +144,8 @@ def _changed(
     if not new:
         raise InvalidAnswer("a vertex needs a relay: add another with --relay FILE")
     if default is not None:
-        new.sort(key=lambda each: each.name != questions.relay(default))
-        if new[0].name != questions.relay(default):
+        new.sort(key=lambda each: each.name != relay_name(default))
+        if new[0].name != relay_name(default):
             raise InvalidAnswer(f"--default-relay must name one of these: {', '.join(each.name for each in new)}")
     for each in new if len(new) > 1 else ():
         # VERTEX_RELAY_ALLOWED has only hosts, and takes the default's scheme. So a key could be sent without TLS.

@@ -10,7 +10,7 @@ request queues. Authentication checks every token in the database, whatever the 
 | any other token, or none | a place in the strangers' lane | it queues |
 
 A token is known by the hash of its whole text, so a stranger can't enter a user's lane. The strangers' queue has no
-limit, because a flood would otherwise keep out the first request of a valid token.
+limit, because a flood would otherwise keep out the first request of a valid token. It serves IP addresses in turns.
 """
 
 import asyncio
@@ -28,6 +28,7 @@ from django.urls import Resolver404, ResolverMatch, resolve
 
 from vertex.errors import ApiError
 from vertex.postgres.base import caller as pools_caller
+from vertex.throttles import address_in
 from vertex.waiting_places import WaitingPlaces
 
 REFUSED = "vertex.refused"  # key in the WSGI environment: the ticket of a request that the door has refused
@@ -51,6 +52,7 @@ class Ticket:
     match: ResolverMatch | None
     route: Hashable
     digest: bytes | None  # the hash of the token in the request's headers
+    address: str
     loop: asyncio.AbstractEventLoop = field(default_factory=asyncio.get_running_loop)
     caller: str = STRANGERS
     lane: str | None = None
@@ -62,8 +64,30 @@ class Ticket:
 
 @dataclass
 class _Lane:
+    """The number of requests that have a thread, and those that wait for one. Their addresses take turns."""
+
     inside: int = 0
-    queue: OrderedDict[Ticket, asyncio.Future[None]] = field(default_factory=OrderedDict)
+    queued: int = 0
+    by_address: OrderedDict[str, OrderedDict[Ticket, asyncio.Future[None]]] = field(default_factory=OrderedDict)
+
+    def add(self, ticket: Ticket) -> asyncio.Future[None]:
+        turn = self.by_address.setdefault(ticket.address, OrderedDict())[ticket] = ticket.loop.create_future()
+        self.queued += 1
+        return turn
+
+    def discard(self, ticket: Ticket) -> None:
+        queue = self.by_address.get(ticket.address)
+        if queue is not None and queue.pop(ticket, None) is not None:
+            self.queued -= 1
+            if not queue:
+                del self.by_address[ticket.address]
+
+    def pop(self) -> tuple[Ticket, asyncio.Future[None]]:
+        address, queue = next(iter(self.by_address.items()))
+        self.by_address.move_to_end(address)
+        ticket, turn = next(iter(queue.items()))
+        self.discard(ticket)
+        return ticket, turn
 
 
 class Door:
@@ -83,7 +107,7 @@ class Door:
         path = environ["PATH_INFO"].rstrip("/")
         match = _cached_match(path) if len(path) <= _CACHED_PATH else _match(path)
         route = (match and match.route, environ["REQUEST_METHOD"], prefers_async(environ))
-        ticket = Ticket(self, match, route, _token_digest(match, environ))
+        ticket = Ticket(self, match, route, _token_digest(match, environ), address_in(environ))
         try:
             await self._admit(ticket, left)
         except ApiError as refusal:
@@ -136,9 +160,9 @@ class Door:
         if lane is None or lane.inside < _width(ticket.caller):
             self._move(ticket, ticket.caller)
             return
-        if ticket.caller != STRANGERS and len(lane.queue) >= MAX_QUEUED:
+        if ticket.caller != STRANGERS and lane.queued >= MAX_QUEUED:
             raise _busy(ticket.caller)
-        turn = lane.queue[ticket] = ticket.loop.create_future()
+        turn = lane.add(ticket)
         gone = asyncio.ensure_future(left())
         try:
             await asyncio.wait([turn, gone], timeout=deadline - ticket.loop.time(), return_when=asyncio.FIRST_COMPLETED)
@@ -148,18 +172,18 @@ class Door:
                 raise _busy(ticket.caller)
         finally:
             gone.cancel()
-            lane.queue.pop(ticket, None)
+            lane.discard(ticket)
 
     def _move(self, ticket: Ticket, name: str | None) -> None:
-        """Count a request in another lane, or in none. Give its old place to the request that has waited longest."""
+        """Count a request in another lane, or in none. Give its old place to the next one that waits."""
         old, ticket.lane = ticket.lane, name
         if name is not None:
             self._lanes.setdefault(name, _Lane()).inside += 1
         if old is not None:
             lane = self._lanes[old]
             lane.inside -= 1
-            if lane.queue and lane.inside < _width(old):
-                following, turn = lane.queue.popitem(last=False)
+            if lane.queued and lane.inside < _width(old):
+                following, turn = lane.pop()
                 self._move(following, old)
                 turn.set_result(None)
             elif not lane.inside:

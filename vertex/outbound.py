@@ -14,7 +14,7 @@ import certifi
 import httpx
 from django.conf import settings
 
-from vertex_input.kinds import certificates
+from vertex_input.kinds import certificates, certificates_by_relay, relay_name
 
 T = TypeVar("T")
 _PORTS = {"https": 443, "http": 80}
@@ -80,16 +80,22 @@ def client(timeout: float | None) -> httpx.AsyncClient:
 
 
 @cache
-def relay_authorities() -> str:
-    """Return the certificates (PEM) of the authorities for calls to relays: the usual ones and `VERTEX_RELAY_CA`."""
+def relay_authorities(url: str) -> str:
+    """Return the certificates (PEM) of the authorities for a relay: the usual ones and `VERTEX_RELAY_CA`.
+
+    Leave out those that are labelled as another relay's, whose operator could otherwise pose as this one.
+    """
     usual = Path(os.environ.get("SSL_CERT_FILE") or certifi.where()).read_text("ascii", "ignore")
-    return f"{usual}\n{certificates(Path(settings.VERTEX_RELAY_CA))}" if settings.VERTEX_RELAY_CA else usual
+    if not settings.VERTEX_RELAY_CA:
+        return usual
+    of_all, by_relay = certificates_by_relay(certificates(Path(settings.VERTEX_RELAY_CA)))
+    return f"{usual}\n{of_all}{by_relay.get(relay_name(url), '')}"
 
 
 @cache
-def relay_trust() -> ssl.SSLContext:
-    """Return the TLS context of httpx for calls to relays."""
-    return ssl.create_default_context(cadata=relay_authorities())
+def relay_trust(url: str) -> ssl.SSLContext:
+    """Return the TLS context of httpx for calls to a relay."""
+    return ssl.create_default_context(cadata=relay_authorities(url))
 
 
 def trust() -> ssl.SSLContext:

@@ -5,6 +5,7 @@ will be full again (GCRA). If Redis is down, calls are not limited, because thro
 """
 
 import math
+from collections.abc import Mapping
 from functools import lru_cache
 from ipaddress import IPv6Address, ip_address
 from typing import Any
@@ -122,13 +123,18 @@ def _known(request: HttpRequest) -> tuple[str, str]:
 
 
 def address_of(request: Request | HttpRequest) -> str:
+    """Return the caller's IP address, as `address_in` does."""
+    return address_in(request.META)
+
+
+def address_in(environ: Mapping[str, Any]) -> str:
     """Return the caller's IP address. Behind proxies it is the address that the outermost of your own proxies saw.
 
     For an IPv6 address return its /64 network, because one caller usually has the whole network.
     """
     proxies: int = settings.VERTEX_PROXIES
-    hops = [hop.strip() for hop in request.META.get("HTTP_X_FORWARDED_FOR", "").split(",")]
-    seen = (hops[-min(proxies, len(hops))] if proxies else "") or request.META.get("REMOTE_ADDR", "")
+    hops = [hop.strip() for hop in environ.get("HTTP_X_FORWARDED_FOR", "").split(",")]
+    seen = (hops[-min(proxies, len(hops))] if proxies else "") or environ.get("REMOTE_ADDR", "")
     return _network(seen[:64])
 
 

@@ -169,6 +169,9 @@ def _finish_batch(part_id: UUID) -> None:
     if all(status == HTTPStatus.SERVICE_UNAVAILABLE for status, _ in ended):
         finish(operation_id=batch.id, error=ApiError.from_body(ended[0][1]))
     else:
+        for status, result in ended:
+            if status == HTTPStatus.SERVICE_UNAVAILABLE:
+                result["err_msg"] += ". The batch keeps its Idempotency-Key, so send this request with a new one"
         finish(operation_id=batch.id, result=[batch_item(status, result) for status, result in ended])
 
 
@@ -186,8 +189,13 @@ def end_overdue(operation_id: UUID | None = None) -> int:
     overdue = overdue.filter(with_peers=False).exclude(task="", arguments={}, parent=None)
     if operation_id is not None:
         overdue = overdue.filter(id=operation_id)
-    error = ApiError("not_ready", "no worker of this vertex has finished the call in time: repeat it")
-    return sum(finish(operation_id=overdue_id, error=error) for overdue_id in overdue.values_list("id", flat=True))
+    undone = ApiError("not_ready", "no worker of this vertex has finished the call in time: repeat it")
+    # A call with arguments and no task, such as `agree`, has stored an order that outlasts it.
+    ordered = ApiError("executor_result", "the call was not finished in time, but its work goes on")
+    return sum(
+        finish(operation_id=operation.id, error=ordered if operation.arguments and not operation.task else undone)
+        for operation in overdue.only("task", "arguments")
+    )
 
 
 def find_lost_calls(**which: Any) -> list[Operation]:

@@ -61,6 +61,10 @@ class PartyFault(WaitEnded):
         self.suspects = frozenset(suspects)
 
 
+class ProvenFault(PartyFault):
+    """The error for a fault in the other parties' signed messages. No relay can have caused it."""
+
+
 class OldFormRefused(PartyFault):
     """The error for signers that offer only the old multiplication, if this vertex refuses it. It bans no party."""
 

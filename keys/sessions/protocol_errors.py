@@ -4,7 +4,7 @@ import re
 
 from keys.sessions.driver import Refused, TimedOut
 from keys.sessions.failure_notices import PartyFailed
-from keys.sessions.faults import OldFormRefused, PartyFault
+from keys.sessions.faults import OldFormRefused, PartyFault, ProvenFault
 from keys.sessions.message_log import RolledBack
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError, KeystoreUnavailable
@@ -46,7 +46,7 @@ def api_error(error: Exception) -> ApiError:
         return error
     if isinstance(error, Blame):
         names = ", ".join(sorted(encode_keygen_id(culprit) for culprit in error.culprits))
-        return PartyFault(f"{error.reason}; to blame: {names}", "invalid_message", error.culprits)
+        return ProvenFault(f"{error.reason}; to blame: {names}", "invalid_message", error.culprits)
     if isinstance(error, ParameterMismatch):
         field = PARAMETER_NAMES.get(error.field, error.field)
         return PartyFault(f"parameters differ: {field}. Repeat the call with equal ones in a new room", cause_of(error))

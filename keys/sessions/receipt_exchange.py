@@ -98,16 +98,12 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
         (url, answer), posted = first, all_posted
         failover.move(session, lease, url)
     result = take(session.relay, answer, posted)
-    while not (result.receipts or result.unfinished or (settled and _have_settled(session))):
+    # Go on even if all parties seem to have settled, because a relay can forge that message.
+    while not (result.receipts or result.unfinished):
         if (found := next(further, None)) is None:
             break
         result += take(*found, all_posted)
     return result
-
-
-def _have_settled(session: ProtocolSession) -> bool:
-    """Return whether all other parties have reported that they no longer need the room."""
-    return len(session.settled) + 1 >= (session.room_size or 0)
 
 
 def _take_answer(

@@ -117,7 +117,8 @@ def relay(url: str) -> Relay:
     A relay that the settings no longer name gets no API key, so it refuses every call.
     """
     api_key = api_keys().get(urlsplit(url).netloc, "")
-    return Relay(url, api_key, trust=relay_authorities(), on_failure=partial(metrics.count_relay_error, name_of(url)))
+    count_error = partial(metrics.count_relay_error, name_of(url))
+    return Relay(url, api_key, trust=relay_authorities(url), on_failure=count_error)
 
 
 @lru_cache(maxsize=1)

@@ -244,7 +244,8 @@ def finish_settling(session: ProtocolSession, handler: SessionHandler, lease: Le
         # `posted` lacks `SETTLED` if the relay had lost the room. This party must then post that message again.
         if SETTLED not in session.posted or len(session.settled) + 1 < (session.room_size or 0):
             raise Parked
-    lease.update(state=State.DONE, finished_at=timezone.now(), lease_until=None)
+    session.params.pop("last_round", None)
+    lease.update(state=State.DONE, finished_at=timezone.now(), lease_until=None, params=session.params)
     leave(session)
     return True
 

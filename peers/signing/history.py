@@ -16,6 +16,7 @@ from keys.shares.generations import BEHIND, REPLACED
 Outcome = Literal["ready", "approval", "refused", "clock", "silent", "failed", "unreachable", "changing"]
 UNHEARD = ("silent", "failed", "unreachable")  # the outcomes that no signed letter backs, and that a relay can cause
 NO_LETTERBOX = "letterbox_not_found"
+MAX_RELEASES = 8  # failed attempts with a release, plus two for each holder, after which none follows
 AT_ONCE = 2  # mishaps after which the next attempt begins without a pause
 ROOM_RETRIES = 2  # after more waits for a peer, a request first asks without a room, which stores nothing
 
@@ -87,6 +88,7 @@ class History(Struct, omit_defaults=True):
     begun: bool = False  # whether it has had an attempt
     alone: bool = False  # whether it needs a room of its own
     released: bool = False  # whether this vertex's signature share may have left
+    releases: int = 0  # the number of failed attempts in which it may have
     waited: bool = False  # whether it has waited for operators
     wakes: int = 0  # the number of peers' letters that have ended a wait
     retries: int = 0  # the number of waits that were short, because a peer was down
@@ -157,6 +159,10 @@ class History(Struct, omit_defaults=True):
         self._strike(shared)
         if not shared:
             self.failed.append(self.asked)
+
+    def record_release(self) -> None:
+        """Record that this vertex's signature share may have left in an attempt that has failed."""
+        self.released, self.releases = True, self.releases + 1
 
     def record_change(self, suspects: Collection[str], err_type: str) -> None:
         """Record that the attempt's room has reported another generation.
@@ -241,7 +247,7 @@ class History(Struct, omit_defaults=True):
         A bad peer has taken part in every failed attempt, and those with the most strikes are left out first. So one
         bad peer fails at most t attempts, even if it makes others look guilty.
         """
-        if len(self.failed) >= 2 * len(roster.holders):
+        if max(len(self.failed), self.releases - MAX_RELEASES) >= 2 * len(roster.holders):
             return None
         usable = [peer for peer in roster.holders if not self._is_out(peer, after_approvals)]
         usable.sort(key=lambda peer: (self.strikes.get(peer, 0), self.outcome_of(peer) in ("silent", "failed")))

@@ -17,7 +17,7 @@ from keys.services.signing import check_request
 from keys.sessions import relays
 from keys.sessions.attendance import describe, room_attendance
 from keys.sessions.driver import TimedOut
-from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, PartyFault
+from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, PartyFault, ProvenFault
 from keys.sessions.lease import Lease
 from keys.sessions.services import session_fail
 from keys.sessions.signing_requests import Item, items_of, signature_answer, signatures_of
@@ -113,7 +113,8 @@ class InitiatorHandler(SignHandler):
     def fail_calls(self, session: ProtocolSession, error: ApiError) -> None:
         with requests.changing(session.share_id) as changes:
             for request in requests.in_attempt(UUID(session.room)).values():
-                request.history.released |= session.round == RELEASED
+                if session.round == RELEASED:
+                    request.history.record_release()
                 _record_failure(session, request, error, changes)
         after_commit(partial(plan, session.share))
 
@@ -171,8 +172,8 @@ def _settle(session: ProtocolSession, request: Request, result: Any, changes: Ch
         if history.relay_strikes and history.relay != relays.ranked()[0]:
             after_commit(partial(relays.prefer, session.relay))
     elif result.reason != NOT_AGREED:
-        history.released = True
-        _record_failure(session, request, PartyFault(result.reason, "invalid_signature"), changes)
+        history.record_release()
+        _record_failure(session, request, ProvenFault(result.reason, "invalid_signature"), changes)
     else:
         history.step, request.row.due_at = Step.REASON, request.row.began_at
         changes.keep(request)
@@ -218,7 +219,7 @@ def _is_unproven(error: ApiError) -> bool:
     """Return whether an error points at peers, although a relay could have caused it."""
     if isinstance(error, OtherGeneration):
         return error.is_reported
-    return isinstance(error, PartyFault) and error.cause not in ("invalid_message", "invalid_signature")
+    return isinstance(error, PartyFault) and not isinstance(error, ProvenFault)
 
 
 def _is_silence(error: ApiError) -> bool:

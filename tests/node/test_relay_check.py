@@ -119,13 +119,14 @@ def test_each_relay_gets_only_its_own_key(use):
     assert [{key for _, key in each.requests} for each in servers] == [{f"key at {each.name}"} for each in servers]
 
 
-def test_self_signed_certificates_that_init_has_stored_are_trusted_and_no_other(use, settings, tmp_path):
+@pytest.mark.parametrize("last", [2, 1], ids=["an unknown certificate", "another relay's certificate"])
+def test_each_relay_is_trusted_only_with_the_certificate_that_init_has_stored_for_it(use, settings, tmp_path, last):
     pairs = [self_signed("127.0.0.1", 1) for _ in range(3)]
     contexts = [ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) for _ in pairs]
     for pair, context in zip(pairs, contexts, strict=True):
         (tmp_path / "pair").write_text("".join(pair))
         context.load_cert_chain(tmp_path / "pair")
-    servers = use({}, {}, {}, tls=contexts)
+    servers = use({}, {}, {}, tls=[*contexts[:2], contexts[last]])
     known = [RelayAccess(f"https://{servers[number].name}", "key", pairs[number][0]) for number in (0, 1)]
     (tmp_path / "trusted").write_text(secrets_of(known)[CERTIFICATES])
     settings.VERTEX_RELAY_CA = str(tmp_path / "trusted")

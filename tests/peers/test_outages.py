@@ -15,6 +15,7 @@ from keys.sessions.protocol_errors import api_error
 from keys.sessions.rooms import refused_error
 from keys.sessions.services import session_fail
 from keys.sessions.sweep import queue_woken_sessions
+from mpc.errors import Blame
 from peers.letters.kinds import Answer, Reply
 from peers.models import SigningRequest
 from peers.signing import initiator, inviting, replies
@@ -90,6 +91,14 @@ def refused_unsigned(peer):
     end(refused_error("policy_validation_failed"))
 
 
+def forged_proof(peer):
+    end(refused_error("invalid_message"))
+
+
+def cheats(peer):
+    end(api_error(Blame([bytes.fromhex(open_session().params["peers"][peer])], "round 1: a wrong message")))
+
+
 def silent_without_listen(peer):
     name = liveness._name("heartbeat:listen")
     liveness.connection().delete(name)
@@ -143,6 +152,9 @@ STORIES = {
     "the first relay is down": (2, [relay_down], "b1 c2", "not_ready", "failed at this vertex or its relay"),
     "the first relay drops all": (2, [silent], "b1 b2", "not_ready", "failed at this vertex or its relay"),
     "the first relay forges a refusal": (2, [refused_unsigned], "b1 b2", "not_ready", "failed at this vertex"),
+    "the first relay forges a proof's cause": (2, [forged_proof], "b1 b2", "not_ready", "failed at this vertex"),
+    "a proof needs no other relay": (2, [cheats] * 2, "b1 c1", "executor_result", "b began, but did not finish"),
+    "releases are limited": (1, [relay_down_after_release] * 12, " ".join(["b1 c1"] * 6), "may_be_signed", "Repeat"),
     "the peers share only the relay that is down": (
         2,
         [relay_down, no_letterbox] * 2,

@@ -85,7 +85,7 @@ class Web:
         return tasks
 
     def queued(self):
-        return {name: len(lane.queue) for name, lane in self.door._lanes.items() if lane.queue}
+        return {name: lane.queued for name, lane in self.door._lanes.items() if lane.queued}
 
 
 async def until(holds):
@@ -227,6 +227,18 @@ async def test_token_of_the_settings_passes_a_full_strangers_lane(web, settings,
     assert (await scrape()).status == 200
     web.go_on.set()
     await slow
+
+
+@in_loop
+async def test_flood_from_one_address_delays_a_new_token_from_another_by_one_request(web, bob, settings):
+    settings.VERTEX_PROXIES = 1
+    flood = await web.hold(1, "slow")
+    flood += [web.send(*READ, authorization=f"wrong{number}", x_forwarded_for="192.0.2.1") for number in range(5)]
+    never_seen = web.send(*READ, authorization=bob.token, x_forwarded_for="192.0.2.2")
+    await until(lambda: web.queued() == {door.STRANGERS: 6})
+    web.go_on.set()
+    await asyncio.gather(never_seen, *flood)
+    assert web.checked[:3] == ["slow", "wrong0", bob.token]
 
 
 @in_loop

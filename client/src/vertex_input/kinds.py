@@ -10,6 +10,7 @@ from vertex_input import files, values
 from vertex_input.environment import about_file, one_line
 from vertex_input.errors import InputError
 
+RELAY_LABEL = "# relay "  # begins the line before the certificates that are trusted for one relay alone
 DAY = 86_400
 
 
@@ -148,6 +149,17 @@ def authority_file(text: str) -> str:
 def certificates(file: Path) -> str:
     """Return the certificates (PEM) in a file, for `cadata` of the module ssl. The file may be empty."""
     return pem(files.read_text(file), str(file))
+
+
+def certificates_by_relay(text: str) -> tuple[str, dict[str, str]]:
+    """Split certificates at the lines `# relay HOST[:PORT]`. Return those before the first line, and each relay's."""
+    unlabelled, *parts = re.split(f"(?m)^{RELAY_LABEL}(.*)\n", text)
+    return unlabelled, dict(zip(map(relay_name, parts[::2]), parts[1::2], strict=True))
+
+
+def relay_name(text: str) -> str:
+    """Return the `host[:port]` of a relay's URL or address, without the usual port."""
+    return values.unquoted(text).lower().rpartition("://")[2].rstrip("/").removesuffix(":443")
 
 
 def pem(text: str, name: str) -> str:

@@ -236,6 +236,13 @@ def test_sweep_fails_operations_after_their_deadline(alice: Api, queued: list[st
     assert early.state == "pending"
 
 
+def test_overdue_call_whose_order_stays_is_not_reported_as_undone(alice: Api, queued: list[str]) -> None:
+    alice.call(CREATE, prefer="respond-async", idempotency_key="k")
+    Operation.objects.update(deadline=timezone.now() - timedelta(seconds=1), task="", arguments={"agreed": "x"})
+    assert operations.end_overdue() == 1
+    assert "its work goes on" in alice.call(CREATE, idempotency_key="k").text
+
+
 def test_completed_calls_are_listed_without_new_api_keys(admin: Api) -> None:
     # The call needs an Idempotency-Key. Without one it would not be stored and listed.
     made = admin.call("GET /admin/create-user?name=x", idempotency_key="k").json()

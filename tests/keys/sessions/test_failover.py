@@ -12,6 +12,7 @@ from django.utils import timezone
 from keys.models import KeyShare, ProtocolSession
 from keys.services.keygen import keygen_request
 from keys.sessions import evidence, relays, rooms, services
+from keys.sessions.receipt_exchange import SETTLED
 from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
 from reshare.models import Reshare
 from reshare.services.start_reshare import refresh_request
@@ -154,6 +155,23 @@ def test_only_relay_can_lose_the_last_messages_of_a_party_that_has_destroyed_its
     run(vertex)
     assert (first.has_struck, [party.state for party in parties]) == (True, ["active"] * 2)
     assert_all_done()
+
+
+def test_relay_that_forges_the_end_of_a_session_withholds_no_receipt(
+    vertex: Vertex, first: FaultyRelay, second: MemoryRelay, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    a, b = ask_keygen(vertex)
+    honest = first.exchange
+
+    def exchange(room: str, *, party: str, **asked: Any) -> Exchanged:
+        answer = honest(room, party=party, **asked)
+        forged = Message(SETTLED, 0, b.identity.hex(), "", b"")
+        return Exchanged((*answer.messages, forged), answer.cursor, None) if party == a.identity.hex() else answer
+
+    monkeypatch.setattr(first, "exchange", exchange)
+    run(vertex)
+    [room] = second.rooms.values()
+    assert (SETTLED, a.identity.hex()) in {(name, sender) for name, _, sender, _ in room.slots}
 
 
 def test_call_that_names_its_relay_keeps_it(vertex: Vertex, first: FaultyRelay, second: MemoryRelay) -> None:

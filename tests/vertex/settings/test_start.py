@@ -171,7 +171,7 @@ def test_relays_certificate_from_windows_is_trusted(tmp_path, settings, encoding
     certificate, _ = self_signed("relay.test", 1)
     (tmp_path / "ca").write_text(certificate.replace("\n", "\r\n\r\n"), encoding)
     settings.VERTEX_RELAY_CA = load(VERTEX_RELAY_CA=str(tmp_path / "ca"))["VERTEX_RELAY_CA"]
-    assert outbound.relay_authorities.__wrapped__().endswith(certificate)
+    assert outbound.relay_authorities.__wrapped__("https://relay.example").endswith(certificate)
 
 
 @pytest.mark.parametrize("content", [None, "", " \n", "no certificate"], ids=["missing", "empty", "blank", "text"])
