@@ -2,8 +2,11 @@
 
 from dataclasses import replace
 
+import structlog
+
 from keys.stopping import check_running
 from vertex.errors import ApiError, as_api_error
+from vertex.outages import despite_outages, is_backend_down
 from wallets.ethereum.accounts import signer_of
 from wallets.ethereum.chain import Chain
 from wallets.ethereum.params import BadParams, TransactionRequest
@@ -12,6 +15,8 @@ from wallets.ethereum.payments.errors import PaymentError, Unconfirmed, not_repl
 from wallets.ethereum.payments.finding import Payer
 from wallets.models import Payment
 from wallets.steps import Steps
+
+log = structlog.get_logger(__name__)
 
 
 def pay(chain: Chain, payer: Payer, request: TransactionRequest, position: int) -> Steps[str]:
@@ -23,23 +28,39 @@ def pay(chain: Chain, payer: Payer, request: TransactionRequest, position: int) 
     chain.require_node("use eth_signTransaction")
     payment = payer.find(request, position)
     try:
-        check_running()
-        payment = yield from signing.continue_earlier(chain.asker, payment)
-        if payment.is_fixed:
-            found = yield from _repeat(chain, payer, payment, request, position)
-        else:
-            found = yield from _begin(chain, payment, request)
+        found = yield from _despite_outage(chain, payer, payment, request, position)
     except PaymentError as error:
         if error.err_type == "not_paid":
             payer.record_answer(payment)
         raise
     except Exception as error:
-        stored = Payment.objects.filter(id=payment.id, message__isnull=False).first()
-        if stored is None:
+        stored = signing.after_error(chain.asker, payment, error)
+        if stored is None or stored.message is None:
             raise
         raise Unconfirmed(stored, reason_in(as_api_error(error))) from error
-    payer.record_answer(payment)
+    despite_outages(lambda: payer.record_answer(payment))
     return found
+
+
+def _despite_outage(
+    chain: Chain, payer: Payer, payment: Payment, request: TransactionRequest, position: int
+) -> Steps[str]:
+    """Do `_continue`. After an outage of this vertex's stores, do it once more, as the wallet's repetition would."""
+    try:
+        return (yield from _continue(chain, payer, payment, request, position))
+    except Exception as error:
+        if not is_backend_down(error) or (stored := signing.after_error(chain.asker, payment, error)) is None:
+            raise
+        log.exception("payment_interrupted", payment=str(payment.id))
+    return (yield from _continue(chain.afresh(), payer, stored, request, position))
+
+
+def _continue(chain: Chain, payer: Payer, payment: Payment, request: TransactionRequest, position: int) -> Steps[str]:
+    check_running()
+    payment = yield from signing.continue_earlier(chain.asker, payment)
+    if payment.is_fixed:
+        return (yield from _repeat(chain, payer, payment, request, position))
+    return (yield from _begin(chain, payment, request))
 
 
 def _begin(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps[str]:

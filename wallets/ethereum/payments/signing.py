@@ -1,5 +1,6 @@
 """The signing of a payment, in `web` or in a worker: the checks before it takes a nonce, and the calls that sign it."""
 
+import time
 from dataclasses import replace
 from datetime import timedelta
 
@@ -7,7 +8,9 @@ from django.db.models.functions import Now
 
 from keys.calls import abandoned, operations
 from keys.models import Operation
+from peers.signing.cancelling import end_overdue_call
 from vertex.errors import ApiError
+from vertex.outages import cause_of_outage, despite_outages
 from wallets.ethereum import admission, proposals
 from wallets.ethereum.accounts import Signer, signer_of
 from wallets.ethereum.chain import Chain
@@ -97,6 +100,23 @@ def continue_earlier(asker: Asker, payment: Payment) -> Steps[Payment]:
     return (yield from _wait(asker, nonces.collect(payment)))
 
 
+def after_error(asker: Asker, payment: Payment, error: Exception) -> Payment | None:
+    """Return a payment's present row, or None if it was deleted. Wait for the database until the time is over.
+
+    If the error is an outage, first end the payment's call unless it has begun. Otherwise the call would hold the
+    nonce, and count as one that may sign, although no process starts it.
+    """
+
+    def read() -> Payment | None:
+        stored = Payment.objects.filter(id=payment.id).first()
+        if stored is None or stored.operation is None or not (outage := cause_of_outage(error)):
+            return stored
+        abandoned.fail_if_not_begun(stored.operation, outage)
+        return nonces.collect(stored)
+
+    return despite_outages(read, until=time.monotonic() + asker.left_to_sign)
+
+
 def _check(asker: Asker, signer: Signer, payment: Payment, proposal: Proposal) -> Steps[None]:
     """Raise ApiError if this vertex's rules refuse the payment. Once operators are involved, ask the peers too."""
     asked = proposal.transaction
@@ -125,7 +145,11 @@ def _wait(asker: Asker, payment: Payment) -> Steps[Payment]:
     if payment.operation is None:
         return payment
     yield
-    asker.wait_for(Operation(id=payment.operation))
+    asker.wait_for(operation := Operation(id=payment.operation))
+    is_pending = operation.state == Operation.State.PENDING
+    if is_pending and Operation.objects.filter(id=operation.id, deadline__lt=Now()).exists():
+        abandoned.fail_if_not_begun(operation.id)
+        end_overdue_call(operation.id)  # it then may be signed only if a worker has it
     return nonces.collect(payment)
 
 
