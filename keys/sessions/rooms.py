@@ -33,7 +33,7 @@ UNKNOWN_ROOM = ("room_not_found", "not_joined")
 ROOM_REFUSALS = {
     "room_not_found": "the room is unknown or has expired",
     "room_full": "the room is full",
-    "room_used": "the room was used before",
+    "room_used": "the room was used before: repeat the call with a new room",
     "room_size": "the room has another size than this call needs",
     "room_kind": "the room is used for another kind of call, or for signatures with another key",
 }
