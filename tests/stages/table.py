@@ -48,6 +48,7 @@ STAGES = (
     Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),
     Stage("keys", "test", "keys wallets", f"{APPS} docs/policies docs/recovery"),
     Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
+    Stage("outside_calls", "check", "outside_calls", f"peers/ wallets/ keystore/ {BACK_ENDS} {SESSIONS}"),
     Stage("reshare", "test", "reshare peers", APPS),
     Stage(
         "ethereum",

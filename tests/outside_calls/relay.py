@@ -1,0 +1,77 @@
+"""The real relay and its scripts, without a server. A request runs, and waits, in the thread that has sent it."""
+
+from types import SimpleNamespace
+
+import pytest
+import redis
+
+from relay.asgi import Application, Service
+from relay.scripts import _SCRIPTS, Scripts
+from relay.settings import Settings
+from relay.wakes import CHANNEL, Waiter
+from tests.outside_calls.scheduler import TICK
+
+API_KEY = "the API key of all vertices"
+
+
+class LocalRelay:
+    """A relay whose coroutines never suspend, because its scripts and waits block. So it needs no event loop."""
+
+    def __init__(self, redis_url, scheduler, patch):
+        self._settings = Settings.from_env({"RELAY_REDIS_URL": redis_url, "RELAY_API_KEYS": API_KEY})
+        self._scheduler, self._application = scheduler, Application({})
+        pool = redis.ConnectionPool.from_url(redis_url, protocol=2)
+        self._redis, self._signals = pool.make_connection(), pool.make_connection()
+        for _, text in _SCRIPTS.values():
+            _ask(self._redis, "SCRIPT", "LOAD", text)
+        _ask(self._signals, "SUBSCRIBE", CHANNEL)
+
+        async def sleep(waiter, seconds, **_):
+            scheduler.wait(seconds, until=lambda: waiter._woken)
+
+        patch.setattr(Waiter, "sleep", sleep)
+        patch.setattr(Scripts, "run", self._run_script)
+        patch.setattr("relay.scripts.CONNECTIONS", 0)
+        loop = SimpleNamespace(time=scheduler.monotonic)
+        patch.setattr("relay.signatures.asyncio", SimpleNamespace(get_running_loop=lambda: loop))
+
+    def restart(self):
+        self._application._service = Service(self._settings)
+
+    def close(self):
+        self._redis.disconnect()
+        self._signals.disconnect()
+
+    def request(self, method, target, headers, body):
+        """Return the status and the body of the answer."""
+        path, _, query = target.partition("?")
+        pairs = [(name.lower().encode(), value.strip().encode()) for name, value in (x.split(":", 1) for x in headers)]
+        scope = {"type": "http", "method": method, "path": path, "query_string": query.encode(), "headers": pairs}
+        answer = {}
+
+        async def receive():
+            return {"type": "http.request", "body": body}
+
+        async def send(part):
+            answer.update(part)
+
+        self._scheduler.now += TICK  # or a loop that asks until its time is over would never end
+        with pytest.raises(StopIteration):
+            self._application(scope, receive, send).send(None)
+        return answer["status"], answer["body"]
+
+    async def _run_script(self, name, key, *arguments):
+        result = _ask(self._redis, "EVALSHA", _SCRIPTS[name][0], 1, key, *arguments)
+        wakes = self._application._service.wakes
+        signal = _ask(self._signals, "PING")  # the script's signals come before the answer
+        while signal[0] == b"message":
+            for woken in signal[2].decode().split(" "):
+                wakes.changes += woken == "changed"
+                wakes.wake(woken)
+            signal = self._signals.read_response()
+        return result
+
+
+def _ask(connection, *command):
+    connection.send_command(*command)
+    return connection.read_response()
