@@ -47,6 +47,7 @@ CHECKS: dict[str, Callable[[], bool]] = {
     "listen": lambda: liveness.alive("listen"),
     "keystore": _keystore,
 }
+_IN_REDIS = frozenset({"reconciled", "worker", "listen", "keystore"})  # checks whose results are unknown without Redis
 
 
 class Readiness:
@@ -73,10 +74,14 @@ class Readiness:
     def passing(self) -> dict[str, bool]:
         """Return for each of `CHECKS` whether it passes."""
         failing = {failure.partition(" ")[0] for failure in self.failing()}
+        failing |= _IN_REDIS if "redis" in failing else set()
         return {name: name not in failing for name in CHECKS}
 
     def _check(self) -> None:
-        failing = dict(failure for name, check in CHECKS.items() if (failure := _failure(name, check)))
+        failing: dict[str, str] = {}
+        for name, check in CHECKS.items():
+            if not (name in _IN_REDIS and "redis" in failing) and (failure := _failure(name, check)):
+                failing.update([failure])
         for name, why in failing.items():
             if why != self._failing.get(name):  # log a failure once, not at each probe
                 logger.warning("health_check_failed", check=name, error=why)

@@ -252,11 +252,11 @@ def worker_lost_error() -> ApiError:
     return ApiError("executor_result", "the worker that ran this was lost; repeat the call with a new room")
 
 
-def end_lost_session(session: ProtocolSession, *, tell: bool = True) -> bool:
+def end_lost_session(session: ProtocolSession, error: ApiError | None = None, *, tell: bool = True) -> bool:
     """End a signature or export in place of its worker, which can then release nothing. Return whether it was ended."""
+    error, lease = error or worker_lost_error(), Lease(session.id, session.fence)
     try:
-        lease = Lease(session.id, session.fence)
-        return session_fail(session_id=session.id, error=worker_lost_error(), actor="system", lease=lease, tell=tell)
+        return session_fail(session_id=session.id, error=error, actor="system", lease=lease, tell=tell)
     except LeaseLost:
         log.info("session_ended_meanwhile", session=str(session.id))
         return False

@@ -120,7 +120,8 @@ def unfinished_error(operation_id: UUID, digests: Sequence[str]) -> ApiError:
     """Return the error for a pending call to sign. `digests` are those of its stored work, if it has any yet."""
     if not digests:
         return ApiError("not_ready", f"the call is still starting, and may sign: see /operations/{operation_id}")
-    return may_be_signed(digests, f"signing was not finished in time, and goes on: see /operations/{operation_id}")
+    why = f"signing was not finished in time, and goes on: see /operations/{operation_id}"
+    return may_be_signed(digests, f"{why}, or use the same Idempotency-Key")
 
 
 def batch_answer(session: ProtocolSession, results: Sequence[Result | SignedPsbt]) -> list[dict[str, Any]]:

@@ -1,12 +1,13 @@
 """The early end of a call that is signed through this vertex: by its user or an operator, or when its time is over."""
 
+from collections.abc import Collection
 from uuid import UUID
 
 from django.db import transaction
 
 from audit import services as audit
 from keys.models import Operation, ProtocolSession
-from keys.sessions import signing_requests
+from keys.sessions import relays, signing_requests
 from keys.sessions.services import end_lost_session, has_worker
 from peers.signing import queries, requests
 from peers.signing.holders import Holders
@@ -44,7 +45,7 @@ def end_overdue_call(operation_id: UUID) -> None:
     """End the requests of a call or batch whose time is over, unless a worker is signing them."""
     for share_id, ids in requests.by_share(queries.requests_of_call(operation_id)).items():
         for request in requests.with_ids(ids):
-            _end_stalled_session(request)
+            _end_stalled_session(request, ids)
         with requests.changing(share_id) as changes:
             holders = Holders.of(queries.key_with_id(share_id))
             for request in requests.with_ids(ids):
@@ -52,12 +53,22 @@ def end_overdue_call(operation_id: UUID) -> None:
                     changes.end(request, no_signature(request, holders, late=True))
 
 
-def _end_stalled_session(request: Request) -> None:
-    """End a request's session if no worker has it, or if its worker is probably still waiting for an outage's end."""
-    sessions = ProtocolSession.objects.filter(room=str(request.row.attempt), share=request.row.share_id)
-    session = sessions.filter(finished_at=None).first() if request.is_in_session else None
-    if session is not None and (not has_worker(session) or (request.history.mishaps and session.sid is None)):
+def _end_stalled_session(request: Request, overdue: Collection[UUID]) -> None:
+    """End a request's session if no worker has it, or if its worker still waits for the relay.
+
+    A session that also has requests which are not `overdue` goes on, unless an outage has failed an earlier attempt.
+    """
+    attempt = request.row.attempt if request.is_in_session else None
+    if attempt is None:
+        return
+    session = ProtocolSession.objects.filter(room=str(attempt), share=request.row.share_id, finished_at=None).first()
+    if session is None:
+        return
+    if not has_worker(session):
         end_lost_session(session, tell=False)
+    elif session.sid is None and (request.history.mishaps or requests.in_attempt(attempt).keys() <= set(overdue)):
+        silence = ApiError("executor_result", f"no answer through relay {relays.name_of(session.relay)}")
+        end_lost_session(session, silence, tell=False)
 
 
 def unfinished_error(operation_id: UUID) -> ApiError:

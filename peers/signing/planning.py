@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from uuid import UUID, uuid4
 
+import structlog
 from django.conf import settings
 
 from keys.models import KeyShare
@@ -26,6 +27,7 @@ from peers.signing.requests import Changes, Request, after_commit, changing
 from vertex.celery import app
 from vertex.requests import common_request_id
 
+log = structlog.get_logger()
 ASK_TASK, VARIANT = "peers.ask", "initiator"
 # A share signs in at most MAX_ROOMS rooms at a time. While MAX_YOUNG of them are younger than YOUNG seconds, further
 # requests wait, and then share the next room. Older rooms probably wait for a peer, and must not hold up others.
@@ -208,6 +210,8 @@ class _Plan:
     ) -> UUID:
         attempt = uuid4()
         for request in requests:
+            if (left := request.history.relay) not in ("", relay):
+                log.warning("relay_changed", request_id=request.row.item["request_id"], left=left, relay=relay)
             request.history.begin(step, peers, relay)
             request.row.attempt, request.row.began_at, request.row.due_at = attempt, self._now, due_at
             self._changes.keep(request)

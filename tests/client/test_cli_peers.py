@@ -113,6 +113,7 @@ def test_clumsy_options_are_refused_before_a_signature(names: str, words: list[s
 
 APPROVAL = [{"name": "b", "outcome": "approval", "decision_id": "D"}, {"name": "c\x1b", "outcome": "not_asked"}]
 LOST = "→ the vertex may have signed, or may still sign: repeat the command with --idempotency-key 'pay 17', and sign"
+REPEAT = "→ repeat the command with --idempotency-key 'pay 17', and sign nothing in its place"
 # For each case: the vertex's answer, and how each line after the error's own begins.
 FAILURES = {
     "approvals": (
@@ -129,9 +130,9 @@ FAILURES = {
         ["  b did not answer: ask its", "  c refused, because the two clocks differ: correct", "→ nothing was signed"],
     ),
     "a share has left": (error("may_be_signed", digests=["aa"]), [LOST, "→ if the answer stays the same"]),
-    "no relay": (error("not_ready", 503, peers=APPROVAL[1:]), ["  c? was not asked", LOST]),
+    "no relay": (error("not_ready", 503, peers=APPROVAL[1:]), ["  c? was not asked", REPEAT]),
     "a broken connection": (httpx.ReadError("reset"), [LOST]),
-    "a failure of the vertex": (error("not_ready", 503), [LOST]),
+    "a failure of the vertex": (error("not_ready", 503), [REPEAT]),
     "a proxy's page": (httpx.Response(504, text="late"), [LOST]),
     "an older vertex": (
         error("bad_request_params", err_msg="room_uuid: This field is required."),

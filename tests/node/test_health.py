@@ -43,6 +43,16 @@ def test_failed_check_is_named(anonymous: Api, monkeypatch: pytest.MonkeyPatch, 
     assert "Retry-After" in response.headers
 
 
+def test_checks_that_need_redis_neither_wait_for_it_nor_hide_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    worker = Mock(side_effect=redis.TimeoutError())
+    passing(monkeypatch, redis=Mock(side_effect=redis.TimeoutError()), worker=worker)
+    assert (health.readiness.failing(), health.readiness.passing()["worker"], worker.called) == (
+        ["redis"],
+        False,
+        False,
+    )
+
+
 def test_checks_run_at_most_once_per_second(anonymous: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     runs: list[int] = []
     passing(monkeypatch, relay=lambda: bool(runs.append(1)) or True)

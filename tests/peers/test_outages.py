@@ -188,15 +188,29 @@ def test_attempts_and_answer(key, settings, count, faults, attempts, err_type, w
         assert open_session() is not None
 
 
-@pytest.mark.parametrize(
-    ("faults", "state"), [([], "pending"), ([relay_down], "failed")], ids=["usual", "in an outage"]
-)
-def test_session_that_a_worker_has_outlasts_its_call_unless_it_waits_for_an_outage(key, faults, state):
-    ask(key)
+AT_A_WORKER = {
+    "it waits for the relay": ([], None, False, "failed"),
+    "it has begun to sign": ([], bytes(32), False, "pending"),
+    "it serves another call too": ([], None, True, "pending"),
+    "it serves another call in an outage": ([relay_down], None, True, "failed"),
+}
+
+
+@pytest.mark.parametrize(("faults", "sid", "is_shared", "state"), AT_A_WORKER.values(), ids=AT_A_WORKER)
+def test_session_at_a_worker_ends_with_its_call_unless_it_may_soon_sign(key, faults, sid, is_shared, state):
+    operation = Operation.objects.get(id=ask(key).json()["operation_id"])
     play(faults)
-    ProtocolSession.objects.filter(finished_at=None).update(fence=1, lease_until=timezone.now() + timedelta(minutes=1))
-    end_overdue_call(Operation.objects.get().id)
-    assert (Operation.objects.get().state, open_session() is None) == (state, state == "failed")
+    session = open_session()
+    if is_shared:
+        key.ask()
+        SigningRequest.objects.update(attempt=session.room)
+    held = {"fence": 1, "lease_until": timezone.now() + timedelta(minutes=1)}
+    ProtocolSession.objects.filter(id=session.id).update(sid=sid, **held)
+    end_overdue_call(operation.id)
+    operation.refresh_from_db()
+    session.refresh_from_db()
+    assert (operation.state, session.finished_at is None) == (state, state == "pending")
+    assert state == "pending" or "(no answer through relay one.test)" in operation.result["err_msg"]
 
 
 def test_next_request_begins_at_the_relay_that_has_worked(key, settings, django_capture_on_commit_callbacks):

@@ -230,7 +230,10 @@ def send(
                 error_console().print(line)
         return key.vertex.wait_for(call, seconds=wait)
     except VertexError as error:
-        if isinstance(error, Unreachable | BadAnswer) or (error.status >= 500 and not error.digests):
+        if error.err_type == "not_ready":  # only a call that has ended lists its peers
+            cancelling = [] if error.peers else _cancelling(session, key, operation_id)
+            steps = [f"{resume}, and sign nothing in its place", *cancelling]
+        elif isinstance(error, Unreachable | BadAnswer) or (error.status >= 500 and not error.digests):
             steps = [unknown, *_cancelling(session, key, operation_id)]
         elif error.err_type == "may_be_signed":
             steps = [unknown, "if the answer stays the same, sign exactly this message with a new --idempotency-key"]
