@@ -14,12 +14,13 @@ import structlog
 from django.conf import settings
 from django.db import connections
 
-from keys.sessions.relays import inbox
+from keys.sessions.inboxes import inboxes_at, separate_inboxes
 from node.news import follow_relay, keep_letterboxes, relay_urls
 from node.notices.watching import watch_notices
 from node.safely import call_safely
 from node.siem import feed_siem
 from node.sweep import clean_once, sweep_once
+from peers.letters.letterboxes import check_letterboxes
 from vertex import metrics, probe
 from vertex.liveness import record_interruption, set_reconciled, start_heartbeat
 from vertex.locks import ProcessLock
@@ -44,7 +45,8 @@ def run() -> NoReturn:
                 if not has_heartbeat:
                     start_heartbeat("listen")
                     has_heartbeat = True
-                listen(relay_urls(), inbox(), lock)
+                separate_inboxes()
+                listen({url: inboxes_at(url) for url in relay_urls()}, lock)
         except Exception as error:
             if not is_backend_down(error):
                 raise
@@ -62,8 +64,8 @@ def stand_by(lock: ProcessLock) -> None:
         time.sleep(RETRY_IN)
 
 
-def listen(urls: list[str], address: str, lock: ProcessLock) -> None:
-    """Receive the notifications for the inbox `address` from these relays, and queue due work regularly.
+def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:
+    """Receive the notifications for these inboxes, by their relay's URL, and queue due work regularly.
 
     Return if the lock is lost because its connection broke. Another `listen` may then be active, so the caller must get
     the lock again before it goes on.
@@ -71,10 +73,12 @@ def listen(urls: list[str], address: str, lock: ProcessLock) -> None:
     stop, backlog = Event(), False
     Thread(target=watch_notices, args=[stop], name="notices", daemon=True).start()
     Thread(target=feed_siem, args=[stop], name="siem", daemon=True).start()
-    for url in urls:
-        Thread(target=follow_relay, args=[url, address, stop], name="listen", daemon=True).start()
+    for url, addresses in inboxes.items():
+        for address in addresses:
+            Thread(target=follow_relay, args=[url, address, stop], name="listen", daemon=True).start()
         Thread(target=keep_letterboxes, args=[url, stop], name="letterboxes", daemon=True).start()
     try:
+        call_safely(check_letterboxes)
         for number in count():
             call_safely(sweep_once)
             if backlog or number % CLEAN_EVERY == 0:

@@ -14,8 +14,7 @@ from keys.sessions import services as sessions
 from keys.sessions.relays import relay, urls
 from node.safely import call_safely
 from peers.letters.arrivals import Arrivals
-from peers.letters.letterboxes import register
-from peers.letters.queries import open_letterboxes
+from peers.letters.letterboxes import open_letterboxes, register
 from relay.client import News, RelayRefused, RelayUnavailable
 
 log = structlog.get_logger()
@@ -35,7 +34,7 @@ def keep_letterboxes(url: str, stop: Event) -> None:
     """Register this vertex's letterboxes at a relay until `stop` is set, because the relay may lose them."""
     registered, logged = True, ""
     while not stop.is_set():
-        letterboxes = cast("list[str] | None", call_safely(open_letterboxes))
+        letterboxes = cast("dict[str, str] | None", call_safely(partial(open_letterboxes, url)))
         if letterboxes or (registered and letterboxes is not None):
             error = call_safely(partial(register, url, letterboxes))
             registered = bool(letterboxes)
@@ -46,7 +45,7 @@ def keep_letterboxes(url: str, stop: Event) -> None:
 
 
 def follow_relay(url: str, address: str, stop: Event) -> None:
-    """Poll this vertex's inbox at one relay until `stop` is set.
+    """Poll an inbox of this vertex at one relay until `stop` is set.
 
     A lost notification does no harm, because `sweep_once` finds the same work later.
     """

@@ -9,6 +9,7 @@ from uuid import uuid4
 from django.conf import settings
 
 from keys.sessions import relays
+from keys.sessions.inboxes import address_at
 from peers.letters.sending import channel_to
 from peers.models import Peer
 from relay.client import TOO_OLD, Message, RelayRefused, RelayUnavailable
@@ -88,21 +89,33 @@ def _explain(error: BaseException, *, is_default: bool) -> tuple[str, str]:
 
 
 def unreachable_peers() -> Iterator[str]:
-    """Yield a line for each working relay at which some peers receive no letters, if there are several relays.
+    """Yield a line for each working relay at which some peers' letters may not arrive, if there are several relays.
 
     Only a worker can find that out, because the addresses of the peers' letterboxes are computed with the keystore.
     """
     if len(relays.urls()) == 1 or not settings.VERTEX_MASTER_KEY:
         return
-    peers = {channel_to(peer).outbound: peer.name for peer in Peer.objects.filter(suspended_at=None).order_by("name")}
-    for url in [url for url, error in probe_all().items() if error is None] if peers else ():
+    ways = {peer.name: channel_to(peer) for peer in Peer.objects.filter(suspended_at=None).order_by("name")}
+    for url in [url for url, error in probe_all().items() if error is None] if ways else ():
         try:
-            registered = relays.relay(url).registered(list(peers))
+            lacking = _unregistered(url, {name: address_at(url, way.outbound_secret) for name, way in ways.items()})
+            absent = _unregistered(url, {name: ways[name].outbound for name in lacking})
         except (RelayRefused, RelayUnavailable) as error:
             yield f"{relays.name_of(url)} does not show which peers use it ({error})"
             continue
-        if absent := [name for letterbox, name in peers.items() if letterbox not in registered]:
+        if absent:
             yield (
                 f"{', '.join(absent)} can't be reached through {relays.name_of(url)}: "
                 "ask whether they run, use that relay, and have accepted this vertex"
             )
+        if exposed := [name for name in lacking if name not in absent]:
+            yield (
+                f"another relay's operator can block letters to {', '.join(exposed)} at {relays.name_of(url)}: "
+                "ask them to upgrade, and to use this name for that relay"
+            )
+
+
+def _unregistered(url: str, addresses: dict[str, str]) -> list[str]:
+    """Return the names of the peers whose address a relay doesn't know."""
+    registered = relays.relay(url).registered(list(addresses.values())) if addresses else []
+    return [name for name, address in addresses.items() if address not in registered]

@@ -22,8 +22,8 @@ def sweep() -> None:
     replies.sweep()  # also without peers, because the last one may just have been removed
     waking.sweep()
     starting.sweep()
-    letterboxes = list(Peer.objects.values_list("letterbox", flat=True))
-    if None in letterboxes:
+    letterboxes = list(Peer.objects.values_list("letterbox", "letterbox_secret"))
+    if any(None in each for each in letterboxes):
         request_letterboxes()
     if letterboxes:
         awaited.sweep()

@@ -36,6 +36,8 @@ class Inbox(models.Model):
 
     id = models.PositiveSmallIntegerField(primary_key=True, default=1, editable=False)
     address = models.CharField(max_length=64, default=new_address)
+    # The source of another address at each relay, once the vertex has had several. No relay sees it.
+    secret = models.CharField(max_length=64, null=True)
 
     class Meta:
         default_permissions = ()

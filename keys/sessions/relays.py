@@ -1,4 +1,4 @@
-"""The relays that this vertex may use, and its inbox: the address at which relays leave notifications for it."""
+"""The relays that this vertex may use, and the exchange of a session's messages with them."""
 
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -11,10 +11,8 @@ from urllib.parse import urlsplit
 import redis
 from django.conf import settings
 
-from keys.models import Inbox, ProtocolSession
-from keys.models.node import new_address
+from keys.models import ProtocolSession
 from keys.sessions.crews import step_aside, together
-from mpc.hashing import TH
 from relay.client import MAX_WAIT, TIMEOUT, Exchanged, ExchangeQuery, Message, Relay, RelayUnavailable, RoomExchange
 from vertex import metrics, redis_commands
 from vertex.errors import ApiError
@@ -119,23 +117,6 @@ def relay(url: str) -> Relay:
     api_key = api_keys().get(urlsplit(url).netloc, "")
     count_error = partial(metrics.count_relay_error, name_of(url))
     return Relay(url, api_key, trust=relay_authorities(url), on_failure=count_error)
-
-
-@lru_cache(maxsize=1)
-def inbox() -> str:
-    """Return the secret address (hex) at which relays leave notifications for this vertex."""
-    return Inbox.objects.get_or_create(defaults={"address": _first_address()})[0].address
-
-
-def _first_address() -> str:
-    """Return the address for a vertex that has not stored one.
-
-    The first release computed its address. If it has left open sessions, the vertex keeps that address, because the
-    relay gives a party's place in a room only to the inbox that took it.
-    """
-    if ProtocolSession.objects.filter(finished_at=None).exists():
-        return TH("inbox", settings.VERTEX_NAME.encode(), settings.SECRET_KEY.encode()).hex()
-    return new_address()
 
 
 @dataclass

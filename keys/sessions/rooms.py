@@ -15,7 +15,8 @@ from keys.key_ids import KeyId
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.crews import step_aside
 from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED, PartyFault
-from keys.sessions.relays import inbox, relay, watching
+from keys.sessions.inboxes import inboxes_at
+from keys.sessions.relays import relay, watching
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
 from relay.client import RELEASES_DIFFER, TOO_OLD, Joined, Message, Parties, RelayRefused, RelayUnavailable
@@ -123,11 +124,10 @@ def join(
     min_size, max_size = session.params.get("sizes", (1, settings.VERTEX_MAX_PARTIES * 2))
     try:
         with watching(session.relay, wait=wait):
-            return relay(session.relay).join(
-                session.room,
-                party=bytes(session.share.identity.public).hex(),
-                inbox=inbox(),
-                kind=session.kind,
+            return _take_place(
+                session,
+                session.relay,
+                inboxes_at(session.relay),
                 until=_until(session.deadline + AFTER_DEADLINE - (now or session.created_at)),
                 min_size=min_size,
                 max_size=max_size,
@@ -154,6 +154,17 @@ def join(
         if messages:
             raise
         raise RoomRefused("not_ready", str(error), retry_after=5) from error
+
+
+def _take_place(session: ProtocolSession, url: str, inboxes: Sequence[str], **terms: Any) -> Joined:
+    """Do `Relay.join` with the first inbox that the relay accepts. A place stays with the inbox that took it."""
+    party = bytes(session.share.identity.public).hex()
+    try:
+        return relay(url).join(session.room, party=party, inbox=inboxes[0], kind=session.kind, **terms)
+    except RelayRefused as refusal:
+        if refusal.err_type != "party_taken" or len(inboxes) == 1:
+            raise
+    return _take_place(session, url, inboxes[1:], **terms)
 
 
 def _until(left: timedelta) -> int:
@@ -189,14 +200,13 @@ def restore_room(session: ProtocolSession, url: str) -> None:
     if session.room_size is None:
         raise RelayRefused("room_not_found", "the relay has lost the room, whose size is unknown")
     step_aside()
-    address, until = inbox(), _until(max(session.deadline - clock.now(), RESTORED_ROOM_LIFE))
+    inboxes, until = inboxes_at(url), _until(max(session.deadline - clock.now(), RESTORED_ROOM_LIFE))
     connection.close()
     with watching(url):
-        relay(url).join(
-            session.room,
-            party=bytes(session.share.identity.public).hex(),
-            inbox=address,
-            kind=session.kind,
+        _take_place(
+            session,
+            url,
+            inboxes,
             until=until,
             min_size=1,
             max_size=session.room_size,

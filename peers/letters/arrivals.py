@@ -6,7 +6,7 @@ Each letterbox has a list of its own, and the threads serve the lists in turns. 
 import math
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event, Lock, Thread
 
@@ -15,8 +15,8 @@ import structlog
 from django.conf import settings
 from django.db import connections
 
-from peers.letters import queries
 from peers.letters.envelope import MAX_LETTER
+from peers.letters.letterboxes import open_letterboxes
 from peers.letters.refusals import count_refusal
 from vertex import redis_commands
 
@@ -43,7 +43,7 @@ class Arrivals:
     def __init__(self, relay: str) -> None:
         self._relay = relay
         self._minute, self._counts = 0, Counter[str]()
-        self._letterboxes: Collection[str] = ()
+        self._letterboxes: dict[str, str] = {}  # common addresses, by each address at this relay
         self._last = -math.inf
 
     @property
@@ -52,27 +52,33 @@ class Arrivals:
         return time.monotonic() - self._last < 60
 
     def pass_on(self, letters: Sequence[tuple[str, bytes]]) -> None:
-        """Queue letters, each with its letterbox, for the workers. Count those that exceed a limit.
+        """Queue letters, each with its address, for the workers. Count those that exceed a limit.
 
         Drop letters for letterboxes that this vertex doesn't have, which only a faulty relay sends.
         """
-        if any(letterbox not in self._letterboxes for letterbox, _ in letters):
-            self._letterboxes = frozenset(queries.open_letterboxes())
+        if any(address not in self._letterboxes for address, _ in letters):
+            self._letterboxes = open_letterboxes(self._relay)
         if (minute := int(time.monotonic() // 60)) != self._minute:
             self._minute, self._counts = minute, Counter()
         refused = Counter[tuple[str, str]]()
-        for letterbox, letter in letters:
-            if letterbox in self._letterboxes and (reason := self._queue(letterbox, letter)):
-                refused[letterbox, reason] += 1
+        for address, letter in letters:
+            if address in self._letterboxes and (reason := self._queue(address, letter)):
+                refused[self._letterboxes[address], reason] += 1
         for (letterbox, reason), count in refused.items():
             count_refusal(letterbox, reason, count)
 
-    def _queue(self, letterbox: str, letter: bytes) -> str | None:
+    def _queue(self, address: str, letter: bytes) -> str | None:
         if len(letter) > MAX_LETTER:
             return "too_large"
-        self._counts[letterbox] += 1
-        if self._counts[letterbox] > MAX_A_MINUTE:
+        self._counts[address] += 1
+        if self._counts[address] > MAX_A_MINUTE:
             return "flood"
+        # Any relay can fill a letterbox's list. So an address that only this relay knows has a second one.
+        letterbox = self._letterboxes[address]
+        lists = [letterbox] if address == letterbox else [letterbox, f"{letterbox} {address}"]
+        return None if any(self._push(each, letter) for each in lists) else "flood"
+
+    def _push(self, letterbox: str, letter: bytes) -> bool:
         name, self._last = _list(letterbox), time.monotonic()
         waiting, *_ = redis_commands.send(
             ("RPUSH", name, msgspec.msgpack.encode((self._relay, letter))),
@@ -81,7 +87,7 @@ class Arrivals:
             ("RPUSH", _signals(), letterbox),
             ("LTRIM", _signals(), -_MAX_SIGNALS, -1),
         )
-        return "flood" if waiting > MAX_WAITING else None
+        return bool(waiting <= MAX_WAITING)
 
 
 class Readers:
@@ -122,7 +128,7 @@ class Readers:
             entry, left = redis_commands.send(("LPOP", _list(letterbox)), ("LLEN", _list(letterbox)))
             if entry is not None:
                 relay, letter = msgspec.msgpack.decode(entry)
-                self._read(relay, letterbox, letter)
+                self._read(relay, letterbox.partition(" ")[0], letter)
         except Exception:
             log.exception("letter_failed")
         finally:

@@ -4,7 +4,7 @@ Nothing here uses the database, the relay or a clock.
 """
 
 import hashlib
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import cast
 from uuid import UUID, uuid4
@@ -52,7 +52,11 @@ _CLAIMS = msgspec.json.Decoder(Claims)
 
 @dataclass(frozen=True, eq=False)
 class Channel:
-    """The keys and letterboxes between this vertex and one peer. `inbound` and `outbound` are secret addresses."""
+    """The keys and letterboxes between this vertex and one peer.
+
+    `inbound` and `outbound` are the common addresses, which every relay sees. No relay sees the two secrets, from which
+    `address_at` derives a letterbox's address at one relay.
+    """
 
     own: OwnKeys
     own_fingerprint: str
@@ -61,6 +65,8 @@ class Channel:
     letter_key: bytes
     inbound: str
     outbound: str
+    inbound_secret: str = field(repr=False)
+    outbound_secret: str = field(repr=False)
 
     def write(self, content: Content, *, now: int) -> bytes:
         """Return a letter to the peer. `now` is in Unix seconds."""
@@ -96,9 +102,11 @@ def channel(own: OwnKeys, identity_key: str, letter_key: bytes) -> Channel:
     identity = cast("ec.EllipticCurvePublicKey", load_pem_public_key(identity_key.encode()))
     shared = own.letter.exchange(X25519PublicKey.from_public_bytes(letter_key))
     mine = own.letter.public_key().public_bytes_raw()
-    inbound, outbound = (TH("letterbox", shared, *way).hex() for way in ((letter_key, mine), (mine, letter_key)))
+    ways = (letter_key, mine), (mine, letter_key)
+    addresses = [TH("letterbox", shared, *way).hex() for way in ways]
+    secrets = [TH("letterbox secret", shared, *way).hex() for way in ways]
     own_fingerprint = fingerprint_of(own.identity.public_key())
-    return Channel(own, own_fingerprint, identity, fingerprint_of(identity), letter_key, inbound, outbound)
+    return Channel(own, own_fingerprint, identity, fingerprint_of(identity), letter_key, *addresses, *secrets)
 
 
 def fingerprint_of(identity: ec.EllipticCurvePublicKey) -> str:

@@ -1,36 +1,59 @@
 """The letterboxes of this vertex: a worker computes their addresses, and `listen` keeps them registered."""
 
+from collections.abc import Collection
+
 from celery import shared_task
 
 from keys.sessions import relays
+from keys.sessions.inboxes import address_at, inboxes_at
 from peers.letters import queries
 from peers.letters.sending import channel_to
 from peers.models import Peer
-from relay.client import RelayRefused, RelayUnavailable
+from relay.client import MAX_LETTERBOXES, RelayRefused, RelayUnavailable
 from vertex.celery import app
 
 _TASK = "peers.letterboxes"
 
 
 def request_letterboxes() -> None:
-    """Have a worker compute the missing addresses, and register the letterboxes that are open now."""
+    """Have a worker compute the addresses, and register the letterboxes that are open now."""
     app.send_task(_TASK, queue="life")
+
+
+def check_letterboxes() -> None:
+    """Have a worker check the stored addresses, because 0.3.0 keeps a letterbox's secret when it replaces a card."""
+    if Peer.objects.exists():
+        request_letterboxes()
 
 
 @shared_task(name=_TASK)
 def letterboxes_task() -> None:
     """Do what `request_letterboxes` asks for. If a relay fails, `listen` registers the letterboxes later."""
-    for peer in Peer.objects.filter(letterbox=None):
-        Peer.objects.filter(id=peer.id, letter_key=peer.letter_key).update(letterbox=channel_to(peer).inbound)
+    for peer in Peer.objects.defer("card"):
+        way = channel_to(peer)
+        if (peer.letterbox, peer.letterbox_secret) != (way.inbound, way.inbound_secret):
+            same_card = Peer.objects.filter(id=peer.id, letter_key=peer.letter_key)
+            same_card.update(letterbox=way.inbound, letterbox_secret=way.inbound_secret)
     for url in relays.working():
-        register(url, queries.open_letterboxes())
+        register(url, open_letterboxes(url))
 
 
-def register(relay: str, letterboxes: list[str]) -> Exception | None:
+def open_letterboxes(relay: str) -> dict[str, str]:
+    """Return the addresses at which the active peers may write at a relay, each with its letterbox's common address.
+
+    A peer needs the common address if it runs 0.3.0 or older, or knows the relay by another name. So the common
+    addresses come first if an inbox has no room for all.
+    """
+    found = queries.letterboxes_of_active_peers()
+    derived = [(address_at(relay, secret), common) for common, secret in found if secret]
+    return {common: common for common, _ in found} | dict(derived[: max(0, MAX_LETTERBOXES - len(found))])
+
+
+def register(relay: str, letterboxes: Collection[str]) -> Exception | None:
     """Have a relay deliver the letters of these letterboxes, and of no others. Return the relay's error, if any."""
     try:
         with relays.watching(relay):
-            relays.relay(relay).put_letterboxes(relays.inbox(), letterboxes)
+            relays.relay(relay).put_letterboxes(inboxes_at(relay)[0], list(letterboxes))
     except (RelayRefused, RelayUnavailable) as error:
         return error
     return None

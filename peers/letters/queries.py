@@ -31,7 +31,10 @@ def record_contact(peer_id: UUID, *, corrected: bool) -> None:
     execute(query, [corrected, peer_id])
 
 
-def open_letterboxes() -> list[str]:
-    """Return the letterboxes of the peers that are not suspended."""
-    query = "SELECT letterbox FROM peers_peer WHERE letterbox IS NOT NULL AND suspended_at IS NULL ORDER BY letterbox"
-    return [letterbox for (letterbox,) in fetch(query)]
+def letterboxes_of_active_peers() -> list[tuple[str, str | None]]:
+    """Return the common address and the secret of the letterbox of each peer that is not suspended."""
+    query = """
+        SELECT letterbox, letterbox_secret FROM peers_peer
+         WHERE letterbox IS NOT NULL AND suspended_at IS NULL ORDER BY letterbox
+    """
+    return fetch(query)

@@ -1,6 +1,7 @@
 """The sending of letters. Only workers can sign them. A letter may be lost, so its sender must not depend on it."""
 
 import math
+import time
 from collections.abc import Mapping
 from contextlib import suppress
 
@@ -8,6 +9,7 @@ from django.conf import settings
 from django.db import connection
 
 from keys.sessions import relays
+from keys.sessions.inboxes import address_at
 from peers.letters import queries
 from peers.letters.envelope import Channel, channel
 from peers.letters.kinds import Content
@@ -16,7 +18,10 @@ from peers.own_keys import own_keys
 from relay.client import Letter, RelayRefused, RelayUnavailable
 
 PEER_SUSPENDED = "peer_suspended"  # the cause of a letter that this vertex itself has held back
+_NOT_FOUND = "letterbox_not_found"
 _MARGIN = 3  # seconds for which the relay keeps a letter after its sender has stopped waiting
+_SKIPPED_FOR = 60  # seconds for which a process with one relay skips an address that the relay didn't know
+_skipped_until: dict[str, float] = {}  # by address
 
 
 def channel_to(peer: Peer) -> Channel:
@@ -31,16 +36,36 @@ def send(contents: Mapping[str, Content], *, relay: str | None = None) -> dict[s
     """
     found = queries.peers_named(contents)
     connection.close()
-    seconds, letters = math.ceil(settings.VERTEX_PEER_TIMEOUT) + _MARGIN, {}
+    letters = {}
     for peer, now in found:
         way = channel_to(peer)
-        letters[peer.name] = Letter(way.outbound, way.write(contents[peer.name], now=int(now.timestamp())), seconds)
-    url, causes = relay or relays.resolve(None), list[str | None]()
-    if letters:
-        with relays.watching(url):
-            causes = relays.relay(url).post_letters(list(letters.values()))
-    unsent = {name: cause for name, cause in zip(letters, causes, strict=True) if cause is not None}
+        letters[peer.name] = way, way.write(contents[peer.name], now=int(now.timestamp()))
+    unsent = _post(relay or relays.resolve(None), letters)
     return unsent | dict.fromkeys(contents.keys() - letters.keys(), PEER_SUSPENDED)
+
+
+def _post(url: str, letters: Mapping[str, tuple[Channel, bytes]]) -> dict[str, str]:
+    """Post each peer's letter to its address at this relay, or to the common address if the relay doesn't know that.
+
+    Return the cause for each letter that was not posted. A vertex with one relay remembers for a while which peers have
+    only the common address, which saves a round trip.
+    """
+    now, seconds = time.monotonic(), math.ceil(settings.VERTEX_PEER_TIMEOUT) + _MARGIN
+
+    def post_to(addresses: dict[str, str]) -> dict[str, str | None]:
+        if not addresses:
+            return {}
+        posted = [Letter(address, letters[name][1], seconds) for name, address in addresses.items()]
+        with relays.watching(url):
+            return dict(zip(addresses, relays.relay(url).post_letters(posted), strict=True))
+
+    derived = {name: address_at(url, way.outbound_secret) for name, (way, _) in letters.items()}
+    tried = {name: address for name, address in derived.items() if _skipped_until.get(address, 0.0) <= now}
+    causes = dict.fromkeys(letters, _NOT_FOUND) | post_to(tried)
+    common = post_to({name: way.outbound for name, (way, _) in letters.items() if causes[name] == _NOT_FOUND})
+    if len(relays.urls()) == 1:
+        _skipped_until.update({tried[name]: now + _SKIPPED_FOR for name in tried.keys() & common if not common[name]})
+    return {name: cause for name, cause in (causes | common).items() if cause is not None}
 
 
 def send_if_possible(peer: str, content: Content, *, relay: str | None = None) -> None:

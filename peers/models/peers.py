@@ -30,6 +30,8 @@ class Peer(models.Model):
     letter_key = models.BinaryField(max_length=32, unique=True)
     # The secret address at which the peer's letters arrive. A worker computes it, and a new card resets it.
     letterbox = models.CharField(max_length=64, null=True, unique=True)
+    # The source of the letterbox's address at each relay. No relay sees it. It is computed and reset with `letterbox`.
+    letterbox_secret = models.CharField(max_length=64, null=True)
     suspended_at = models.DateTimeField(null=True)
     suspended_by = models.CharField(max_length=200, default="", blank=True)
     created_at = models.DateTimeField(auto_now_add=True)

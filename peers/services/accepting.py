@@ -147,8 +147,9 @@ def _create(name: str, card: Card) -> Peer:
 def _replace_card(peer: Peer, card: Card) -> Peer:
     """Give a peer another card, and delete what the old keys have proved and done. A suspended peer stays suspended."""
     peer_barred.send(sender=Peer, peer=peer)
-    peer.card, peer.identity_key, peer.letter_key, peer.letterbox = card.text, card.identity_key, card.letter_key, None
-    peer.save(update_fields=["card", "identity_key", "letter_key", "letterbox"])
+    peer.card, peer.identity_key, peer.letter_key = card.text, card.identity_key, card.letter_key
+    peer.letterbox = peer.letterbox_secret = None
+    peer.save(update_fields=["card", "identity_key", "letter_key", "letterbox", "letterbox_secret"])
     peer.parties.all().delete()
     Activity(peer=peer).save(force_update=True)  # resets every field
     return peer

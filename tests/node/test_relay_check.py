@@ -17,6 +17,7 @@ from deploy.credentials import self_signed
 from deploy.questions import RelayAccess
 from deploy.vertex_relays import CERTIFICATES, secrets_of
 from keys.sessions import relays
+from keys.sessions.inboxes import address_at
 from node import clock_check, doctor, health, relay_check
 from relay.client import RelayUnavailable
 from tests.api import Api
@@ -173,14 +174,17 @@ def test_each_relays_clock_is_read(use, db):
 
 def test_doctor_names_the_peers_that_a_relay_does_not_reach(use, db, monkeypatch):
     own, peers = new_keys(), {name: new_keys() for name in "bc"}
-    boxes = {new_peer(name, keys).name: channel_between(keys, own).inbound for name, keys in peers.items()}
+    ways = {new_peer(name, keys).name: channel_between(keys, own) for name, keys in peers.items()}
     monkeypatch.setattr("peers.letters.sending.own_keys", lambda: own)
     monkeypatch.setattr(doctor, "CHECKS", {"peers": doctor.CHECKS["peers"]})
     monkeypatch.setattr(doctor, "_keystore", lambda: ())
-    knowing = [{"/relay/letterboxes/find": (200, {"letterboxes": [boxes[n] for n in names]})} for names in ("bc", "b")]
-    _, partial, older, _ = use(*knowing, {}, None)
+    complete, partial, older, _ = use({}, {}, {}, None)
+    derived = [address_at(f"http://{complete.name}", way.inbound_secret) for way in ways.values()]
+    for server, known in ((complete, derived), (partial, [ways["b"].inbound])):
+        server.answers["/relay/letterboxes/find"] = 200, {"letterboxes": known}
     call_command("doctor", stdout=(printed := StringIO()))
     lines = [line.strip() for line in printed.getvalue().splitlines() if line.startswith(" ")]
-    assert len(lines) == 2
+    assert len(lines) == 3
     assert lines[0].startswith(f"c can't be reached through {partial.name}: ")
-    assert lines[1].startswith(f"{older.name} does not show which peers use it")
+    assert lines[1].startswith(f"another relay's operator can block letters to b at {partial.name}: ")
+    assert lines[2].startswith(f"{older.name} does not show which peers use it")

@@ -28,7 +28,7 @@ class Sender:
     def accepted(cls, name: str) -> "Sender":
         keys = new_keys()
         sender = cls(new_peer(name, keys), channel_between(keys, OWN))
-        Peer.objects.filter(name=name).update(letterbox=sender.letterbox)
+        Peer.objects.filter(name=name).update(letterbox=sender.letterbox, letterbox_secret=sender.way.outbound_secret)
         return sender
 
     @property

@@ -148,7 +148,7 @@ def test_simultaneous_acceptances_of_one_card_make_one_peer() -> None:
 
 def test_new_card_keeps_name_policies_and_suspension_but_no_proof_of_the_old_keys(sent: list[Any]) -> None:
     old, other, now = new_peer("Beta"), new_peer("gamma"), timezone.now()
-    Peer.objects.filter(name="Beta").update(letterbox="a" * 64, suspended_at=now)
+    Peer.objects.filter(name="Beta").update(letterbox="a" * 64, letterbox_secret="b" * 64, suspended_at=now)
     Activity.objects.update(named_until=now, named_share=uuid4(), ask_at=now, asked_done=3, last_contact=now)
     Activity.objects.update(unfinished=5, letters_refused={"forged": 1})
     PeerParty.objects.bulk_create([PeerParty(party=b"1" * 32, peer=old), PeerParty(party=b"2" * 32, peer=other)])
@@ -157,6 +157,7 @@ def test_new_card_keeps_name_policies_and_suspension_but_no_proof_of_the_old_key
     peer_accept(name="beta", card=card.text, replace=True, actor="admin")
     peer = Peer.objects.get(pk=old.pk)
     assert (peer.name, peer.identity_key, bytes(peer.letter_key)) == ("Beta", card.identity_key, card.letter_key)
+    assert peer.letterbox_secret is None
     assert (peer.letterbox, peer.suspended_at, Policy.objects.get().callers) == (None, now, ["Beta"])
     learned = Activity.objects.values_list("named_until", "named_share", "ask_at", "last_contact")
     assert (learned.get(peer=peer), learned.get(peer=other)[0]) == ((None, None, None, None), now)

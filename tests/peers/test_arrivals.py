@@ -9,6 +9,7 @@ import pytest
 from django.conf import settings
 from django.utils import timezone
 
+from keys.sessions.inboxes import address_at
 from peers.letters import arrivals
 from peers.letters.arrivals import MAX_WAITING, THREADS_EACH, Arrivals, Readers
 from peers.letters.envelope import MAX_LETTER
@@ -66,6 +67,15 @@ def test_letters_beyond_the_limit_of_a_minute_are_counted(beta: Sender, monkeypa
 def test_letter_that_is_too_large_is_counted_and_not_queued(beta: Sender) -> None:
     Arrivals(RELAY).pass_on([(beta.letterbox, bytes(size)) for size in (MAX_LETTER, MAX_LETTER + 1)])
     assert (waiting(beta), beta.refused()) == (1, {"too_large": 1})
+
+
+def test_floods_from_other_addresses_displace_no_letter_to_a_relays_own_address(beta: Sender, start: Start) -> None:
+    other, read = "https://other.example", Queue[bytes]()
+    Arrivals(other).pass_on([(address_at(other, beta.way.outbound_secret), b"x")] * (2 * MAX_WAITING + 1))
+    Arrivals(RELAY).pass_on([*numbered(beta, 1), (address_at(RELAY, beta.way.outbound_secret), b"real")])
+    start(lambda relay, letterbox, letter: read.put(letterbox.encode() + letter))
+    assert beta.letterbox.encode() + b"real" in taken(read, 2 * MAX_WAITING + 1)
+    assert beta.refused() == {"flood": 2}
 
 
 def test_letters_for_unknown_and_closed_letterboxes_leave_nothing_in_redis(beta: Sender) -> None:

@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from keys.services import party_lists
+from keys.sessions.inboxes import address_at
 from mpc.sealing import seal
 from peers.letters.envelope import MAX_LETTER, TYPE, BadLetter
 from peers.letters.kinds import MAX_LISTED, Answer, Asked, Content, Decided, Invitation, Reply, Settled
@@ -180,6 +181,8 @@ def test_formats_of_card_letter_key_letterboxes_and_letter_are_fixed() -> None:
     assert way.letter_key.hex() == "0e2b0da45698b84ec6b2cf521061c772acb715e9b8f5cdb5d02b59c21a304660"
     assert way.inbound == "09a5dae079346e074dd029e0c648371b093bff448b2835d1e97766167c928a95"
     assert way.outbound == "2d7b7fbd8449b97656d86f78e71b72d68398fcf837b218178145d70e495623e7"
+    at_relay = {address_at(url, way.inbound_secret) for url in ("https://relay.example", "https://Relay.example:443")}
+    assert at_relay == {"366f6d3ef0dd2896693f607fa9b87644b55f73d3a7ca9111d331fe4b6e6b676c"}
     letter = way.read(base64.b64decode(FIXED_LETTER))
     assert letter.aud == "dc0ce633dbcc913dafafa4b89ac44d8ce683fdfc3f60c8bdf21213b9f2b534ba"
     assert (letter.iat, letter.content) == (NOW, Settled([]))

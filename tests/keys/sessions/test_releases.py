@@ -3,7 +3,7 @@
 import pytest
 
 from keys.models import Inbox, Operation
-from keys.sessions import relays, services
+from keys.sessions import inboxes, services
 from mpc.envelope import make_body, make_header
 from mpc.identity import Identity
 from mpc.protocol import BROADCAST
@@ -76,7 +76,7 @@ def test_vertex_keeps_the_inbox_of_the_first_release_only_for_open_sessions(vert
         vertex.ask_keygen(made[0], made, 2, vertex.room(2))
     Inbox.objects.all().delete()
     settings.VERTEX_NAME, settings.SECRET_KEY = "a", "k" * 32
-    address = relays.inbox.__wrapped__()
+    address = inboxes._stored.__wrapped__().address
     assert (address == FIRST_INBOX) is open_session
     settings.SECRET_KEY = "another key" * 3
-    assert relays.inbox.__wrapped__() == address
+    assert inboxes._stored.__wrapped__().address == address

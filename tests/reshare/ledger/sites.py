@@ -195,8 +195,10 @@ class Sites:
                 app.tasks[task].run(*arguments)
 
     def post_letters(self, letters):
-        self.letters += letters
-        return [None] * len(letters)
+        """Accept letters for the common addresses, as if the peers knew the relay by other names."""
+        common = {channel_to(peer).outbound for peer in Peer.objects.all()}
+        self.letters += [letter for letter in letters if letter.letterbox in common]
+        return [None if letter.letterbox in common else "letterbox_not_found" for letter in letters]
 
     def write_letters(self, rounds=3):
         """Let time pass, so that each vertex that is up compares its standing holdings with its peers."""

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from cluster.cluster import CHECKOUT
 from cluster.process import python
+from keys.sessions.inboxes import address_at
 from mpc.hashing import TH
 from mpc.identity import decode_keygen_id
 from peers.cards import read_card
@@ -87,10 +88,15 @@ class TakenOver:
         self.ways: dict[str, Channel] = {
             name: channel(self.keys, card.identity_key, card.letter_key) for name, card in cards.items()
         }
+        self.writers = {  # by each address of their letterboxes
+            address: name
+            for name, way in self.ways.items()
+            for address in (way.inbound, address_at(self.cluster.relay.url, way.inbound_secret))
+        }
 
     def direct_letters_to(self, inbox: str) -> None:
         """Let the relay deliver the liar's letters to this inbox."""
-        self.relay.put_letterboxes(inbox, [way.inbound for way in self.ways.values()])
+        self.relay.put_letterboxes(inbox, list(self.writers))
 
     def invitation(self, *requests: Asked, **changed: Any) -> Invitation:
         """Return a valid invitation to a room of two, with these requests or a new one, and with changed fields."""
@@ -111,12 +117,11 @@ class TakenOver:
 
     def _fetch(self, *, wait: int) -> int:
         """Add new letters to `received`, and return their number. `wait` is in milliseconds."""
-        names = {way.inbound: name for name, way in self.ways.items()}
         answer = self.relay.inbox(self.inbox, after=self._cursor, wait=wait)
         letters = [each for each in answer.news if each.event == "letter"]
         for each in letters:
-            self.received.append(self.ways[names[each.letterbox]].read(each.letter).content)
-            self._senders[id(self.received[-1])] = names[each.letterbox]
+            self.received.append(self.ways[self.writers[each.letterbox]].read(each.letter).content)
+            self._senders[id(self.received[-1])] = self.writers[each.letterbox]
         self._cursor = answer.cursor
         return len(letters)
 
