@@ -18,7 +18,7 @@ import structlog
 from django.conf import settings
 from django.db import connection
 
-from keys.sessions import crews, relays, signature_queue, tasks
+from keys.sessions import crews, inboxes, signature_queue, tasks
 from keystore import opening
 from node import listen, news, sweep, worker
 from node.safely import call_safely
@@ -152,7 +152,7 @@ class Vertex:
         self.start("worker", self._boot_worker)
         for process in "worker", "listen":
             self.start(process, partial(_beat, process))
-        self.start("listen", lambda: news.follow_relay(RELAY, relays.inbox(), threading.Event()))
+        self.start("listen", lambda: news.follow_relay(RELAY, inboxes.inboxes_at(RELAY)[0], threading.Event()))
         self.start("listen", self._sweep)
 
     def _boot_worker(self):
@@ -220,7 +220,7 @@ class World:
             patch.setattr(module, name, getattr(module, name))
         patch.setattr(tasks, "_turns", dict(tasks._turns))
         patch.setattr("celery.signals.worker_shutting_down.connect", lambda *args, **named: None)
-        for cached in relays.inbox, own_keys._keys_in, own_outcome._private_key:
+        for cached in inboxes._stored, own_keys._keys_in, own_outcome._private_key:
             _cache_by_vertex(cached, patch)
 
     def close(self):
