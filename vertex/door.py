@@ -165,7 +165,8 @@ class Door:
         turn = lane.add(ticket)
         gone = asyncio.ensure_future(left())
         try:
-            await asyncio.wait([turn, gone], timeout=deadline - ticket.loop.time(), return_when=asyncio.FIRST_COMPLETED)
+            either: list[asyncio.Future[Any]] = [turn, gone]
+            await asyncio.wait(either, timeout=deadline - ticket.loop.time(), return_when=asyncio.FIRST_COMPLETED)
             if gone.done():
                 raise ClientLeft
             if not turn.done():
