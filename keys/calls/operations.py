@@ -181,14 +181,14 @@ def batch_item(status: int, body: Any) -> dict[str, Any]:
 
 
 def end_overdue(operation_id: UUID | None = None) -> int:
-    """End this call, or all calls, if the work is overdue and needs no protocol session. Return the number of calls.
+    """End the overdue calls whose work needs no protocol session, or only this one with its task. Return their number.
 
     `abandoned.end_abandoned_calls` ends those whose work has not begun.
     """
     overdue = Operation.objects.filter(state=State.PENDING, session=None, parts=None, deadline__lt=Now())
     overdue = overdue.filter(with_peers=False).exclude(task="", arguments={}, parent=None)
     if operation_id is not None:
-        overdue = overdue.filter(id=operation_id)
+        overdue = overdue.filter(id=operation_id).exclude(task="")
     undone = ApiError("not_ready", "no worker of this vertex has finished the call in time: repeat it")
     # A call with arguments and no task, such as `agree`, has stored an order that outlasts it.
     ordered = ApiError("executor_result", "the call was not finished in time, but its work goes on")

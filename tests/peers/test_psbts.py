@@ -20,6 +20,7 @@ from peers.models import Peer, SigningRequest
 from peers.signing import planning
 from peers.signing.bodies import fields_of
 from peers.signing.calls import SigningCall
+from peers.signing.cancelling import unfinished_error
 from peers.signing.invitations import handle_invitation
 from tests.api import Api
 from tests.keys.policed import policy_of, rule
@@ -148,7 +149,8 @@ def test_approval_binds_the_signatures_and_not_the_form_of_the_psbt(key: KeyShar
 
 
 def test_unfinished_call_names_the_transaction(key: KeyShare) -> None:
-    error = call_of(key, body()).unfinished(uuid4())
+    start(key, body())
+    error = unfinished_error(SigningRequest.objects.get().operation_id)
     assert (error.err_type, list(error.digests)) == ("may_be_signed", [samples.draft(WALLET).txid])
 
 

@@ -1,6 +1,7 @@
 """Tests of the executor: committed and aborted attempts, and crashes between any two steps."""
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from datetime import timedelta
 from typing import Any
 
@@ -300,22 +301,12 @@ def test_acceptor_record_that_changed_meanwhile_is_not_replaced() -> None:
     assert list(acceptor_record.all_records()) == [(public("a"), gid)]
 
 
-class _NoLock:
-    """A lock between threads that never blocks. It simulates that each thread runs in a process of its own."""
-
-    def acquire(self, blocking: bool = True) -> bool:
-        return True
-
-    def release(self) -> None:
-        return None
-
-
 @pytest.mark.parametrize("processes", ["one", "two"])
 def test_only_one_worker_acts_for_a_party_and_sharing_at_a_time(
     monkeypatch: pytest.MonkeyPatch, processes: str
 ) -> None:
     if processes == "two":
-        monkeypatch.setattr(locks, "_WAITING", (_NoLock(),))
+        monkeypatch.setattr(locks, "queued", nullcontext)  # as if each thread had a process of its own
     inside: list[int] = []
     most: list[int] = []
 
