@@ -125,7 +125,7 @@ class Proxy:
 
 def _rooms_of(path: str, body: bytes) -> list[str]:
     """Return the ids of the rooms that a request is about."""
-    if path.startswith("/relay/exchanges"):
+    if path.startswith("/relay/exchanges") and body:  # the probe of readiness sends none
         return [each.room for each in msgspec.msgpack.decode(body, type=RoomExchanges)]
     return path.split("/")[3:4] if path.startswith("/relay/rooms/") else []
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from typing import Any
 from unittest.mock import patch
@@ -39,6 +40,12 @@ from tests.reshare.test_whole_life import new_party, reshare
 pytestmark = pytest.mark.check
 
 WORKERS = 6
+
+
+@pytest.fixture(autouse=True)
+def separate_processes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let only the database's locks order the threads, as if each had a process of its own."""
+    monkeypatch.setattr("keys.services.sign_handler.queued", lambda *lock: nullcontext())
 
 
 @dataclass
