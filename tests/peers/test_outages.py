@@ -35,7 +35,8 @@ def running(scene, settings, monkeypatch):
     """Let a worker and `listen` have run for long, with one relay and nothing of other tests in Redis."""
     prefix = uuid4().hex
     monkeypatch.setattr(liveness, "_name", lambda what: f"{prefix}:{what}")
-    monkeypatch.setattr(liveness, "LATE", 14.0)
+    monkeypatch.setattr(liveness, "ALIVE_FOR", 3_600)
+    monkeypatch.setattr(liveness, "LATE", 3_000.0)
     monkeypatch.setattr(relays, "_preferred", lambda: f"{prefix}:relay")
     monkeypatch.setattr(replies, "end_room", lambda *_, **__: None)
     settings.VERTEX_RELAY_URL = "http://one.test"
