@@ -61,4 +61,4 @@ class LetAct(DecisionKind):
 
     def carry_out(self, decision: Decision) -> None:
         key = bans.lock_share(decision.subject)
-        restored_share_agreed.send(sender=KeyShare, key=key, actor=decision.decided_by)
+        restored_share_agreed.send(sender=KeyShare, key=key, decision=decision)

@@ -6,24 +6,21 @@ import structlog
 from django.db import transaction
 
 from audit import services as audit
-from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
 from reshare import webhook_events
 from reshare.engine import deletion_ledger, queries
 from reshare.engine.alarms import alarms_of
 from reshare.engine.holdings import update_holdings
 from reshare.engine.snapshot import Snapshot
+from reshare.engine.suspension import update_suspension
 from reshare.models import Reshare
 from reshare.orders import attempt_orders, moves
 from reshare.rule.facts import conflicts
-from reshare.rule.types import Attempt, Kind, Ledger, OrderKind
+from reshare.rule.types import Attempt, Kind, Ledger
 from reshare.rule.view import View
 
 log = structlog.get_logger()
 State = Reshare.State
-# A share in one of these states can sign, or may become able to sign later.
-SIGNING = frozenset({KeyShare.State.ACTIVE, KeyShare.State.RETIRING, KeyShare.State.QUARANTINED, KeyShare.State.PARKED})
-RESTORED = KeyShare.RESTORED
 _PROOFS = 100  # maximum number of contradictions that one audit event lists
 
 
@@ -63,26 +60,6 @@ def _record_conflicts(snapshot: Snapshot) -> None:
             log.error("receipts_conflict", reshare=str(row.id), conflicts=named)
             data = {"conflicts": [proof for _, proof in proofs[:_PROOFS]], "number": len(proofs)}
             audit.record(action="receipts.conflict", actor="system", subject=str(row.id), data=data)
-
-
-def _update_suspension(snapshot: Snapshot) -> None:
-    """Suspend this party's shares if the keystore was restored from an older copy.
-
-    Lift the suspension once an operator has agreed to the use of these shares.
-    """
-    reason = RESTORED if snapshot.view.acceptor.restored and not snapshot.view.ordered(OrderKind.AGREE) else ""
-    shares = [snapshot.old_share, *(row.new_share for row in snapshot.rows.values())]
-    for share in shares:
-        if share is None or share.suspended not in ("", RESTORED) or share.suspended == reason:
-            continue
-        if reason and share.state not in SIGNING:
-            continue
-        with transaction.atomic():
-            KeyShare.objects.filter(id=share.id).update(suspended=reason)
-            if reason:
-                log.error("keystore_restored", key=str(share.id))
-            action = "share.suspended" if reason else "share.suspension_lifted"
-            audit.record(action=action, actor="system", subject=str(share.id), data={"why": RESTORED})
 
 
 def deleted_by(attempt: Attempt, view: View) -> set[bytes]:
@@ -139,7 +116,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
     """
     waiting = []
     _record_conflicts(snapshot)
-    _update_suspension(snapshot)
+    update_suspension(snapshot)
     for attempt in snapshot.view.attempts:
         row = snapshot.rows.get(attempt.rid)
         if row is None:

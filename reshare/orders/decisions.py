@@ -113,13 +113,8 @@ class Agree(AttemptDecisionKind):
     def carry_out(self, decision: Decision) -> None:
         row = _locked(decision.subject)
         parties = [decode_keygen_id(party).hex() for party in equivocating_parties(row)]
-        sharing_orders.agree(
-            identity=row.identity,
-            gid=bytes(row.gid or b""),
-            parties=parties,
-            restored=suspended(row),
-            actor=decision.decided_by or "",
-        )
+        gid = bytes(row.gid or b"")
+        sharing_orders.agree(decision, identity=row.identity, gid=gid, parties=parties, restored=suspended(row))
         wake_worker(row)
 
 

@@ -6,11 +6,15 @@ the keystore.
 
 from collections.abc import Collection
 
+from django.db.models import Q
+
+from audit.models import Decision
 from keys.models import KeyShare, Operation, PartyIdentity
-from reshare.models import SharingOrder
+from reshare.models import Reshare, SharingOrder
 from reshare.orders import queries
 from reshare.rule.facts import conflicts
 from reshare.rule.types import Acceptor, Attempt, Order, OrderKind, Receipt
+from reshare.rule.view import View
 
 Kind = SharingOrder.Kind
 
@@ -45,8 +49,8 @@ def _is_wanted(row: SharingOrder) -> bool:
     return waits or not shares.exists()
 
 
-def agree(*, identity: PartyIdentity, gid: bytes, parties: Collection[str], restored: bool, actor: str) -> None:
-    """Store an operator's agreement to go on although `parties` equivocate or the keystore was restored.
+def agree(decision: Decision, *, identity: PartyIdentity, gid: bytes, parties: Collection[str], restored: bool) -> None:
+    """Store the operators' decision to go on although `parties` equivocate or the keystore was restored.
 
     It replaces an earlier agreement about the same shares.
     """
@@ -54,8 +58,14 @@ def agree(*, identity: PartyIdentity, gid: bytes, parties: Collection[str], rest
         identity=identity,
         gid=gid,
         kind=Kind.AGREE,
-        defaults={"actor": actor, "about": {"parties": sorted(parties), "restored": restored}},
+        defaults={"actor": decision.decided_by, "about": {"parties": sorted(parties), "restored": restored}},
     )
+
+
+def restore_agreement(view: View) -> SharingOrder | None:
+    """Return the operators' agreement to a restore of this generation's record, if they have made one that is valid."""
+    rows = SharingOrder.objects.filter(identity__public=view.me, gid=view.gid, kind=Kind.AGREE, about__restored=True)
+    return rows.first() if view.ordered(OrderKind.AGREE) else None
 
 
 def withdraw_agreement(*, identity: PartyIdentity, gid: bytes) -> None:
@@ -66,9 +76,12 @@ def withdraw_agreement(*, identity: PartyIdentity, gid: bytes) -> None:
 def withdraw_restore_agreement(identity: bytes, gid: bytes) -> None:
     """Withdraw the operator's agreement to an earlier restore of the keystore.
 
-    Call this after another restore, so that an operator must agree again.
+    Call this after another restore, so that an operator must agree again, also about the shares that followed.
     """
-    for row in SharingOrder.objects.filter(identity__public=identity, gid=gid, kind=Kind.AGREE):
+    followed = Reshare.objects.filter(identity__public=identity, gid=gid).values("new_share__gid")
+    for row in SharingOrder.objects.filter(
+        Q(gid=gid) | Q(gid__in=followed), identity__public=identity, kind=Kind.AGREE
+    ):
         row.about["restored"] = False
         row.save(update_fields=["about"])
 

@@ -34,7 +34,6 @@ from mpc.identity import Identity
 from mpc.shares import Share
 from reshare.engine.executor import advance
 from reshare.engine.lock import exclusively
-from reshare.engine.status import RESTORED
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare, SharingOrder
 from reshare.orders import sharing_orders
@@ -219,8 +218,8 @@ def agree(*, operation: Operation, key_id: UUID, answer: OperatorAnswer) -> None
 
 
 @receiver(restored_share_agreed)
-def _order_agreement(*, key: KeyShare, actor: str, **_: Any) -> None:
-    sharing_orders.agree(identity=key.identity, gid=bytes(key.gid or b""), parties=[], restored=True, actor=actor)
+def _order_agreement(*, key: KeyShare, decision: Decision, **_: Any) -> None:
+    sharing_orders.agree(decision, identity=key.identity, gid=bytes(key.gid or b""), parties=[], restored=True)
     transaction.on_commit(lambda: _queue_agreed_task(key.id))
 
 
@@ -236,7 +235,7 @@ def agreed_task(key_id: str) -> None:
     key.refresh_from_db()
     refused = None
     with transaction.atomic():
-        if key.suspended == RESTORED and _agreed_shares().filter(id=key.id).exists():
+        if key.suspended == KeyShare.RESTORED and _agreed_shares().filter(id=key.id).exists():
             # The operator did not know that a party has signed contradicting receipts. Delete the agreement, or it
             # would take effect later.
             sharing_orders.withdraw_agreement(identity=key.identity, gid=bytes(key.gid or b""))
@@ -262,4 +261,4 @@ def _agreed_shares() -> QuerySet[KeyShare]:
     word = SharingOrder.objects.filter(
         kind=SharingOrder.Kind.AGREE, about__restored=True, identity=OuterRef("identity"), gid=OuterRef("gid")
     )
-    return KeyShare.objects.filter(Exists(word), suspended=RESTORED)
+    return KeyShare.objects.filter(Exists(word), suspended=KeyShare.RESTORED)

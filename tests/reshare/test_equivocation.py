@@ -13,7 +13,6 @@ from keys.models import KeyShare, Receipt
 from keys.receipts import receipts
 from keys.shares.erasure import share_key_exists
 from keys.shares.permissions import require
-from reshare.engine.status import RESTORED
 from reshare.evidence import acceptor_record
 from reshare.models import SharingOrder
 from reshare.orders import decisions
@@ -136,7 +135,7 @@ def test_share_with_a_restored_keystore_is_suspended_until_an_operator_agrees() 
     assert record.restored
     assert record.promised == attempt.snapshot("a").view.attempts[0].ballot
     assert {receipt.kind for receipt in record.issued} == {"PROMISED", "STORED", "CONFIRMED"}
-    assert (old_share("a").suspended, signing_error(old_share("a"))) == (RESTORED, "reshare_conflict")
+    assert (old_share("a").suspended, signing_error(old_share("a"))) == (KeyShare.RESTORED, "reshare_conflict")
     assert attempt.row("a").alarms == ["restored"]
     attempt.confirm("b")
     attempt.advance("ab", times=2)

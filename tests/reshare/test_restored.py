@@ -9,7 +9,6 @@ from pytest_django import Settings
 from audit.models import Event
 from keys.models import KeyShare, Operation
 from keys.services.users import api_key_create
-from reshare.engine.status import RESTORED
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare, SharingOrder
 from reshare.services import restore_backup
@@ -30,7 +29,7 @@ def share(vertex: Vertex, settings: Settings) -> None:
     settings.VERTEX_TWO_PERSON = False
     old_quorum()
     key = old_share("a")
-    KeyShare.objects.filter(id=key.id).update(suspended=RESTORED, backed_up_at=MADE_AT)
+    KeyShare.objects.filter(id=key.id).update(suspended=KeyShare.RESTORED, backed_up_at=MADE_AT)
     record = acceptor_record.read(public("a"), bytes(key.gid or b""))
     acceptor_record.replace(public("a"), bytes(key.gid or b""), expected=record, record=record._replace(restored=True))
 
@@ -65,7 +64,7 @@ def test_agreement_is_answered_when_the_share_may_act(admin: Api, immediate_work
     assert error_of(admin.call(route(), body | {"statement_hash": "00" * 32})) == (400, "bad_request_params")
     mine = Api(api_key_create(user_id=old_share("a").user_id, actor="admin")[1])
     assert error_of(mine.call(route(), body)) == (400, "you_have_to_be_admin")
-    assert old_share("a").suspended == RESTORED
+    assert old_share("a").suspended == KeyShare.RESTORED
     assert not Operation.objects.exists(), "a refused call must not be stored"
     answer = admin.call(route(), body)
     assert (answer.status_code, answer.json()) == (200, {"agreed": True})
@@ -76,7 +75,7 @@ def test_agreement_is_answered_when_the_share_may_act(admin: Api, immediate_work
 def test_lost_task_of_an_agreement_is_queued_again(vertex: Vertex, admin: Api) -> None:
     # The message broker loses the task. The agreement is in the database, so `listen` queues the task again.
     assert error_of(admin.call(route(), {}, Prefer="wait=1")) == (400, "executor_result")
-    assert old_share("a").suspended == RESTORED
+    assert old_share("a").suspended == KeyShare.RESTORED
     vertex.tasks.clear()
     assert restore_backup.requeue_lost_agreements() == 1
     assert vertex.tasks == [("reshare.agreed", [str(old_share("a").id)])]
@@ -90,7 +89,7 @@ def test_agreement_can_be_asynchronous(vertex: Vertex, admin: Api) -> None:
     accepted = admin.call(route(), {}, Prefer="respond-async")
     assert accepted.status_code == 202
     call = f"GET {accepted['Location']}"
-    assert (admin.call(call).json()["state"], old_share("a").suspended) == ("pending", RESTORED)
+    assert (admin.call(call).json()["state"], old_share("a").suspended) == ("pending", KeyShare.RESTORED)
     agreed_task(*vertex.tasks[-1][1])
     done = admin.call(call).json()
     assert (done["state"], done["result"], old_share("a").suspended) == ("done", {"agreed": True}, "")
@@ -103,7 +102,7 @@ def test_agreement_is_refused_if_a_party_equivocates(
     # deleted, or else it would take effect later.
     monkeypatch.setattr("reshare.orders.sharing_orders.conflicts", lambda *_: [type("Two", (), {"party": public("b")})])
     assert error_of(admin.call(route(), {})) == (400, "reshare_conflict")
-    assert old_share("a").suspended == RESTORED
+    assert old_share("a").suspended == KeyShare.RESTORED
     assert not SharingOrder.objects.exists()
     assert restore_backup.requeue_lost_agreements() == 0
 
@@ -115,7 +114,7 @@ def test_two_operators_can_agree_on_the_page(operators: None, settings: Settings
     approver = client_of("approver")
     assert "came from a backup of 2026-01-02 03:04:05 UTC" in text_of(client_of("viewer"), key)
     propose_on_page(url)
-    assert (old_share("a").suspended, SharingOrder.objects.count()) == (RESTORED, 0)
+    assert (old_share("a").suspended, SharingOrder.objects.count()) == (KeyShare.RESTORED, 0)
     assert "the suspension is being lifted" in submit_decision(approver, url).content.decode()
     assert old_share("a").suspended == ""
     assert Event.objects.filter(action="decision.taken", subject=str(old_share("a").id)).count() == 1

@@ -23,7 +23,6 @@ from keystore import keystore
 from mpc.errors import Malformed
 from mpc.identity import encode_keygen_id
 from mpc.wire import encode
-from reshare.engine.status import RESTORED
 from reshare.evidence import acceptor_record
 from reshare.protocol.session import ReshareHandler
 from reshare.rule.types import Ballot
@@ -89,7 +88,7 @@ def test_restored_share_signs_only_after_an_operator_agrees(
     assert done.state == "done", done.result
     parties[0].key_id = key_id = done.result["key_id"]
     key = parties[0].share
-    assert (key.state, key.suspended, bytes(key.public_key or b"")) == ("active", RESTORED, public_key)
+    assert (key.state, key.suspended, bytes(key.public_key or b"")) == ("active", KeyShare.RESTORED, public_key)
     assert [permission_of(key, action) for action in ("sign", "reshare", "export", "backup")] == [
         "reshare_conflict"
     ] * 4
@@ -113,7 +112,7 @@ def test_admin_token_alone_cannot_release_a_restored_share(
     with pytest.raises(ApiError) as error:
         decide("let_act", party.key_id, "admin")
     assert error.value.err_type == "policy_validation_failed"
-    assert party.share.suspended == RESTORED
+    assert party.share.suspended == KeyShare.RESTORED
 
 
 def test_existing_or_deleted_share_cannot_be_restored(
@@ -298,7 +297,7 @@ def test_restore_continues_after_a_crash_between_keystore_and_database(
     restore_task(str(operation.id))
     operation.refresh_from_db()
     party.key_id = operation.result["key_id"]
-    assert (party.state, party.share.suspended) == ("active", RESTORED)
+    assert (party.state, party.share.suspended) == ("active", KeyShare.RESTORED)
     assert share_open(party.share).identity == party.identity
 
 
@@ -315,14 +314,14 @@ def test_share_from_a_backup_is_restored_with_its_bans_from_the_journal(vertex: 
     KeyShare.objects.filter(id=party.key_id).delete()
     reconcile()
     assert party.share.exports.exists()
-    assert (party.state, party.share.suspended, party.share.backed_up_at) == ("active", RESTORED, made_at)
+    assert (party.state, party.share.suspended, party.share.backed_up_at) == ("active", KeyShare.RESTORED, made_at)
     assert [bytes(pair.peer) for pair in bans.open_bans(party.share)] == [peer.identity]
 
 
 def test_share_that_was_suspended_since_the_request_is_not_dealt(vertex: Vertex, settings: Any) -> None:
     party = vertex.keygen("ab", 2, "ed25519")[0]
     row = refresh_request(**request_fields(vertex, party))
-    KeyShare.objects.filter(id=party.key_id).update(suspended=RESTORED)
+    KeyShare.objects.filter(id=party.key_id).update(suspended=KeyShare.RESTORED)
     session = ProtocolSession.objects.get(reshare=row)
     with pytest.raises(ApiError, match="suspended until an operator decides"):
         ReshareHandler().begin(session)
