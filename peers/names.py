@@ -16,7 +16,8 @@ _PREFIX = "peer:"
 # The events that can mention another vertex's party.
 _WITH_PARTIES = (
     *(f"{kind}.failed" for kind in ("export", "import", "keygen", "kit", "reshare", "sign")),
-    *("audit.head_conflict", "pair.banned", "party.named", "receipts.conflict", "receipts.refused", "share.restored"),
+    *("audit.head_conflict", "audit.log_replaced"),
+    *("pair.banned", "party.named", "receipts.conflict", "receipts.refused", "share.restored"),
 )
 _FOUND = 10_000  # maximum number of such events that a search finds
 _digits_of = lru_cache(maxsize=1024)(digits_of)

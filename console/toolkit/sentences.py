@@ -110,6 +110,7 @@ SENTENCES: dict[str, str] = {
     "approval.used": "{actor} made the approved call ({action}) with {subject}",
     "audit.cut": "The event log lacks events that this vertex has shared with others: the database was restored or cut",
     "audit.head_conflict": "The event log of {subject} contradicts what that party signed before",
+    "audit.log_replaced": "{subject} states that it was restored at another vertex, and has another event log now",
     "audit.sealed": "{actor} moved the events {first} to {last} of this log to a file",
     "authority.refused": "{actor} may not make the call {call}: {reason}",
     "custodian.enrolled": "{actor} enrolled the custodian {subject}, with the fingerprint {fingerprint}",

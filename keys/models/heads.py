@@ -8,7 +8,8 @@ class PeerHead(models.Model):
     """The last event of another party's audit log at some time, as that party reported it in a receipt.
 
     `seq` and `hash` identify the event. `number` is the party's count of the heads that it has sent. `rival` is a head
-    of the same party that contradicts this one, and `conflict` says how.
+    of the same party that contradicts this one, and `conflict` says how. `log` is empty, unless the party states that
+    it was restored at another vertex. Then it is the id of that vertex's log.
     """
 
     party = models.BinaryField(max_length=32)
@@ -16,6 +17,7 @@ class PeerHead(models.Model):
     seq = models.BigIntegerField()
     hash = models.BinaryField(max_length=32)
     number = models.BigIntegerField()
+    log = models.BinaryField(max_length=8, default=b"", db_default=b"")
     compared = models.BooleanField(default=False)
     rival = models.ForeignKey("self", null=True, on_delete=models.PROTECT, related_name="rivals")
     conflict = models.CharField(max_length=12, blank=True, default="")

@@ -35,6 +35,7 @@ class PartyIdentity(models.Model):
     public = models.BinaryField(max_length=32, unique=True)
     sealed_secret = models.BinaryField(null=True)
     data_key = models.CharField(max_length=64, null=True)
+    is_restored = models.BooleanField(default=False, db_default=False)  # whether it came with a share's backup
     created_at = models.DateTimeField(auto_now_add=True)
 
 

@@ -5,6 +5,10 @@ The head is the last event in an audit log's hash chain. A receipt's body has ``
 
 In an honest log, a later head never has a lower seq, and one seq never has two hashes. Two signed heads that show
 otherwise prove that the log was cut, rewritten or restored.
+
+A party that was restored from a backup goes on at another vertex, which has another log. Its receipts have
+``restored_audit_head`` = [seq, hash, number, log] instead, so that earlier releases don't compare the two logs either.
+Only heads of one log are compared. A party could name a new log to hide a cut, so each new log is recorded as an event.
 """
 
 from collections.abc import Iterator
@@ -15,20 +19,23 @@ import msgspec
 import structlog
 from django.conf import settings
 from django.db import connection, transaction
+from django.db.models import QuerySet
 
 from audit import heads
 from audit import services as audit
 from audit.selectors import chain_head, log_contains
 from keys import vertex_identity
-from keys.models import PeerHead
+from keys.models import PartyIdentity, PeerHead
 from keys.receipts import queries
 from keystore import JournalChanged, keystore
+from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
 from vertex.liveness import set_reconciled
 from vertex.locks import database_lock
 
 log = structlog.get_logger()
-FIELD = "audit_head"
+FIELD, RESTORED_FIELD = "audit_head", "restored_audit_head"
+LOG_BYTES = 8  # length of the id of a restored party's log
 RECORD = "audit/head"
 _LOCK = 0x68656164  # number of the lock under which a worker reports a cut: "head" in ASCII
 _publishing = RLock()  # spares the threads of a worker failed attempts to publish a head
@@ -45,6 +52,7 @@ class PublishedHead(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
     seq: int
     hash: bytes  # 32 bytes
     number: int
+    log: bytes = b""  # the id of the log, or empty for the log of the party's first vertex
 
 
 def publish_head() -> list[Any]:
@@ -89,25 +97,33 @@ def own_log_was_cut() -> bool:
     return last is not None and not _log_contains(last)
 
 
+def field_for(party: PartyIdentity, head: list[Any]) -> dict[str, list[Any]]:
+    """Return the field of a party's receipt that contains a head from `publish_head`."""
+    if not party.is_restored:
+        return {FIELD: head}
+    return {RESTORED_FIELD: [*head, TH("audit-log", keystore().id.encode())[:LOG_BYTES]]}
+
+
 def head_in(body: dict[str, Any]) -> PublishedHead | None:
     """Return the audit-log head in a receipt's body, or None if it is missing or invalid."""
+    field, log_bytes = (FIELD, 0) if FIELD in body else (RESTORED_FIELD, LOG_BYTES)
     try:
-        head = msgspec.convert(body.get(FIELD), PublishedHead)
+        head = msgspec.convert(body.get(field), PublishedHead)
     except msgspec.ValidationError:
         return None
     fits = len(head.hash) == 32 and 0 <= head.seq <= _MAX and 1 <= head.number <= _MAX
-    return head if fits else None
+    return head if fits and len(head.log) == log_bytes else None
 
 
-def countersign_heads(party: bytes) -> Iterator[str]:
-    """Yield the audit-log heads received from a party, as lines for the command `audit_verify --against`.
+def countersign_heads(received: QuerySet[PeerHead]) -> Iterator[str]:
+    """Yield received audit-log heads as lines for the command `audit_verify --against`.
 
     This vertex signs each line, to confirm that it has received the head.
     """
-    for row in PeerHead.objects.filter(party=party).order_by("number", "id"):
+    for row in received.order_by("number", "id"):
         statement = heads.seen_statement(
             vertex=settings.VERTEX_NAME,
-            party=encode_keygen_id(party),
+            party=encode_keygen_id(bytes(row.party)),
             number=row.number,
             receipt=bytes(row.receipt),
             seq=row.seq,
@@ -119,7 +135,7 @@ def countersign_heads(party: bytes) -> Iterator[str]:
 
 @transaction.atomic
 def compare_heads() -> int:
-    """Compare each new audit-log head with the party's other heads, to detect whether its log was cut.
+    """Compare each new audit-log head with the party's other heads of that log, to detect whether it was cut.
 
     Return the number of new heads. The periodic sweep calls this."""
     heads: dict[int, tuple[PeerHead, list[PeerHead]]] = {}
@@ -132,9 +148,19 @@ def compare_heads() -> int:
         if conflict is not None:
             rivals[head.id] = conflict[0].id
             _report_conflict(head, *conflict)
+    _report_new_logs([head for head, _ in heads.values() if head.log])
     if heads:
         queries.mark_heads_compared(heads)
     return len(heads)
+
+
+def _report_new_logs(new_heads: list[PeerHead]) -> None:
+    """Record each log of which these heads are the first ones."""
+    for (party, log_id), head in {(bytes(each.party), bytes(each.log)): each for each in new_heads}.items():
+        if not PeerHead.objects.filter(party=party, log=log_id, compared=True).exists():
+            log.warning("audit_log_replaced", party=encode_keygen_id(party), log=log_id.hex())
+            data = {"log": log_id.hex(), "head": _describe(head)}
+            audit.record(action="audit.log_replaced", actor="system", subject=encode_keygen_id(party), data=data)
 
 
 def _report_conflict(head: PeerHead, rival: PeerHead, why: str) -> None:
@@ -173,14 +199,15 @@ def _publish(last: PublishedHead | None) -> list[Any]:
     the same number, which is no contradiction.
     """
     seq, digest = chain_head()
-    head = PublishedHead(seq, digest, last.number + 1 if last is not None else 1)
-    journal, before, now = keystore().journal, msgspec.msgpack.encode(last), msgspec.msgpack.encode(head)
+    head = [seq, digest, last.number + 1 if last is not None else 1]
+    before = msgspec.msgpack.encode([last.seq, last.hash, last.number]) if last is not None else None
+    journal, now = keystore().journal, msgspec.msgpack.encode(head)
     try:
-        journal.swap(RECORD, before if last is not None else None, now)
+        journal.swap(RECORD, before, now)
     except JournalChanged:
         if journal.read(RECORD) != now:  # an earlier try of this write may have succeeded
             raise
-    return [head.seq, head.hash, head.number]
+    return head
 
 
 def _log_contains(last: PublishedHead) -> bool:

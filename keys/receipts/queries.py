@@ -14,28 +14,29 @@ _STORE = """
          WHERE (SELECT count(*) FROM keys_receipt WHERE subject = %s AND kind = %s AND party = %s) < %s
         ON CONFLICT DO NOTHING RETURNING fingerprint, party),
     head AS (
-        INSERT INTO keys_peerhead (receipt, party, seq, hash, number, compared, conflict, received_at)
-        SELECT fingerprint, party, seq, hash, number, %s, '', statement_timestamp()
-          FROM stored, (SELECT %s::bigint, %s::bytea, %s::bigint) AS head (seq, hash, number) WHERE seq IS NOT NULL
+        INSERT INTO keys_peerhead (receipt, party, seq, hash, number, log, compared, conflict, received_at)
+        SELECT fingerprint, party, seq, hash, number, log, %s, '', statement_timestamp()
+          FROM stored, (SELECT %s::bigint, %s::bytea, %s::bigint, %s::bytea) AS head (seq, hash, number, log)
+         WHERE seq IS NOT NULL
         ON CONFLICT DO NOTHING)
     SELECT FROM stored
 """
-# Heads that were not compared yet, and the same party's heads with which to compare each. These are one with the same
-# `seq` or `number`, and those sent just before and just after it. With others, each later head would report the same
-# cut again.
+# Heads that were not compared yet, and the heads of the same party and log with which to compare each. These are one
+# with the same `seq` or `number`, and those sent just before and just after it. With others, each later head would
+# report the same cut again.
 _NEAR_HEADS = """
     SELECT {head}, {near} FROM keys_peerhead AS head LEFT JOIN LATERAL (
         (SELECT * FROM keys_peerhead AS same
-          WHERE party = head.party AND (seq = head.seq OR number = head.number)
+          WHERE party = head.party AND log = head.log AND (seq = head.seq OR number = head.number)
             AND (seq, hash) <> (head.seq, head.hash) AND id <> head.id AND rival_id IS DISTINCT FROM head.id
           ORDER BY id LIMIT 1)
         UNION
         (SELECT * FROM keys_peerhead AS before
-          WHERE party = head.party AND number < head.number AND rival_id IS DISTINCT FROM head.id
+          WHERE party = head.party AND log = head.log AND number < head.number AND rival_id IS DISTINCT FROM head.id
           ORDER BY number DESC LIMIT 1)
         UNION
         (SELECT * FROM keys_peerhead AS after
-          WHERE party = head.party AND number > head.number AND rival_id IS DISTINCT FROM head.id
+          WHERE party = head.party AND log = head.log AND number > head.number AND rival_id IS DISTINCT FROM head.id
           ORDER BY number LIMIT 1)
     ) AS near ON true
      WHERE NOT head.compared AND head.id IN (SELECT id FROM keys_peerhead WHERE NOT compared ORDER BY id LIMIT 500)
@@ -44,7 +45,7 @@ _NEAR_HEADS = """
 
 
 class NewReceipt(NamedTuple):
-    """A verified receipt to store. ``head`` has the seq, hash and number of the audit-log head in it, if it has one."""
+    """A verified receipt to store. ``head`` has seq, hash, number and log of the audit-log head in it, if any."""
 
     subject: bytes
     kind: str
@@ -52,7 +53,7 @@ class NewReceipt(NamedTuple):
     fingerprint: bytes
     gid: bytes | None
     encoded: bytes
-    head: tuple[int, bytes, int] | None
+    head: tuple[int, bytes, int, bytes] | None
 
 
 def insert_receipts(receipts: Sequence[NewReceipt], *, max_per_signer: int, compared: bool) -> list[bool]:
@@ -62,7 +63,7 @@ def insert_receipts(receipts: Sequence[NewReceipt], *, max_per_signer: int, comp
     """
     rows = []
     for each in receipts:
-        signed, head = [each.subject, each.kind, each.party], each.head or (None, None, None)
+        signed, head = [each.subject, each.kind, each.party], each.head or (None, None, None, None)
         rows.append([*signed, each.fingerprint, each.gid, each.encoded, *signed, max_per_signer, compared, *head])
     return [bool(stored) for stored in fetch_each(_STORE, rows)]
 

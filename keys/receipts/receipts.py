@@ -70,7 +70,7 @@ def store_all(verified: Mapping[bytes, Receipt], *, own: bool = False) -> list[b
 
 def _row(encoded: bytes, receipt: Receipt) -> queries.NewReceipt:
     head = head_in(receipt.body)
-    published = (head.seq, head.hash, head.number) if head is not None else None
+    published = (head.seq, head.hash, head.number, head.log) if head is not None else None
     signed = receipt.subject, receipt.kind, receipt.party
     return queries.NewReceipt(*signed, fingerprint(encoded), receipt.gid, encoded, published)
 

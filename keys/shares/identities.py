@@ -16,14 +16,16 @@ def identity_create() -> PartyIdentity:
 def identity_import(identity: Identity) -> PartyIdentity:
     """Store an identity key from a backup, unless this vertex already has it. Return its row."""
     known = PartyIdentity.objects.filter(public=identity.public, data_key__isnull=False).first()
-    return known or _identity_seal(identity)
+    return known or _identity_seal(identity, is_restored=True)
 
 
-def _identity_seal(identity: Identity) -> PartyIdentity:
+def _identity_seal(identity: Identity, *, is_restored: bool = False) -> PartyIdentity:
     store = keystore()
     ref = store.keys.make()
     sealed = store.keys.wrap(ref, identity.reveal(), associated_data("identity/1", identity.public))
-    return PartyIdentity.objects.create(public=identity.public, sealed_secret=sealed, data_key=ref)
+    return PartyIdentity.objects.create(
+        public=identity.public, sealed_secret=sealed, data_key=ref, is_restored=is_restored
+    )
 
 
 def identity_open(row: PartyIdentity) -> Identity:

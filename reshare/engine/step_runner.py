@@ -8,7 +8,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from audit import services as audit
-from keys.models import KeyShare
+from keys.models import KeyShare, PartyIdentity
 from keys.policies.content import decode_rules
 from keys.receipts import audit_heads, receipts
 from keys.receipts.storage_proofs import prove_possession
@@ -128,9 +128,12 @@ class StepRunner:
         return self._identity().sign("given-up", self._snapshot.view.gid).hex()
 
     def _identity(self) -> Identity:
+        return identity_open(self._party())
+
+    def _party(self) -> PartyIdentity:
         for row in self._snapshot.rows.values():
-            return identity_open(row.identity)
-        return identity_open(queries.party_identity(self._snapshot.view.me))
+            return row.identity
+        return queries.party_identity(self._snapshot.view.me)
 
     def _set_old(self, state: Old) -> bool:
         share = self._snapshot.old_share
@@ -236,6 +239,7 @@ class StepRunner:
         if receipt in self._snapshot.view.receipts:
             return
         row = self._snapshot.rows.get(receipt.rid)  # None if a restored database lacks the attempt's row
+        head = audit_heads.field_for(self._party(), self._head)
         encoded = receipts.issue(
             self._identity(),
             kind=str(receipt.kind),
@@ -243,7 +247,7 @@ class StepRunner:
             gid=self._snapshot.view.gid,
             k=receipt.k,
             digest=receipt.digest or b"",
-            body=self._body_of(receipt, row) | own_outcome.field_for(receipt, row) | {audit_heads.FIELD: self._head},
+            body=self._body_of(receipt, row) | own_outcome.field_for(receipt, row) | head,
         )
         with transaction.atomic(savepoint=False):
             if receipts.store(encoded, receipts.parse(encoded), own=True):

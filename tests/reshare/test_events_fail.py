@@ -451,6 +451,14 @@ def keystore_rotated() -> Act:
     return rotate
 
 
+def replaced_log() -> Act:
+    body = {audit_heads.RESTORED_FIELD: [1, bytes(32), 1, bytes(8)]}
+    about = {"subject": bytes(32), "gid": bytes(32), "k": 0, "digest": b""}
+    receipt = receipts.issue(identity("a"), kind=receipts.DELETED, **about, body=body)
+    receipts.store(receipt, receipts.parse(receipt))
+    return audit_heads.compare_heads
+
+
 def head_conflict() -> Act:
     for number, seq in ((1, 9), (2, 5)):
         body = {audit_heads.FIELD: [seq, bytes(32), number]}
@@ -515,6 +523,7 @@ CALLS: dict[str, Callable[[], Act]] = {
     "share.not_restored": not_restored,
     "share.key_missing": key_missing,
     "audit.head_conflict": head_conflict,
+    "audit.log_replaced": replaced_log,
     "share.deletion_asked": deletion_asked,
     "identity.destroyed": identity_destroyed,
     "keystore.rotated": keystore_rotated,

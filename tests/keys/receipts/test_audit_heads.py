@@ -14,6 +14,7 @@ from django.core.management import CommandError, call_command
 from django.db import connection, transaction
 from pytest_django import Settings
 
+from audit.heads import Head
 from audit.models import Event
 from audit.selectors import chain_head
 from audit.services import record
@@ -35,9 +36,9 @@ A, B = bytes([0xAA] * 32), bytes([0xBB] * 32)
 Seen = tuple[int, int, bytes]  # (head number, event number, event hash)
 
 
-def receipt_with_head(head: Any, party: str = "a", kind: str = receipts.DELETED) -> bytes:
-    """Return a receipt that contains this audit head."""
-    body = {audit_heads.FIELD: head}
+def receipt_with_head(head: Any, party: str = "a", kind: str = receipts.DELETED, log: bytes | None = None) -> bytes:
+    """Return a receipt that contains this audit head. With `log`, it is that of a restored party."""
+    body = {audit_heads.FIELD: head} if log is None else {audit_heads.RESTORED_FIELD: [*head, log]}
     return receipts.issue(identity(party), kind=kind, subject=SUBJECT, gid=SUBJECT, k=1, digest=b"", body=body)
 
 
@@ -100,6 +101,39 @@ def test_contradicting_heads_of_a_party_raise_an_alarm(receive: Receive, case: C
         receive(receipt_with_head([seq, digest, number]))
     assert alarms() == case.alarms
     assert PeerHead.objects.filter(compared=False).count() == 0
+
+
+NEW, THIRD = bytes([1] * 8), bytes([2] * 8)
+# The log and the head of each receipt, the alarms, and the logs that are recorded as new.
+RESTORES = {
+    "restored": ([(None, 1, 9, A), (NEW, 1, 4, B), (NEW, 2, 9, B)], [], [NEW]),
+    "first log arrives last": ([(NEW, 1, 4, B), (None, 1, 9, A)], [], [NEW]),
+    "restored twice": ([(None, 5, 9, A), (NEW, 1, 4, B), (THIRD, 1, 2, A)], [], [NEW, THIRD]),
+    "new log cut": ([(None, 2, 9, A), (NEW, 1, 8, B), (NEW, 3, 4, A)], [("cut", 1, 3)], [NEW]),
+    "new log rewritten": ([(NEW, 1, 8, B), (NEW, 2, 8, A)], [("two chains", 1, 2)], [NEW]),
+    "first log cut around a new one": ([(None, 1, 9, A), (NEW, 2, 9, A), (None, 3, 5, B)], [("cut", 1, 3)], [NEW]),
+}
+
+
+@pytest.mark.parametrize("at_once", [False, True])
+@pytest.mark.parametrize("name", RESTORES)
+def test_each_log_of_a_restored_party_is_recorded_and_compared_by_itself(
+    receive: Receive, name: str, at_once: bool
+) -> None:
+    heads, expected, logs = RESTORES[name]
+    for log, number, seq, digest in heads:
+        (keep if at_once else receive)(receipt_with_head([seq, digest, number], log=log))
+    receive()
+    assert [(why, *sorted(numbers)) for why, *numbers in alarms()] == expected
+    replaced = Event.objects.filter(action="audit.log_replaced", subject=PARTY).order_by("seq")
+    assert [each.data["log"] for each in replaced] == [log.hex() for log in logs]
+
+
+def test_only_the_field_of_a_restored_party_names_a_log() -> None:
+    plain, restored = audit_heads.FIELD, audit_heads.RESTORED_FIELD
+    for body in ({plain: [9, A, 1, NEW]}, {restored: [9, A, 1]}, {restored: [9, A, 1, NEW + NEW]}):
+        assert audit_heads.head_in(body) is None
+    assert audit_heads.head_in({plain: [9, A, 1], restored: [9, A, 1, NEW]}) == audit_heads.PublishedHead(9, A, 1)
 
 
 def test_alarm_names_the_two_signed_receipts_as_evidence(receive: Receive) -> None:
@@ -365,6 +399,17 @@ def test_countersigned_heads_prove_a_cut(peer_heads: Path) -> None:
     record_events(9)
     with pytest.raises(CommandError, match="event 9: its hash differs from that in the head countersigned by 'peer'"):
         verify(peer_heads)
+
+
+def test_heads_of_a_restored_party_are_countersigned_for_the_chosen_log(peer_heads: Path) -> None:
+    keep(receipt_with_head([3, B, 1], log=NEW))
+    for options, seqs in (({}, [9, 3]), ({"log": "first"}, [9]), ({"log": NEW.hex()}, [3])):
+        out, notes = StringIO(), StringIO()
+        call_command("audit_heads", PARTY, stdout=out, stderr=notes, **options)
+        assert [Head.from_line(line).seq for line in out.getvalue().splitlines()] == seqs
+        assert "several logs for --log: first (since" in notes.getvalue()
+    with pytest.raises(CommandError, match=f"no such log. Choose from first .*, {NEW.hex()}"):
+        call_command("audit_heads", PARTY, log="second")
 
 
 def test_changed_countersigned_head_is_refused(peer_heads: Path) -> None:
