@@ -120,8 +120,10 @@ def totals() -> QuerySet[Holding, dict[str, Any]]:
     """Return the `number` of holdings and the time `oldest`, for each `holder`, `kind` and `state`.
 
     The state is `present` for a backup of a present share, `lost` if operators have recorded that, and else `due`.
+    A present share is listed only if it is lost, in the state `present_lost`.
     """
     state = Case(
+        When(is_old=False, kind=Holding.Kind.SHARE, then=Value("present_lost")),
         When(lost_at__isnull=False, then=Value("lost")),
         When(is_old=False, kind__in=SHARE_COPIES, then=Value("present")),
         default=Value("due"),

@@ -12,7 +12,8 @@ class ReshareConfig(AppConfig):
         from keys.sessions.handler import register
         from reshare import selectors
         from reshare.engine.alarms import AlarmCollector
-        from reshare.ledger.decisions import DESTROYED, LOST
+        from reshare.ledger.decisions import DESTROYED
+        from reshare.ledger.losses import FOUND, LOST
         from reshare.ledger.prospects import of_calls, of_deletions, of_moves
         from reshare.ledger.selectors import names as holding_names
         from reshare.orders.decisions import CHOICES
@@ -23,7 +24,7 @@ class ReshareConfig(AppConfig):
         names.register(holding_names)
         names.register(selectors.names)
         register(ReshareHandler())
-        for decision_kind in (*CHOICES.values(), MoveKeys(), DESTROYED, LOST):
+        for decision_kind in (*CHOICES.values(), MoveKeys(), DESTROYED, LOST, FOUND):
             services.register(decision_kind)
         prospects.register(services.DeleteShare.name, of_deletions)
         prospects.register(MoveKeys.name, of_moves)

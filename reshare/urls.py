@@ -25,6 +25,8 @@ urlpatterns = [
     path("keys/<str:key_id>/ledger/receipts", ledger.KeyReceiptsFile.as_view()),
     path("ledger", ledger.Ledger.as_view()),
     path("ledger/drills", ledger.Drills.as_view()),
+    path("ledger/found", ledger.HolderFound.as_view()),
+    path("ledger/lost", ledger.HolderLost.as_view()),
     path("ledger/receipts", ledger.ReceiptsFile.as_view()),
     path("ledger/<str:holding_id>/destroyed", ledger.Destroyed.as_view()),
     path("ledger/<str:holding_id>/lost", ledger.Lost.as_view()),

@@ -113,6 +113,8 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /keys/{key_id}/lift-bans": "lift_bans",
         "POST /ledger/{holding_id}/destroyed": "copies_destroyed",
         "POST /ledger/{holding_id}/lost": "vertex_lost",
+        "POST /ledger/lost": "vertex_lost",
+        "POST /ledger/found": "vertex_found",
         "POST /reshares/{name}/confirm-deletion": "deletion",
         "POST /moves/{move_id}/approve": "move",
         "POST /reshares/{name}/agree": "agree",

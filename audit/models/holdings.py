@@ -65,5 +65,15 @@ class Holding(models.Model):
         return encode_keygen_id(bytes(self.party))
 
     @property
+    def place(self) -> tuple[bytes, bytes, str]:
+        """The values that identify the share or the copies. Each `Key` of this vertex may have a row about them."""
+        return bytes(self.gid), bytes(self.party), self.kind
+
+    @property
+    def is_present_share(self) -> bool:
+        """True for a share that no reshare has replaced. It has a row only while it is recorded as lost."""
+        return self.kind == self.Kind.SHARE and not self.is_old
+
+    @property
     def is_whole_key(self) -> bool:
         return self.kind in WHOLE_KEY

@@ -15,7 +15,7 @@ from audit.peer_names import keygen_ids_in
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
 from console.pages import attaching, callers, key_addresses, signatures, spending
-from console.pages.decisions import links
+from console.pages.decisions import decision_url, links
 from console.pages.ledger import card_of
 from console.pages.plans import lines_of
 from console.toolkit import skipped
@@ -30,9 +30,12 @@ from keys.selectors import public_key_hex
 from keys.services import reactivation
 from keys.shares import bans
 from keys.shares.generations import generations_of, precedence, present_share, present_shares
-from mpc.identity import encode_keygen_id
-from peers.models import Plan
+from mpc.identity import decode_keygen_id, encode_keygen_id
+from peers.models import PeerParty, Plan
 from peers.schedule.status import status_of
+from reshare.ledger.decisions import HOLDER
+from reshare.ledger.losses import LOST
+from reshare.ledger.prospects import named_absent
 from reshare.models import Reshare
 
 _MEANING = {
@@ -101,6 +104,8 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
     names |= {party.keygen_id: party.name for party in parties if party.name}
     known = vocabularies_for(history)
     names |= names_of(keygen_ids_in([banned, share.received_policies]))
+    ledger = card_of(request, share)
+    others = [x for x in parties if not x.here and x.keygen_id not in ledger["lost"]] if ledger["survival"] else []
     return {
         "title": share.title,
         "original": share,
@@ -122,7 +127,9 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "callers": callers.callers_of_key(share),
         "waiver": callers.waiver_of_key(share),
         "schedule": status_of(share),
-        "ledger": card_of(request, share),
+        "ledger": ledger,
+        "losable": [(each, decision_url(LOST.name, HOLDER + each.keygen_id)) for each in others],
+        "absent": _absent(share, [each.keygen_id for each in others]),
         "daily_limits": spending.daily_limits(share),
         **key_addresses.address_context(share),
         "signed": signatures.last_calls(share, events),
@@ -147,6 +154,16 @@ def parties_of(share: KeyShare, banned: Collection[str]) -> list[PartyRow]:
     ids = [encode_keygen_id(bytes.fromhex(party)) for party in share.parties] or [here]
     names = names_of(ids)
     return [PartyRow(n, each, names.get(each, ""), each == here, each in banned) for n, each in enumerate(ids, 1)]
+
+
+def _absent(share: KeyShare, parties: Collection[str]) -> set[str]:
+    """Return those of these parties that a move has named as absent, and whose vertex has been silent since."""
+    named = {party: time for party, time in named_absent(share).items() if party in parties} if parties else {}
+    held = PeerParty.objects.filter(party__in=list(map(decode_keygen_id, named)))
+    heard = {
+        encode_keygen_id(bytes(party)): x for party, x in held.values_list("party", "peer__activity__last_contact")
+    }
+    return {party for party, time in named.items() if (heard.get(party) or time) <= time}
 
 
 def _listed_generations(request: HttpRequest, share: KeyShare, newest: list[KeyShare]) -> dict[str, Any]:

@@ -1,18 +1,20 @@
 """The answer to "what could still sign?", for the pages Old shares and Overview, and for a key's page."""
 
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.core.paginator import Paginator
-from django.db.models import Count, Min, Value
+from django.db.models import Count, Exists, Min, OuterRef, Value
 from django.http import HttpRequest
 from django.template.defaultfilters import pluralize
 
 from audit import holdings
 from audit.declarations import SHARE_COPIES
 from audit.holdings import Remains
+from audit.losses import SHARES, lost_among
 from audit.models import Holding, Kit
 from audit.names import names_of
 from audit.services.people import PROPOSE
@@ -20,11 +22,15 @@ from console.pages.decisions import decision_url
 from console.summaries.reshares import signed_names
 from console.toolkit.kit_links import download_urls
 from console.toolkit.parties import vertex_label
+from console.toolkit.survival import outlook_of, state_of, survival_note, tone_of
 from keys.models import KeyShare
+from mpc.identity import encode_keygen_id
 from peers.models import KitFile
-from reshare.ledger.decisions import DESTROYED, HOLDER, LOST
+from reshare.ledger.decisions import DESTROYED, HOLDER
 from reshare.ledger.kits import shares_with_kits
+from reshare.ledger.losses import FOUND, LOST
 from reshare.ledger.selectors import KeyLedger, kits_of, ledgers_of, ledgers_of_keys
+from reshare.ledger.survival import Condition, Survival
 from reshare.models import Reshare
 from reshare.orders.decisions import Discard
 
@@ -37,6 +43,16 @@ class Action(NamedTuple):
 
     title: str
     url: str
+
+
+class Loss(NamedTuple):
+    """Keys that have each lost so many `vertices`, with the words of `console.toolkit.survival` about the first."""
+
+    shares: list[KeyShare]
+    vertices: int
+    state: str
+    outlook: str
+    tone: str
 
 
 def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
@@ -56,29 +72,6 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
     return "The ledger has no old share, no parked share and no copy of this key.", "good"
 
 
-def survival_of(ledger: KeyLedger) -> tuple[str, str] | None:
-    """Return sentences about the lost vertices that a key survives, and their tone."""
-    if (found := ledger.survival) is None:
-        return None
-    text = f"By its shares, this key survives the loss of {found.by_shares or 'none'} of its {found.parties} vertices."
-    if found.by_kit:
-        return f"{text} With its drilled recovery kit, it survives the loss of all.", "good"
-    if found.lost_vertices == found.parties:
-        return (
-            f"{text} With the backups of {found.backups} shares it survives all, until the next reshare or refresh.",
-            "busy",
-        )
-    lost = f"{found.by_shares + 1} {pluralize(found.by_shares + 1, 'vertex,vertices')}"
-    if found.backups:
-        text, lost = f"{text} Backups can restore {found.backups} of them.", f"{lost} without a backup"
-    if ledger.kits:
-        return (
-            f"{text} Losing {lost} may lose the funds for ever, because too few custodians have drilled its kit.",
-            "warn",
-        )
-    return f"{text} Losing {lost} loses the funds for ever. A recovery kit prevents that.", "warn"
-
-
 def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str, Any]]:
     rows = [row for ledger in ledgers for row in ledger.exposure.holdings]
     actions = _actions(rows) if rows and request.user.has_perm(PROPOSE) else {}
@@ -94,7 +87,8 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
         {
             "share": ledger.share,
             "verdict": verdict_of(ledger),
-            "survival": survival_of(ledger),
+            "survival": survival_note(ledger),
+            "lost": set(map(encode_keygen_id, lost_among(ledger.present))),
             "kits": [
                 kit | {"url": urls.get(kit["kit_id"]), "unfinished": kit["kit_id"] in unfinished}
                 for kit in kits_of(ledger)
@@ -121,11 +115,14 @@ def _title(remains: Remains, ledger: KeyLedger) -> str:
 
 
 def _actions(rows: Collection[Holding]) -> dict[UUID, Action]:
-    found = {
-        pk: Action(kind.title, decision_url(kind.name, str(pk)))
-        for kind in (DESTROYED, LOST)
-        for pk in kind.candidates().filter(id__in=[row.id for row in rows]).values_list("id", flat=True)
-    }
+    found, lost = {}, {bytes(row.party) for row in rows if row.lost_at is not None}
+    # The backup of a present share doesn't invite the record before its vertex is lost.
+    is_offered = {row.place: row.id for row in rows if row.is_old or row.is_whole_key or bytes(row.party) in lost}
+    for kind in (DESTROYED, LOST, FOUND):
+        listed = is_offered if kind is LOST else {row.place: row.id for row in rows}
+        for row in kind.candidates().filter(origin__in={row.origin for row in rows}):
+            if (pk := listed.get(row.place)) is not None:
+                found[pk] = Action(kind.title, decision_url(kind.name, str(pk)))
     parked = {(bytes(row.party), bytes(row.gid)): row.id for row in rows if row.kind == Holding.Kind.PARKED}
     aborted = Reshare.objects.filter(new_gid__in=[gid for _, gid in parked], new_share__state=KeyShare.State.PARKED)
     for reshare_id, party, gid in aborted.values_list("id", "identity__public", "new_gid"):
@@ -136,10 +133,12 @@ def _actions(rows: Collection[Holding]) -> dict[UUID, Action]:
 
 def _actions_by_holder() -> Iterator[Action]:
     """Yield the decisions that cover several holdings of one vertex."""
-    texts = {DESTROYED: "State the destruction of all {n} old backups here", LOST: "Record all {n} at {holder} as lost"}
-    for kind, text in texts.items():
-        for each in kind.of_holders().values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
-            yield Action(text.format(**each), decision_url(kind.name, HOLDER + each["holder"]))
+    for each in DESTROYED.of_holders().values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
+        title = f"State the destruction of all {each['n']} old backups here"
+        yield Action(title, decision_url(DESTROYED.name, HOLDER + each["holder"]))
+    old = LOST.of_holders().filter(is_old=True).exclude(holder="")
+    for each in old.values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
+        yield Action(f"Record all at {each['holder']} as lost", decision_url(LOST.name, HOLDER + each["holder"]))
 
 
 def card_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
@@ -157,9 +156,13 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
         "page": page,
         "kits": Kit.objects.count(),
         "cards": _cards(request, ledgers_of_keys([each["key_id"] for each in page])),
-        "totals": [each | {"what": Holding.Kind(each["kind"]).label} for each in holdings.totals()],
+        "totals": [each | {"what": _what(each["kind"], each["state"])} for each in holdings.totals()],
         "actions": list(_actions_by_holder()) if request.user.has_perm(PROPOSE) else [],
     }
+
+
+def _what(kind: str, state: str) -> str:
+    return "present share" if state == "present_lost" else Holding.Kind(kind).label
 
 
 def alarms() -> Iterator[tuple[str, str, datetime]]:
@@ -173,7 +176,26 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
         yield title, "Their holders must destroy them, and state that", min(each["oldest"] for each in due)
 
 
+def losses() -> list[Loss]:
+    """Return the keys that have lost a present holder, in groups with the same survival. The worst come first."""
+    lost = holdings.standing().filter(key_id=OuterRef("identity"), gid=OuterRef("gid"), kind__in=SHARES)
+    shares = KeyShare.objects.filter(Exists(lost.exclude(lost_at=None)), state__in=KeyShare.SIGNING)
+    groups = defaultdict[Survival, dict[bytes, KeyShare]](dict)
+    for ledger in ledgers_of(list(shares.defer("sealed_share").order_by("created_at"))):
+        if (found := ledger.survival) is not None and found.recorded_lost:
+            groups[found].setdefault(bytes(ledger.share.gid or b""), ledger.share)
+    worst_first = sorted(groups, key=lambda each: (-list(Condition).index(each.condition), each.lost_vertices))
+    return [
+        Loss([*groups[each].values()], each.recorded_lost, state_of(each), outlook_of(each), tone_of(each))
+        for each in worst_first[:_SHOWN]
+    ]
+
+
 def remain_of(key_ids: Any) -> bool:
-    """Return whether anything but backups of present shares remains of these `Key`s. A query can give the ids."""
-    held = holdings.standing().filter(key_id__in=key_ids).exclude(kind__in=SHARE_COPIES, is_old=False)
+    """Return whether more than present shares and their copies remain of these `Key`s. A query can give the ids."""
+    held = (
+        holdings.standing()
+        .filter(key_id__in=key_ids)
+        .exclude(kind__in=(*SHARE_COPIES, Holding.Kind.SHARE), is_old=False)
+    )
     return held.values("key_id").union(shares_with_kits().filter(identity__in=key_ids).values("identity")).exists()

@@ -96,6 +96,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "trouble": trouble,
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
         "payments": Counter(each.state for each in unmined()),
+        "losses": ledger.losses(),
         "lost_keys": lost_keys(),
         "outdated": skipped.warnings_of(),
         "health": [*trouble.health(stopped=stop is not None), *_own_health(), *siem_health()],

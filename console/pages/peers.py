@@ -39,6 +39,8 @@ from peers.plans.members import Members
 from peers.plans.standing import all_standing, standing_end, standing_line
 from peers.services.accepting import peer_request
 from peers.services.suspending import ResumePeer, peer_remove, peer_suspend
+from reshare.ledger.decisions import HOLDER
+from reshare.ledger.losses import FOUND, LOST
 from vertex.errors import ApiError
 
 _SHOWN = 20  # maximum number of keys, policies and events on a peer's page
@@ -162,6 +164,7 @@ class PeerAdmin(ReadOnlyAdmin):
     def _context(self, request: HttpRequest, peer: Peer) -> dict[str, Any]:
         card, events = read_card(peer.card), last_events(subjects=[peer.actor], limit=_SHOWN)
         names, policies = names_for(events), selectors.policies_by_use(peer.name, limit=_SHOWN + 1)
+        holder = HOLDER + peer.name
         return {
             **self.admin_site.each_context(request),
             "title": peer.name,
@@ -184,6 +187,10 @@ class PeerAdmin(ReadOnlyAdmin):
             "history": [(event.time, sentence(event, names)) for event in events],
             "names": names,
             "may_propose": request.user.has_perm(PROPOSE),
+            "lost_url": decision_url(LOST.name, holder),
+            "found_url": decision_url(FOUND.name, holder)
+            if FOUND.candidates().filter(holder=peer.name).exists()
+            else "",
             "choices": links({ResumePeer.name: peer.actor}),
         }
 

@@ -36,6 +36,7 @@ def register_summarisers() -> None:
     register("token_decimals", policies.token_decimals_summary)
     register("copies_destroyed", holdings.destroyed_summary)
     register("vertex_lost", holdings.lost_summary)
+    register("vertex_found", holdings.found_summary)
     register("speed_up_payment", payment_orders.speed_up_summary, load=payment_orders.load_orders)
     register("cancel_payment", payment_orders.cancel_summary, load=payment_orders.load_orders)
     register("let_act", shares.let_act_summary)

@@ -1,11 +1,12 @@
 """Summaries of the decisions about the ledger's holdings."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from django.utils.html import format_html
 
 from audit.models import Holding
-from console.toolkit.labels import Fact, Text, quoted
+from console.toolkit.labels import Fact, Text, quoted, whole
 from console.toolkit.parties import party_label, vertex_label
 from console.toolkit.summaries import Case, Summary
 
@@ -25,15 +26,29 @@ def destroyed_summary(case: Case) -> Summary:
     wish = format_html("state the destruction of {}", _what(case))
     present = [each for each in case.statement["holdings"] if not each["is_old"] and each["kind"] == "backup"]
     warnings = ["The present share then has no backup."] if present else []
-    return Summary(wish, "The signed statement can't be taken back.", warnings, _facts(case), replaces=_REPLACED)
+    return Summary(
+        wish, "The signed statement can't be taken back.", warnings, _facts(case), _ids(case), replaces=_REPLACED
+    )
 
 
 def lost_summary(case: Case) -> Summary:
     """Return the summary of the decision that another vertex's holdings are lost with it."""
-    holder = vertex_label(_names(case).get(case.statement["holdings"][0]["party"]))
-    wish = format_html("record {} as lost with {}", _what(case), holder)
-    final = "No alarm then reminds you of its deletion, which can't be taken back."
-    return Summary(wish, final, facts=_facts(case), replaces=_REPLACED)
+    wish = format_html("record {} as lost with {}", _what(case), _holder(case))
+    final = "No alarm then reminds you of a deletion there, until two operators record it as found."
+    is_restored = any(each["kind"] == "restored" for each in case.statement["holdings"])
+    warnings = ["This includes a share that a new vertex has restored from a backup."] if is_restored else []
+    return Summary(wish, final, warnings, _facts(case), _ids(case), replaces=_REPLACED)
+
+
+def found_summary(case: Case) -> Summary:
+    """Return the summary of the decision that holdings are not lost after all."""
+    wish = format_html("record {} at {} as found", _what(case), _holder(case))
+    final = "The pages then count on its present shares and backups again."
+    return Summary(wish, final, facts=_facts(case), ids=_ids(case), replaces=_REPLACED)
+
+
+def _holder(case: Case) -> Text:
+    return vertex_label(_names(case).get(case.statement["holdings"][0]["party"]))
 
 
 def _names(case: Case) -> dict[str, str]:
@@ -43,7 +58,15 @@ def _names(case: Case) -> dict[str, str]:
 
 def _what(case: Case) -> Text:
     first, number = case.statement["holdings"][0], case.statement["number"]
-    return format_html(_ONE[first["kind"]], quoted(first["key"])) if number == 1 else f"{number} old shares or backups"
+    if number > 1:
+        is_old = all(each["is_old"] for each in case.statement["holdings"])
+        return f"{number} old shares or backups" if is_old else f"{number} shares or copies"
+    text = "the present share of the key {}" if _is_present_share(first) else _ONE[first["kind"]]
+    return format_html(text, quoted(first["key"]))
+
+
+def _is_present_share(holding: Mapping[str, Any]) -> bool:
+    return holding["kind"] == "share" and not holding["is_old"]
 
 
 def _facts(case: Case) -> Iterator[Fact]:
@@ -51,6 +74,11 @@ def _facts(case: Case) -> Iterator[Fact]:
     for each in listed:
         holder, made = party_label(each["party"], _names(case)), f" ({each['count']} were made)" * (each["count"] > 1)
         text = format_html("{} at {}, since {}{}", quoted(each["key"]), holder, each["since"], made)
-        yield str(Holding.Kind(each["kind"]).label), text
+        yield "present share" if _is_present_share(each) else str(Holding.Kind(each["kind"]).label), text
     if more := case.statement["number"] - len(listed):
         yield "further", f"{more} more, which the page Old shares lists"
+
+
+def _ids(case: Case) -> list[Fact]:
+    gids = dict.fromkeys(each["gid"] for each in case.statement["holdings"])
+    return [("id of the shares (gid)", whole(gid)) for gid in gids]

@@ -1,19 +1,18 @@
-"""Decisions of operators about holdings: this vertex's copies are destroyed, or another vertex is lost for good.
+"""Decisions of operators about holdings, and the one that this vertex's copies are destroyed.
 
-A subject is the id of one holding, or `holder:<name>` for all that this vertex or a peer has of old generations.
+A subject is the id of one holding, or `holder:<name>` for all that a vertex has of old generations.
 """
 
 from abc import abstractmethod
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC
-from functools import partial
 from typing import Any, ClassVar
 from uuid import UUID
 
 from celery import shared_task
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
 from audit import services as audit
@@ -25,8 +24,6 @@ from keys import clock
 from keys.models import KeyShare, PartyIdentity
 from keys.shares.copies import declare_destroyed
 from keys.shares.storage import ShareUnusable
-from reshare.models import Reshare
-from reshare.orders.wake import wake_worker
 from vertex.celery import app
 from vertex.errors import ApiError
 from vertex.liveness import reconciled
@@ -34,7 +31,6 @@ from vertex.liveness import reconciled
 HOLDER = "holder:"
 AT_ONCE, _LISTED = 1_000, 20  # the holdings that one decision covers, and those that its statement names
 _TASK = "reshare.declare"
-_IS_OWN = Exists(PartyIdentity.objects.filter(public=OuterRef("party")))
 
 
 class HoldingDecision(DecisionKind):
@@ -55,26 +51,30 @@ class HoldingDecision(DecisionKind):
         """Return the candidates that a decision about a whole holder covers."""
         return self.candidates().filter(is_old=True).exclude(kind__in=WHOLE_KEY).exclude(holder="")
 
-    def _locked(self, subject: str) -> list[Holding]:
+    def locked(self, subject: str) -> list[Holding]:
+        """Lock and return the holdings of a subject. A vertex that has had several parties lists each one for each."""
         if subject.startswith(HOLDER):
             rows = self.of_holders().filter(holder=subject.removeprefix(HOLDER))
+        elif (named := Holding.objects.filter(id=UUID(subject)).first()) is not None:
+            rows = self.candidates().filter(origin=named.origin, gid=named.gid, party=named.party, kind=named.kind)
         else:
-            rows = self.candidates().filter(id=UUID(subject))
+            return []
         return list(rows.select_for_update().order_by("key_id", "party", "id")[:AT_ONCE])
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        if not (rows := self._locked(subject)):
+        if not (rows := self.locked(subject)):
             raise ApiError("bad_request_params", self.refusal)
         return Question(_statement(rows), condition=self.condition)
 
     def carry_out(self, decision: Decision) -> None:
-        rows = self._locked(decision.subject)
+        rows = self.locked(decision.subject)
         if _statement(rows) != decision.statement:
             raise ApiError("bad_request_params", "the facts have changed since you saw them: read the current ones")
         self.apply(rows)
 
 
-def _statement(rows: list[Holding]) -> dict[str, Any]:
+def _statement(stored: list[Holding]) -> dict[str, Any]:
+    rows = list({row.place: row for row in stored}.values())
     shares = KeyShare.objects.filter(identity__in={row.key_id for row in rows[:_LISTED]}).exclude(public_key=None)
     first = shares.order_by("identity", "created_at").distinct("identity").defer("sealed_share")
     keys = {share.identity_id: share for share in first}
@@ -93,7 +93,7 @@ def _statement(rows: list[Holding]) -> dict[str, Any]:
             }
             for row in rows[:_LISTED]
         ],
-        "all_facts": audit.statement_hash({"holdings": [f"{row.id} {row.serial}" for row in rows]}).hex(),
+        "all_facts": audit.statement_hash({"holdings": [f"{row.id} {row.serial}" for row in stored]}).hex(),
     }
 
 
@@ -117,28 +117,7 @@ class CopiesDestroyed(HoldingDecision):
         transaction.on_commit(request_declarations, robust=True)
 
 
-class VertexLost(HoldingDecision):
-    name = "vertex_lost"
-    title = "Record as lost"
-    meaning = (
-        "The alarm about the overdue deletion ends. The ledger still counts what is lost, because it could be found, "
-        "and never shows it as erased. If that vertex returns, it erases its old shares as usual."
-    )
-    done = "Recorded as lost. It still counts towards an old quorum."
-    condition = "state that the vertex is gone for good, and can't sign an erasure"
-    refusal = "this is no share or copy of another vertex that still counts, or it is recorded as lost already"
-
-    def candidates(self) -> QuerySet[Holding]:
-        return standing().filter(~_IS_OWN, Q(is_old=True) | Q(kind__in=WHOLE_KEY), lost_at=None)
-
-    def apply(self, rows: list[Holding]) -> None:
-        Holding.objects.filter(id__in=[row.id for row in rows]).update(lost_at=Now())
-        alarming = Reshare.objects.filter(gid__in=[row.origin for row in rows]).exclude(alarms=[])
-        for attempt in alarming.select_related("session").defer("hellos"):
-            transaction.on_commit(partial(wake_worker, attempt), robust=True)
-
-
-DESTROYED, LOST = CopiesDestroyed(), VertexLost()
+DESTROYED = CopiesDestroyed()
 
 
 def request_declarations() -> None:

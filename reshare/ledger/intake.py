@@ -180,7 +180,7 @@ def store_outcomes(account: Account) -> None:
         if row.rid not in account.facts.completed:
             holdings.store_parked_shares(account.key_id, row, account.signed, now=now)
             continue
-        if not rows.filter(kind=Holding.Kind.SHARE).exists():
+        if not rows.filter(kind=Holding.Kind.SHARE, is_old=True).exists():
             mark_replaced_later(account.key_id, gid=account.gid, new_gid=bytes(row.new_gid or b""))
         holdings.store_old_shares(account.key_id, row, account.signed, now=now)
 

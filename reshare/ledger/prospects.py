@@ -5,13 +5,14 @@ They are no part of a statement, because another party's backup must not cancel 
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
+from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from audit.holdings import standing
-from audit.models import Deletion, Holding
+from audit.models import Decision, Deletion, Holding
 from audit.names import uuids_in
-from keys.models import Receipt
+from keys.models import KeyShare, Receipt
 from keys.names import verified_names
 from keys.selectors import keygen_id
 from keys.shares.kits import certificates_of
@@ -19,6 +20,7 @@ from mpc.identity import encode_keygen_id
 from reshare.ledger.kits import shares_with_kits
 from reshare.models import MovedKey
 from reshare.orders.kits import outlooks
+from reshare.orders.move_decision import MoveKeys
 from reshare.services.move_keys import UNSIGNED
 
 Statements = Mapping[str, Mapping[str, Any]]  # by the subjects of their decisions
@@ -68,10 +70,23 @@ def of_moves(statements: Statements) -> dict[str, list[str]]:
     columns = (f"facts__{name}" for name in ("gid", "old", "new", "kits", "restored"))
     for move_id, gid, old, new, kits, restored in keys.values_list("move", *columns):
         about_kits = [kit.warning() for kit in outlooks(kits or {}, new)] + [_RESTORED] * bool(restored)
-        named = {UNSIGNED, *statements[str(move_id)].get("plan", {}).get("absent", ())}
-        absent = frozenset(party for party, name in old["parties"].items() if name in named)
+        absent = _absent(old, statements[str(move_id)])
         changes.append(_Change(str(move_id), gid or "", old["threshold"], absent, about_kits))
     return _warnings(changes)
+
+
+def named_absent(share: KeyShare) -> dict[str, datetime]:
+    """Return the keygen ids of the parties that a move of this share has named as absent, with the last such time."""
+    moves = MovedKey.objects.filter(share=share, facts__gid=bytes(share.gid or b"").hex())
+    quorums = {str(move_id): old for move_id, old in moves.values_list("move", "facts__old")}
+    decisions = Decision.objects.filter(kind=MoveKeys.name, subject__in=list(quorums)).order_by("created_at")
+    return {party: each.created_at for each in decisions for party in _absent(quorums[each.subject], each.statement)}
+
+
+def _absent(old: Mapping[str, Any], statement: Mapping[str, Any]) -> frozenset[str]:
+    """Return the parties that take no part in a move, given a key's old quorum and the decision's statement."""
+    named = {UNSIGNED, *statement.get("plan", {}).get("absent", ())}
+    return frozenset(party for party, name in old["parties"].items() if name in named)
 
 
 def of_calls(statements: Statements) -> dict[str, list[str]]:

@@ -26,6 +26,7 @@ def unaccounted_generations() -> list[tuple[UUID, bytes]]:
         SELECT DISTINCT identity_id, gid FROM reshare_reshare AS attempt
          WHERE new_gid IS NOT NULL AND state IN ('aborted', 'superseded', 'complete', 'clean')
            AND NOT EXISTS (SELECT FROM audit_holding AS held WHERE key_id = identity_id AND kind IN ('share', 'parked')
+                              AND is_old
                               AND held.gid = CASE WHEN completed_at IS NULL THEN new_gid ELSE attempt.gid END)
            AND (state <> 'clean' OR EXISTS (
                     SELECT FROM keys_receipt WHERE subject = rid AND kind = 'DELETED' AND position(%s IN encoded) = 0))

@@ -1,9 +1,8 @@
 """The ledger by key, with the names that people and programs need."""
 
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from itertools import accumulate
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -21,20 +20,7 @@ from mpc.identity import encode_keygen_id
 from mpc.kit.header import OUTSIDE
 from mpc.shares import chain_code_hash
 from reshare.ledger.kits import StandingKit, with_drills
-
-
-class Survival(NamedTuple):
-    """The number of vertices that a key may lose, whichever they are: `by_shares` alone, and `lost_vertices` in all.
-
-    `backups` counts the parties whose present share has a backup. Fewer than t of them help only their own vertices.
-    In `parties`, those that are known to be at one vertex count once.
-    """
-
-    parties: int
-    by_shares: int
-    backups: int
-    by_kit: bool
-    lost_vertices: int
+from reshare.ledger.survival import Survival, survival_of
 
 
 class KeyLedger(NamedTuple):
@@ -52,14 +38,14 @@ class KeyLedger(NamedTuple):
         share = self.share
         if share.state not in KeyShare.SIGNING or share.threshold is None:
             return None
-        present = (each for each in self.exposure.holdings if bytes(each.gid) == bytes(share.gid or b""))
-        backups = sum(each.kind == Holding.Kind.BACKUP and each.stated_at is None for each in present)
         code = chain_code_hash(bytes(share.chain_code or b""))  # another one gives other derived addresses
         by_kit = any(each.protects and each.kit.header.chain_code_hash == code for each in self.kits)
-        held = Counter(self.names.get(party, party) for party in _keygen_ids(share))
-        lost = accumulate(sorted(held.values(), reverse=True))
-        spare = sum(each <= len(share.parties) - share.threshold for each in lost)
-        return Survival(len(held), spare, backups, by_kit, len(held) if by_kit or backups >= share.threshold else spare)
+        return survival_of(share, self.present, self.names, by_kit=by_kit)
+
+    @property
+    def present(self) -> list[Holding]:
+        """The holdings of the generation of `share`."""
+        return [each for each in self.exposure.holdings if bytes(each.gid) == bytes(self.share.gid or b"")]
 
 
 def _keygen_ids(share: KeyShare) -> list[str]:

@@ -8,7 +8,9 @@ from audit.models import Holding
 from keys.request_fields import StrictBooleanField, StrictCharField, StrictDictField, StrictListField
 from keys.request_names import RequestSerializer
 from keys.serializers.answer_fields import Hex, KeygenId
+from keys.serializers.people import DecisionSerializer
 from reshare.ledger.files import FORMAT, MAX_ENTRIES
+from reshare.ledger.survival import Condition
 
 
 class HoldingAnswer(serializers.Serializer[Any]):
@@ -49,10 +51,19 @@ class LedgerKitAnswer(serializers.Serializer[Any]):
 
 class SurvivalAnswer(serializers.Serializer[Any]):
     parties = serializers.IntegerField()
-    by_shares = serializers.IntegerField(help_text="The parties minus the threshold.")
+    by_shares = serializers.IntegerField(
+        help_text="The further vertices that the key may lose, and still has t shares."
+    )
     backups = serializers.IntegerField(help_text="The parties whose present share has a backup.")
     by_kit = serializers.BooleanField(help_text="Whether a kit protects the key.")
-    lost_vertices = serializers.IntegerField(help_text="The key survives the loss of any so many vertices.")
+    lost_vertices = serializers.IntegerField(help_text="The key survives the loss of any so many further vertices.")
+    recorded_lost = serializers.IntegerField(help_text="The vertices that operators have recorded as lost.")
+    condition = serializers.CharField(help_text=f"One of {', '.join(Condition)}.")
+    after_next_loss = serializers.CharField(help_text="The worst `condition` after the loss of one more vertex.")
+
+
+class HolderSerializer(DecisionSerializer):
+    holder = StrictCharField(max_length=100, help_text="A peer's name, or the keygen id of one party.")
 
 
 class DrillsSerializer(RequestSerializer):

@@ -19,11 +19,13 @@ from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, operator_answer, paged, parse_key_id, valid
 from keys.views.decisions import decision_answer
 from reshare.ledger import files, selectors
-from reshare.ledger.decisions import DESTROYED, LOST
+from reshare.ledger.decisions import DESTROYED, HOLDER
 from reshare.ledger.intake import take
 from reshare.ledger.kits import add_drills, shares_with_kits
+from reshare.ledger.losses import FOUND, LOST
 from reshare.ledger.serializers import (
     DrillsSerializer,
+    HolderSerializer,
     KeyLedgerAnswer,
     LedgerAnswer,
     ReceiptsFileAnswer,
@@ -118,3 +120,29 @@ class Lost(OperatorDecision):
     def post(self, request: Request, holding_id: str) -> Response:
         """Record a share as lost with its vertex. If two operators must decide, this call only proposes it."""
         return _decide(request, LOST.name, holding_id)
+
+
+def _decide_about_holder(request: Request, kind: str) -> Response:
+    data = valid(HolderSerializer, request.data)
+    answer = operator_answer(request, data, acknowledged=True)
+    return Response(decision_answer(request, audit.decide(kind=kind, subject=HOLDER + data["holder"], answer=answer)))
+
+
+class HolderLost(OperatorDecision):
+    """POST /ledger/lost"""
+
+    @refuses("policy_validation_failed")
+    @extend_schema(request=HolderSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request) -> Response:
+        """Record a holder's present and old shares as lost. If two operators must decide, this only proposes it."""
+        return _decide_about_holder(request, LOST.name)
+
+
+class HolderFound(OperatorDecision):
+    """POST /ledger/found"""
+
+    @refuses("policy_validation_failed")
+    @extend_schema(request=HolderSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request) -> Response:
+        """Take back the record that a holder is lost. If two operators must decide, this call only proposes it."""
+        return _decide_about_holder(request, FOUND.name)

@@ -318,6 +318,8 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     ),
     "state_destroyed": (Vertex.state_destroyed("I", reason="r"), "POST /ledger/I/destroyed", {"reason": "r"}),
     "add_drills": (Vertex.add_drills("text"), "POST /ledger/drills", {"drills": "text"}),
+    "record_holder_lost": (Vertex.record_holder_lost("c"), "POST /ledger/lost", {"holder": "c"}),
+    "record_holder_found": (Vertex.record_holder_found("c"), "POST /ledger/found", {"holder": "c"}),
     "record_lost": (Vertex.record_lost("I", reason="r"), "POST /ledger/I/lost", {"reason": "r"}),
     "payment_history": (Vertex.payment_history(chain=1), "GET /payments?chain=1", None),
     "payments": (Vertex.payments(state="stuck"), "GET /wallets/payments?state=stuck", None),

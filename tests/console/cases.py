@@ -143,6 +143,12 @@ def _lift_bans(key: KeyShare) -> Decision:
     return asked("lift_bans", key.id)
 
 
+def _vertex_found(key: KeyShare) -> Decision:
+    lost = holding(key, "b", "share", b"\x55" * 32)
+    Holding.objects.filter(id=lost.id).update(lost_at=timezone.now())
+    return asked("vertex_found", lost.id)
+
+
 def _discard(key: KeyShare) -> Decision:
     parked = new_key(gid=b"\x33" * 32, state="parked")
     return asked("discard", reshare(key, state="aborted", new_share=parked).id)
@@ -195,6 +201,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "lift_bans": _lift_bans,
     "copies_destroyed": lambda key: asked("copies_destroyed", holding(key, "a", "backup").id),
     "vertex_lost": lambda key: asked("vertex_lost", holding(key, "g", "share").id),
+    "vertex_found": _vertex_found,
     "api_key": lambda key: asked("api_key", key.user_id),
     "operator_groups": lambda key: asked(
         "operator_groups", Operator.objects.get(username="viewer").pk, groups=["approver", "viewer"]

@@ -13,7 +13,8 @@ from keys.shares.storage import share_open
 from keystore import keystore
 from mpc.ed25519 import ED25519
 from mpc.sharing import lagrange
-from reshare.ledger.decisions import DESTROYED, LOST
+from reshare.ledger.decisions import DESTROYED
+from reshare.ledger.losses import LOST
 from reshare.models import Reshare
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, decide

@@ -56,13 +56,20 @@ class LedgerKit:
 
 @dataclass(frozen=True)
 class Survival:
-    """The number of `lost_vertices` that a key survives. `backups` counts the present shares that have a backup."""
+    """The number of further `lost_vertices` that a key survives. `backups` counts the present shares with a backup.
+
+    `condition` is `works`, `needs_reshare`, `signs_only`, `needs_recovery` or `lost`, and None at a vertex of 0.3.0.
+    `after_next_loss` is the worst condition after the loss of one more vertex.
+    """
 
     parties: int
     by_shares: int
     backups: int
     by_kit: bool
     lost_vertices: int
+    recorded_lost: int = 0
+    condition: str | None = None
+    after_next_loss: str | None = None
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ import typer
 from rich.table import Table
 from rich.text import Text
 
-from vertex_client.answers import Counts, Peer, PeerChange
+from vertex_client.answers import Counts, Decision, Peer, PeerChange
 from vertex_client.arguments import printable
 from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
 from vertex_client.cli.session import AtOne, NameLists, Reason, Session, Yes, one_vertex
@@ -20,6 +20,7 @@ from vertex_client.vertex import Vertex
 app = typer.Typer(help="List and change the peers of a vertex.", no_args_is_help=True)
 
 Name = Annotated[str, typer.Argument(help="The peer's name at this vertex")]
+Holder = Annotated[str, typer.Argument(help="The peer's name at this vertex, or the keygen id of one party")]
 STEPS = NEXT_STEPS | {
     "not_found": "check the name with `vertex-client peers list`. If that fails too, the vertex is too old for peers",
     "unreachable": "start the vertex or correct its url, then see `vertex-client peers list`",
@@ -111,6 +112,27 @@ def remove(
             typer.confirm(f"Remove {found}? To accept it again takes its card and two operators.", abort=True, err=True)
         vertex.remove_peer(name)
         session.line("{}" if session.json else f"{printable(name)} is removed")
+
+
+@app.command(cls=NameLists)
+def lost(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reason = None) -> None:
+    """Record that a vertex is gone for good, with all its shares (admin, two operators)."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        _print_decision(session, vertex.record_holder_lost(holder, reason=reason), f"{holder} is recorded as lost")
+
+
+@app.command(cls=NameLists)
+def found(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reason = None) -> None:
+    """Take back the record that a vertex is lost (admin, two operators)."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        _print_decision(session, vertex.record_holder_found(holder, reason=reason), f"{holder} is recorded as found")
+
+
+def _print_decision(session: Session, decision: Decision, done: str) -> None:
+    waits = f"another operator must approve decision {decision.decision_id} in the console"
+    session.line(as_json(decision) if session.json else printable(done if decision.state == "taken" else waits))
 
 
 def _print_change(session: Session, change: PeerChange) -> None:

@@ -48,3 +48,13 @@ class LedgerRoutes:
         """Record another vertex's old share as lost with that vertex (admin, two operators). It still counts."""
         body = without_none(reason=reason)
         return Call("POST", path("ledger", holding_id, "lost"), read(Decision), body, as_admin=True)
+
+    @Route
+    def record_holder_lost(self, holder: str, *, reason: str | None = None) -> Call[Decision]:
+        """Record the present and old shares of a peer, or of a keygen id, as lost (admin, two operators)."""
+        return Call("POST", "/ledger/lost", read(Decision), without_none(holder=holder, reason=reason), as_admin=True)
+
+    @Route
+    def record_holder_found(self, holder: str, *, reason: str | None = None) -> Call[Decision]:
+        """Take back the record that a peer or a keygen id is lost (admin, two operators)."""
+        return Call("POST", "/ledger/found", read(Decision), without_none(holder=holder, reason=reason), as_admin=True)

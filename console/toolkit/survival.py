@@ -1,0 +1,92 @@
+"""The losses that a key survives, in words."""
+
+from django.template.defaultfilters import pluralize
+
+from reshare.ledger.selectors import KeyLedger
+from reshare.ledger.survival import Condition, Survival
+
+# For each condition: the key's present state, the advice, and the effect of a loss that leads to it.
+_WORDS = {
+    Condition.WORKS: ("can still sign and reshare", "Replace what is lost.", "it could still sign and reshare"),
+    Condition.NEEDS_RESHARE: (
+        "can't sign before a reshare, because a share was restored",
+        "Reshare it now.",
+        "it might not sign before a reshare",
+    ),
+    Condition.SIGNS_ONLY: (
+        "can still sign, but too few parties are left to reshare",
+        "Restore a share from its backup, or pay the funds to a new key.",
+        "it could still sign, but no longer reshare",
+    ),
+    Condition.NEEDS_RECOVERY: (
+        "can't sign now, but backups or a recovery kit can bring it back",
+        "Keep all backups, and follow the manual's “Recovery from a loss”.",
+        "it might not sign until backups or a recovery kit bring it back",
+    ),
+    Condition.LOST: (
+        "can't sign, and is lost: too few shares and backups are left",
+        "Only a copy that gives the whole key, or a kit that was never drilled, could still bring it back.",
+        "the funds could be lost for ever",
+    ),
+}
+
+
+def survival_note(ledger: KeyLedger) -> tuple[str, str] | None:
+    """Return sentences about the lost vertices that a key survives, and their tone."""
+    if (found := ledger.survival) is None:
+        return None
+    if found.recorded_lost:
+        lost = f"{found.recorded_lost} of its {found.parties} vertices {pluralize(found.recorded_lost, 'is,are')}"
+        return f"{lost} recorded as lost. This key {state_of(found)}. {outlook_of(found)}", tone_of(found)
+    text, tone = _without_losses(found, has_kits=bool(ledger.kits))
+    if found.condition != Condition.WORKS:
+        return f"This key {state_of(found)}. {text}", "bad"
+    if found.after_next_loss in (Condition.NEEDS_RESHARE, Condition.SIGNS_ONLY):
+        return f"{text} {_next_loss(found)}", "warn"
+    return text, tone
+
+
+def state_of(found: Survival) -> str:
+    """Return the words after "This key"."""
+    return _WORDS[found.condition][0]
+
+
+def outlook_of(found: Survival) -> str:
+    """Return sentences about further losses of a key that has lost a vertex, and the advice."""
+    advice = _WORDS[found.condition][1]
+    if found.condition == Condition.LOST:
+        return advice
+    more = f"{found.lost_vertices} more {pluralize(found.lost_vertices, 'vertex,vertices')}"
+    survives = f"It survives the loss of {more}" if found.lost_vertices else "It survives no further loss"
+    if found.lost_vertices > found.by_shares:
+        survives += f", but only {'with its recovery kit' if found.by_kit else 'with backups'}"
+    return f"{survives}. {_next_loss(found)} {advice}"
+
+
+def tone_of(found: Survival) -> str:
+    """Return the tone for a key that has lost a vertex."""
+    return "warn" if found.condition == Condition.WORKS and found.lost_vertices else "bad"
+
+
+def _next_loss(found: Survival) -> str:
+    return f"After one more loss, {_WORDS[found.after_next_loss][2]}."
+
+
+def _without_losses(found: Survival, *, has_kits: bool) -> tuple[str, str]:
+    text = f"By its shares, this key survives the loss of {found.by_shares or 'none'} of its {found.parties} vertices."
+    if found.by_kit:
+        return f"{text} With its drilled recovery kit, it survives the loss of all.", "good"
+    if found.lost_vertices == found.parties:
+        return (
+            f"{text} With the backups of {found.backups} shares it survives all, until the next reshare or refresh.",
+            "busy",
+        )
+    lost = f"{found.by_shares + 1} {pluralize(found.by_shares + 1, 'vertex,vertices')}"
+    if found.backups:
+        text, lost = f"{text} Backups can restore {found.backups} of them.", f"{lost} without a backup"
+    if has_kits:
+        return (
+            f"{text} Losing {lost} may lose the funds for ever, because too few custodians have drilled its kit.",
+            "warn",
+        )
+    return f"{text} Losing {lost} loses the funds for ever. A recovery kit prevents that.", "warn"

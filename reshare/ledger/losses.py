@@ -1,0 +1,157 @@
+"""Decisions of operators that another vertex is lost for good, and that it is not lost after all.
+
+A subject is the id of one holding, or `holder:` with a peer's name or a party's keygen id. A share is lost only with
+its vertex, so its id stands for all shares of its party.
+"""
+
+from contextlib import suppress
+from functools import partial
+from uuid import UUID, uuid5
+
+from django.db import transaction
+from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models.functions import Now
+
+from audit.declarations import WHOLE_KEY
+from audit.holdings import standing
+from audit.losses import SHARES
+from audit.models import Holding
+from keys import clock
+from keys.models import KeyShare, PartyIdentity
+from keys.names import verified_names
+from mpc.identity import decode_keygen_id
+from reshare.ledger.decisions import AT_ONCE, HOLDER, HoldingDecision
+from reshare.models import Reshare
+from reshare.orders.wake import wake_worker
+
+_IS_OWN = Exists(PartyIdentity.objects.filter(public=OuterRef("party")))
+
+
+class VertexLost(HoldingDecision):
+    name = "vertex_lost"
+    title = "Record as lost"
+    meaning = (
+        "Its shares no longer count as protection, and no reshare waits for their deletion. The ledger still lists "
+        "them, because they could be found. If that vertex returns, it erases its old shares as usual."
+    )
+    done = "Recorded as lost. The ledger still counts it among what could sign."
+    condition = "state that the vertex is gone for good, and can't sign an erasure"
+    refusal = "this is no share or copy of another vertex that still counts, or it is recorded as lost already"
+
+    def candidates(self) -> QuerySet[Holding]:
+        return standing().filter(~_IS_OWN, lost_at=None)
+
+    def of_holders(self) -> QuerySet[Holding]:
+        """Leave out whole keys and the backups of present shares, because people keep them outside the vertex."""
+        return self.candidates().exclude(kind__in=WHOLE_KEY).exclude(kind=Holding.Kind.BACKUP, is_old=False)
+
+    def locked(self, subject: str) -> list[Holding]:
+        if not subject.startswith(HOLDER):
+            share = self.candidates().filter(id=UUID(subject), kind__in=SHARES).first()
+            if share is None:
+                return super().locked(subject)
+            parties, rows = {bytes(share.party): share.holder}, self.candidates().filter(kind__in=SHARES)
+        else:
+            parties, rows = _parties_of(subject.removeprefix(HOLDER)), self.of_holders()
+        present = _lock_present_shares(parties)
+        listed = rows.filter(party__in=list(parties)).select_for_update().order_by("key_id", "party", "id")
+        return [*present, *listed[: AT_ONCE - len(present)]]
+
+    def apply(self, rows: list[Holding]) -> None:
+        unsaved = [row for row in rows if row._state.adding]
+        for row in unsaved:
+            row.since = clock.now()
+        Holding.objects.bulk_create(unsaved)
+        Holding.objects.filter(id__in=[row.id for row in rows]).update(lost_at=Now())
+        wake_attempts(rows)
+
+
+class VertexFound(HoldingDecision):
+    name = "vertex_found"
+    title = "Record as found"
+    meaning = "Its present shares count as protection again, and reshares wait again for the deletion of its old ones."
+    done = "It is no longer recorded as lost."
+    condition = "state that this is not lost"
+    refusal = "this is not recorded as lost"
+
+    def candidates(self) -> QuerySet[Holding]:
+        return standing().exclude(lost_at=None)
+
+    def locked(self, subject: str) -> list[Holding]:
+        if subject.startswith(HOLDER):
+            rows = self.candidates().filter(party__in=list(_parties_of(subject.removeprefix(HOLDER))))
+        elif (share := self.candidates().filter(id=UUID(subject), kind__in=SHARES).first()) is not None:
+            rows = self.candidates().filter(party=share.party, kind__in=SHARES)
+        else:
+            return super().locked(subject)
+        return list(rows.select_for_update().order_by("key_id", "party", "id")[:AT_ONCE])
+
+    def apply(self, rows: list[Holding]) -> None:
+        found = Holding.objects.filter(id__in=[row.id for row in rows])
+        found.filter(kind=Holding.Kind.SHARE, is_old=False).delete()
+        found.update(lost_at=None)
+        wake_attempts(rows)
+
+
+LOST, FOUND = VertexLost(), VertexFound()
+
+
+def _parties_of(holder: str) -> dict[bytes, str]:
+    """Return the parties of a vertex or the party with a keygen id, each with its verified name or empty text."""
+    with suppress(ValueError):
+        party = decode_keygen_id(holder)
+        return {party: verified_names([party.hex()]).get(party.hex(), "")}
+    quorums = KeyShare.objects.filter(state__in=KeyShare.SIGNING).values_list("parties", flat=True)
+    stored = {bytes(party).hex(): name for party, name in standing().exclude(holder="").values_list("party", "holder")}
+    unnamed = {bytes(party).hex() for party in standing().filter(holder="").values_list("party", flat=True)}
+    names = stored | verified_names(unnamed.union(*quorums))
+    return {bytes.fromhex(party): name for party, name in names.items() if name == holder}
+
+
+def _lock_present_shares(parties: dict[bytes, str]) -> list[Holding]:
+    """Return an unsaved holding for each present share of these parties that has none.
+
+    Lock this vertex's shares of the same generations, so that no reshare replaces them before the holdings are stored.
+    """
+    own = PartyIdentity.objects.filter(public__in=list(parties)).values_list("public", flat=True)
+    others = {party.hex() for party in parties.keys() - set(map(bytes, own))}
+    listed = Holding.objects.filter(party__in=list(parties), kind=Holding.Kind.SHARE).values_list(
+        "key_id", "gid", "party"
+    )
+    known = {(key_id, bytes(gid), bytes(party)) for key_id, gid, party in listed}
+    in_use = KeyShare.objects.filter(state__in=KeyShare.SIGNING).order_by("id")
+    found = [
+        (share, party)
+        for share in in_use.only("identity", "gid", "threshold", "parties", "created_at")
+        for party in map(bytes.fromhex, sorted(others.intersection(share.parties)))
+        if (share.identity_id, bytes(share.gid or b""), party) not in known
+    ][:AT_ONCE]
+    locked = set(
+        in_use.filter(id__in=[share.id for share, _ in found]).select_for_update().values_list("id", flat=True)
+    )
+    return [_unsaved(share, party, parties[party]) for share, party in found if share.id in locked]
+
+
+def _unsaved(share: KeyShare, party: bytes, holder: str) -> Holding:
+    """Return the holding of another party's present share. It is the same for each operator that decides about it."""
+    return Holding(
+        id=uuid5(share.id, party.hex()),
+        key_id=share.identity_id,
+        gid=share.gid or b"",
+        origin=share.gid or b"",
+        threshold=share.threshold or 0,
+        is_old=False,
+        party=party,
+        holder=holder,
+        kind=Holding.Kind.SHARE,
+        count=1,
+        serial=-1,
+        since=share.created_at,
+    )
+
+
+def wake_attempts(rows: list[Holding]) -> None:
+    """Have workers update the attempts that have left these holdings, or have made these shares."""
+    about = Q(gid__in=[row.origin for row in rows]) | Q(new_gid__in=[row.gid for row in rows], ended_at=None)
+    for attempt in Reshare.objects.filter(about).select_related("session").defer("hellos"):
+        transaction.on_commit(partial(wake_worker, attempt), robust=True)

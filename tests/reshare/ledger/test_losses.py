@@ -1,0 +1,127 @@
+"""Tests of the record that a holder is lost, and of what the key then survives."""
+
+import pytest
+from django.utils import timezone
+
+from audit.models import Decision, Holding
+from keys.models import KeyShare
+from peers.models import Activity
+from reshare.ledger.selectors import ledgers_of_keys
+from reshare.ledger.survival import survival_of
+from tests.api import error_of
+from tests.audit.console import client_of
+from tests.console.cases import GID, IDS, PARTIES, hexes, holding, learn_peers, move, new_key
+from tests.console.pages import visible
+from tests.decided import decide
+from tests.reshare.console import submit_decision
+from tests.reshare.ledger.test_answers import samples
+
+KINDS = {"lost": "share", "backup": "backup", "restored": "restored", "lost_backup": "backup", "lost_again": "restored"}
+# The threshold, the parties and their holdings. Then `by_shares`, `lost_vertices`, `condition` and `after_next_loss`.
+SURVIVALS = {
+    "no loss": (2, "abg", {}, (1, 1, "works", "works")),
+    "one lost": (2, "abg", {"lost": "g"}, (0, 0, "works", "lost")),
+    "one lost, with its backup": (2, "abg", {"lost": "g", "backup": "g"}, (0, 1, "works", "needs_recovery")),
+    "one lost, and another's backup": (2, "abg", {"lost": "g", "backup": "b"}, (0, 0, "works", "lost")),
+    "one lost, and all backups": (2, "abg", {"lost": "g", "backup": "abg"}, (0, 2, "works", "needs_recovery")),
+    "two lost": (2, "abg", {"lost": "bg"}, (0, 0, "lost", "lost")),
+    "two lost, one backup": (2, "abg", {"lost": "bg", "backup": "b"}, (0, 0, "needs_recovery", "lost")),
+    "the backup is lost too": (2, "abg", {"lost": "bg", "lost_backup": "b"}, (0, 0, "lost", "lost")),
+    "one is restored": (2, "abg", {"lost": "bg", "backup": "b", "restored": "b"}, (0, 0, "needs_reshare", "lost")),
+    "and lost again": (2, "abg", {"lost": "bg", "backup": "b", "lost_again": "b"}, (0, 0, "needs_recovery", "lost")),
+    "one of four lost": (2, "abgd", {"lost": "g"}, (1, 1, "works", "signs_only")),
+    "two of four lost": (2, "abgd", {"lost": "gd"}, (0, 0, "signs_only", "lost")),
+}
+
+
+@pytest.mark.parametrize("case", SURVIVALS)
+def test_survival_after_losses(case):
+    threshold, parties, held, expected = SURVIVALS[case]
+    share = KeyShare(scheme="ecdsa", threshold=threshold, parties=hexes(parties))
+    rows = [
+        Holding(party=PARTIES[name], kind=KINDS[what], lost_at=timezone.now() if what.startswith("lost") else None)
+        for what, names in held.items()
+        for name in names
+    ]
+    found = survival_of(share, rows, {}, by_kit=False)
+    assert (found.by_shares, found.lost_vertices, found.condition, found.after_next_loss) == expected
+    with_kit = survival_of(share, rows, {}, by_kit=True)
+    assert with_kit.lost_vertices == len(parties) - found.recorded_lost
+    assert "lost" not in (with_kit.condition, with_kit.after_next_loss)
+
+
+def test_two_operators_record_a_present_holder_as_lost_and_as_found(operators, admin, settings):
+    key, viewer, settings.VERTEX_TWO_PERSON = new_key("<i>Hot</i>"), client_of("viewer"), True
+    learn_peers()
+    page = f"/console/keys/keyshare/{key.id}/change/"
+    lost = f"/console/audit/decision/about/vertex_lost/holder:{IDS['g']}/"
+    assert lost in client_of("operator").get(page).content.decode()
+    for url, counts in ((lost, (0, 1)), ("/console/audit/decision/about/vertex_found/holder:gamma/", (1, 0))):
+        for group, count in zip(("operator", "approver"), counts, strict=True):
+            submit_decision(client_of(group), url, acknowledged="on")
+            shown = admin.call(f"GET /keys/{key.id}/ledger").json()
+            assert (shown["survives"]["recorded_lost"], shown["survives"]["lost_vertices"]) == (count, 1 - count)
+            assert (shown["old_quorum"], shown["could_sign"], Holding.objects.count()) == (False, False, count)
+            for text in (visible(viewer.get(page)), visible(viewer.get("/console/"))):
+                assert ("no further loss. After one more loss, the funds could be lost" in text) == bool(count)
+    assert set(Decision.objects.values_list("state", flat=True)) == {"taken"}
+
+
+def test_lost_peer_covers_all_keys_but_no_present_backup(operators, admin, settings):
+    keys, settings.VERTEX_TWO_PERSON = [new_key(), new_key(gid=b"\x66" * 32, public_key=b"\2" * 33)], False
+    learn_peers()
+    old, backup = holding(keys[0], "b", "share"), holding(keys[0], "b", "backup", GID)
+    for holder in ("beta", IDS["g"]):
+        assert admin.call("POST /ledger/lost", {"holder": holder}).json()["state"] == "taken"
+    assert [row.id for row in Holding.objects.filter(lost_at=None)] == [backup.id]
+    assert Holding.objects.exclude(id__in=[old.id, backup.id]).count() == 4
+    held = {labels: number for labels, number in samples("vertex_holdings").items() if number}
+    assert (held["beta", "share", "present_lost"], samples("vertex_old_quorums")) == (2, {(): 0})
+    text = visible(client_of("viewer").get("/console/audit/deletion/"))
+    assert "gamma: 2 × present share" in text
+    assert "gamma: old share" not in text
+    for holder in ("beta", "delta", "alpha", IDS["a"], IDS["x"], "nobody", IDS["g"][:-1]):
+        assert error_of(admin.call("POST /ledger/lost", {"holder": holder}))[1] == "bad_request_params"
+    assert error_of(admin.call("POST /ledger/found", {"holder": "delta"}))[1] == "bad_request_params"
+
+
+def test_holder_that_a_move_names_absent_is_marked_while_it_is_silent(operators, worker):
+    key, viewer = new_key(), client_of("viewer")
+    learn_peers()
+    move([key], listed="bd")
+    page = f"/console/keys/keyshare/{key.id}/change/"
+    assert visible(viewer.get(page)).count("absent in a move") == 1
+    Activity.objects.filter(peer__name="gamma").update(last_contact=timezone.now())
+    assert "absent" not in visible(viewer.get(page))
+
+
+def survival_at(sites, name):
+    sites.become(name)
+    found = ledgers_of_keys([sites.key_ids[name]])[0].survival
+    return found.recorded_lost, found.lost_vertices, found.condition
+
+
+def record(sites, name, holder, kind="vertex_lost"):
+    sites.become(name)
+    assert decide(kind, f"holder:{holder}", "admin", acknowledged=True)
+    sites.run()
+
+
+@pytest.mark.check
+def test_survival_is_true_at_each_step_of_a_recovery(sites):
+    sites.generate("abc")
+    backup = sites.back_up("b")
+    sites.write_letters(1)
+    sites.down = {"b", "c"}
+    record(sites, "a", "c")
+    assert survival_at(sites, "a") == (1, 0, "works")
+    record(sites, "a", "b")
+    assert survival_at(sites, "a") == (2, 0, "needs_recovery")
+    sites.restore_share("b", backup)
+    sites.down = {"c"}
+    sites.write_letters(1)
+    assert survival_at(sites, "a") == (1, 0, "works")
+    sites.reshare("abd", confirming="ab")
+    assert survival_at(sites, "a") == (0, 1, "works")
+    lost = sites.holding("a", "c", "share")
+    assert (lost.is_old, lost.lost_at is not None) == (True, True)
