@@ -16,7 +16,7 @@ export PYTHONPATH := $(CURDIR)/client/src
 WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=redis://localhost \
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0
 
-.PHONY: install demo test check check-long release-check image image-test drill model cluster bench coverage mutants faults soak fuzz load \
+.PHONY: install demo test check test-and-check check-long release-check image image-test drill model cluster bench coverage mutants faults soak fuzz load \
 	fuzz-readers screenshots upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-chains clean
 
 install: $(INSTALLED)
@@ -37,9 +37,13 @@ demo: $(INSTALLED)
 test: $(INSTALLED)
 	@exec $(PY) -m tests.stages test
 
-# The slower tests, and a real run of each part. CI runs them after `make test`.
+# The slower tests, and a real run of each part.
 check: $(INSTALLED)
 	@exec $(PY) -m tests.stages check
+
+# Both, as CI runs them. Each stage starts only once, and no core waits for the last stage of `make test`.
+test-and-check: $(INSTALLED)
+	@exec $(PY) -m tests.stages test check
 
 # The tests that are too slow for CI.
 check-long: $(INSTALLED)
