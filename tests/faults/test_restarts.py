@@ -20,7 +20,8 @@ from tests.faults.restarts import OUTAGES, Network
 from tests.vertices.outside import in_parallel, until
 from tests.vertices.test_client_peers import verify
 
-SHORT = ("web", "worker", "postgres", "redis_lost", "relay")
+# In CI, tests/outside_calls lets each call to PostgreSQL and the relay fail, and other stages restart both for real.
+SHORT = ("web", "worker", "redis_lost", *(pytest.param(name, marks=pytest.mark.long) for name in ("postgres", "relay")))
 MOST_LINES = 5  # of one warning or error, for one request or session in one process
 EARLY = ("waiting", "moving")  # a key's stages before its new shares are stored
 

@@ -125,11 +125,7 @@ def users(cluster: TwoRelays) -> Users:
     return Users(cluster)
 
 
-def cases(in_ci: str) -> list[Any]:
-    return [pytest.param(fault, marks=() if fault == in_ci else pytest.mark.long) for fault in FAULTS]
-
-
-@pytest.mark.parametrize("fault", cases(in_ci="drops everything"))
+@pytest.mark.parametrize("fault", [FAULTS[0], *(pytest.param(each, marks=pytest.mark.long) for each in FAULTS[1:])])
 def test_move_completes_although_the_leaver_and_its_relay_fail_after_the_first_erasure(
     cluster: TwoRelays, users: Users, fault: str
 ) -> None:
@@ -144,7 +140,8 @@ def test_move_completes_although_the_leaver_and_its_relay_fail_after_the_first_e
     moved.sign(moved.body(signers=["d"]))
 
 
-@pytest.mark.parametrize("fault", cases(in_ci="is off"))
+@pytest.mark.long  # tests/peers/plans/test_relay_choice.py shows the choice in CI
+@pytest.mark.parametrize("fault", FAULTS)
 def test_others_remove_a_leaver_whose_relay_has_failed_before_the_move(
     cluster: TwoRelays, users: Users, fault: str
 ) -> None:
