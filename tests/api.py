@@ -16,7 +16,7 @@ from django.test import Client
 from django.test.client import ClientHandler
 
 from audit.models import Event
-from keys.accounts.operators import OperatorEntry, groups_ensure, operator_ensure
+from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.calls import worker_calls
 from keys.models import ApiUser, KeyShare, Operation, Operator, ProtocolSession
 from keys.services import create, users
@@ -110,7 +110,6 @@ def new_operator(db: None) -> Callable[..., tuple[Operator, Api]]:
     """
 
     def make(username: str, *groups: str) -> tuple[Operator, Api]:
-        groups_ensure()
         entry = OperatorEntry(username=username, password=PASSWORD, groups=list(groups))
         operator_ensure(entry=entry, actor="system")
         operator = Operator.objects.get(username=username)

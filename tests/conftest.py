@@ -25,7 +25,7 @@ from tests.skips import (  # noqa: F401
 )
 
 APPEND_ONLY = ("audit_event", "audit_audithead")  # these tables refuse DELETE
-WRITTEN_BY_MIGRATE = ("django_content_type", "auth_permission")
+WRITTEN_BY_MIGRATE = ("django_content_type", "auth_permission", "auth_group", "auth_group_permissions")
 
 
 def empty_tables(case: TransactionTestCase | None = None) -> None:

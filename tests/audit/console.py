@@ -9,8 +9,6 @@ from django.contrib.auth.signals import user_logged_in
 from django.test import Client
 from pytest_django import Settings
 
-from keys.accounts.operators import groups_ensure
-
 PASSWORD = "correct horse battery"
 
 
@@ -19,7 +17,6 @@ def operators(db: None, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> 
     """Create one operator in each group. The operator's name is the name of the group."""
     monkeypatch.setattr(user_logged_in, "receivers", [])  # a login would add an event, and these tests count events
     settings.VERTEX_TWO_PERSON = False
-    groups_ensure()
     for group in Group.objects.all():
         operator = get_user_model().objects.create_user(username=group.name, password=PASSWORD, is_staff=True)
         operator.groups.add(group)

@@ -16,7 +16,6 @@ from django.test import Client
 from django.utils.html import escape
 
 from keys.accounts import provider
-from keys.accounts.operators import groups_ensure
 from keys.models import Rule, WebhookDelivery, WebhookEndpoint
 from keys.policies.external import NoServerApproval, ask_server
 from keys.policies.request import GuardedCall
@@ -95,7 +94,6 @@ def openid(company: Authority, settings: Any) -> Iterator[Called]:
         settings.VERTEX_OIDC_URL = f"https://127.0.0.1:{running.server_port}"
         settings.VERTEX_OIDC_CLIENT, settings.VERTEX_OIDC_SECRET, settings.VERTEX_PASSWORDS = "vertex", "secret", False
         provider.client.cache_clear()
-        groups_ensure()
         yield Called(running, attempt)
     provider.client.cache_clear()
 

@@ -13,7 +13,6 @@ from django.test import Client
 
 from audit.models import Decision, Event
 from keys.accounts import provider, sessions
-from keys.accounts.operators import groups_ensure
 from keys.models import Operator
 from tests.api import PASSWORD
 from tests.openid import openid_provider
@@ -32,7 +31,6 @@ def _provider(db: None, settings: Any) -> Iterator[None]:
         settings.VERTEX_OIDC_GROUPS = ["crypto=approver"]
         settings.VERTEX_PASSWORDS = False
         provider.client.cache_clear()
-        groups_ensure()
         yield
     provider.client.cache_clear()
 

@@ -5,9 +5,9 @@ from unittest.mock import patch
 from django.db.models.functions import Now
 from django.test import Client
 
-from keys.accounts.operators import OperatorEntry, groups_ensure, operator_ensure
+from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.messages.sending import SEND, schedule_due_messages
-from keys.models import Message, Operator, Recipient
+from keys.models import Message, Recipient
 from node import doctor
 from node.notices.alarms import Alarms
 from node.notices.watching import queue_messages
@@ -18,8 +18,6 @@ CONSOLE = "https://alpha.test/console/"
 
 def person(name, *groups):
     """Create an operator with an address, and return the mailbox."""
-    if not Operator.objects.exists():
-        groups_ensure()
     operator_ensure(entry=OperatorEntry(username=name, groups=list(groups), email=f"{name}@alpha.test"), actor="system")
     return Recipient.objects.get(name=name)
 

@@ -15,11 +15,11 @@ from django.db import connection, transaction
 from django.db.models.functions import Now
 
 from audit.holdings import exposures
-from audit.models import Holding
+from audit.models import Event, Holding
 from cluster.queries import end_connections
-from keys.accounts.operators import OperatorEntry, groups_ensure, operator_ensure
+from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.calls.sealed_secrets import ensure_box
-from keys.models import ApiUser, KeyShare, ProtocolSession, Stop
+from keys.models import ApiUser, KeyShare, ProtocolSession, Receipt, Stop
 from keys.services.key_import import import_request
 from keys.services.keygen import keygen_request
 from keys.sessions import services, worker
@@ -201,22 +201,37 @@ class Sites:
         return [None if letter.letterbox in common else "letterbox_not_found" for letter in letters]
 
     def write_letters(self, rounds=3):
-        """Let time pass, so that each vertex that is up compares its standing holdings with its peers."""
+        """Let time pass, so that each vertex that is up compares its standing holdings with its peers.
+
+        A round that changes nothing is the last, because the next one would have the same letters.
+        """
         up, letterboxes = sorted(set(NAMES) - self.down), {}
         for name in up:
             self.become(name)
             letterboxes |= dict.fromkeys(Peer.objects.values_list("letterbox", flat=True), name)
             self._learn_parties()
-        for name in up * rounds:
-            self.become(name)
-            Holding.objects.exclude(due_at=None).update(due_at=Now())
-            ledger.sweep()
-            self.run_tasks()
-            while self.letters:
-                letter = self.letters.pop(0)
-                if letter.letterbox in letterboxes:
-                    self.become(letterboxes[letter.letterbox])
-                    deliver(RELAY, letter.letterbox, letter.body)
+        known = None
+        for _ in range(rounds):
+            if known == (known := [self._evidence(name) for name in up]):
+                return
+            for name in up:
+                self._write(name, letterboxes)
+
+    def _evidence(self, name):
+        self.become(name)
+        holdings = Holding.objects.values_list("id", "serial", "holder", "is_old", "ended_at")
+        return set(holdings), [model.objects.count() for model in (Event, Receipt, PeerParty)], len(self.vertex.tasks)
+
+    def _write(self, name, letterboxes):
+        self.become(name)
+        Holding.objects.exclude(due_at=None).update(due_at=Now())
+        ledger.sweep()
+        self.run_tasks()
+        while self.letters:
+            letter = self.letters.pop(0)
+            if letter.letterbox in letterboxes:
+                self.become(letterboxes[letter.letterbox])
+                deliver(RELAY, letter.letterbox, letter.body)
 
     def _learn_parties(self):
         """Name the parties of this vertex's own shares, as the letters about parties would."""
@@ -246,7 +261,6 @@ class Sites:
     def console(self, name, group="operator"):
         """Return the browser of a new operator in this group."""
         self.become(name)
-        groups_ensure()
         operator_ensure(entry=OperatorEntry(username=group, password=PASSWORD, groups=[group]), actor="system")
         return client_of(group)
 
