@@ -5,11 +5,13 @@ from datetime import datetime, timedelta
 
 import msgspec
 from django.db import transaction
+from django.db.models import Q
 
 from audit import services as audit
 from audit.models import Kit
 from audit.services.holdings import SHORTEST_PAUSE
 from keys import clock
+from keys.models import ApiUser, KeyShare
 from keystore import keystore
 from mpc.kit.header import Header, certified
 from mpc.schemes import scheme_of
@@ -61,7 +63,7 @@ def reconcile_kits() -> None:
     journaled = {name.removeprefix(JOURNAL) for name in journal.list(JOURNAL)}
     for kit_id in sorted(journaled ^ set(Kit.objects.values_list("id", flat=True))):
         stored = journal.read(JOURNAL + kit_id)
-        known = Kit.objects.get(id=kit_id) if stored is None else msgspec.msgpack.decode(stored, type=Record)
+        known = read_kits(Q(id=kit_id), user=None)[0] if stored is None else msgspec.msgpack.decode(stored, type=Record)
         record_kit(bytes(known.certificate))
 
 
@@ -75,10 +77,31 @@ def encodings_of(public_key: str) -> list[bytes]:
     return [prefix + bytes.fromhex(public_key) for prefix in (b"", b"\2", b"\3")]
 
 
-def certificates_of(public_keys: Collection[str]) -> dict[str, dict[str, str]]:
-    """Return the certificates (hex) by their kits' ids, for each of these public keys of the API."""
+def read_kits(wanted: Q, *, user: ApiUser | None) -> list[Kit]:
+    """Return the kits that meet a condition and that an API user may see, the oldest first. Nothing else reads kits.
+
+    `user` is None for operators, and for this vertex's own checks. A user sees the kits of the keys of which it has had
+    a share. Anybody can invent a backup for a public key, so a restored share counts once operators have agreed to it.
+    """
+    kits = list(Kit.objects.filter(wanted).order_by("since", "id"))
+    if user is None or not kits:
+        return kits
+    shares = user.shares.filter(public_key__in={bytes(kit.public_key) for kit in kits}).distinct()
+    held = set(shares.filter(Q(backed_up_at=None) | Q(suspended="")).values_list("public_key", flat=True))
+    parties = set(shares.values_list("identity__public", flat=True))
+    return [kit for kit in kits if kit.public_key in held or parties.intersection(kit.header.parties)]
+
+
+def certificates_of(public_keys: Collection[str], *, user: ApiUser | None) -> dict[str, dict[str, str]]:
+    """Return the certificates (hex) of `read_kits` by their kits' ids, for each of these public keys of the API."""
     named = {encoded: each for each in public_keys for encoded in encodings_of(each)}
     found: dict[str, dict[str, str]] = {each: {} for each in public_keys}
-    for kit in Kit.objects.filter(public_key__in=list(named)).order_by("id"):
+    for kit in sorted(read_kits(Q(public_key__in=list(named)), user=user), key=lambda kit: kit.id):
         found[named[bytes(kit.public_key)]][kit.id] = bytes(kit.certificate).hex()
     return found
+
+
+def certificates_of_share(share: KeyShare) -> dict[str, str]:
+    """Return the certificates (hex) of a share's key by their kits' ids, for a reshare in which the share is dealt."""
+    public_key = bytes(share.public_key or b"").hex()
+    return certificates_of([public_key], user=None)[public_key]

@@ -4,10 +4,11 @@ from collections import defaultdict
 from collections.abc import Hashable
 
 import msgspec
+from django.db.models import Q
 
-from audit.models import Kit
 from keys.models import KeyShare
 from keys.shares.generations import present_share
+from keys.shares.kits import read_kits
 from keystore import keystore
 from mpc.hashing import TH
 from mpc.kit.header import MAX_NAMED_BYTES, Header
@@ -58,7 +59,7 @@ def has_room(header: Header) -> bool:
 
     Each header that this party has signed counts, because another party may have completed its certificate.
     """
-    known = [each.header for each in Kit.objects.filter(public_key=header.public_key)]
+    known = [each.header for each in read_kits(Q(public_key=header.public_key), user=None)]
     sizes = defaultdict[Hashable, int](int)
     for each in (*known, *_consents(header.public_key), header):
         sizes[each.terms] = max(sizes[each.terms], len(encode(each)) + 140 * len(each.parties))

@@ -5,11 +5,14 @@ from collections.abc import Mapping
 from typing import Any
 from uuid import UUID
 
+from django.db.models import Q
+
 from audit import services as audit
-from audit.models import Decision, Kit
+from audit.models import Decision
 from audit.services import Question
 from keys.kits.custodians import fingerprint
 from keys.models import KeyShare
+from keys.shares.kits import read_kits
 from peers.kits.checks import enrolled_of
 from peers.kits.custodians import described
 from peers.models import Plan
@@ -78,7 +81,7 @@ class MakeKit(PlanDecision):
 
 def _kits_by_key(public_keys: list[bytes]) -> defaultdict[bytes, list[dict[str, Any]]]:
     found = defaultdict[bytes, list[dict[str, Any]]](list)
-    for kit in Kit.objects.filter(public_key__in=public_keys).order_by("since", "id"):
+    for kit in read_kits(Q(public_key__in=public_keys), user=None):
         custodians = [fingerprint(each.key) for each in kit.header.custodians]
         found[bytes(kit.public_key)].append({"id": kit.id, "threshold": kit.header.threshold, "custodians": custodians})
     return found

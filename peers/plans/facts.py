@@ -84,7 +84,9 @@ def store_key_facts(state: PlanState, *, with_outlook: bool = False) -> None:
     holders = holders_of({keygen_id(party) for key in state.content.keys for party in key.parties})
     received = passed_on(state) if state.joins else [[] for _ in state.keys]
     rules = RepeatedRules(policy for policies in received for policy in policies)
-    rows, kits = [], facts_about_kits(state.content)
+    # A peer can name any public key. The user of a joining vertex reads the facts only if operators give it the key.
+    reader = None if state.joins or state.plan.move is None else state.plan.move.user
+    rows, kits = [], facts_about_kits(state.content, reader)
     for key in state.keys:
         facts = _public_facts(state, key, holders)
         facts["received_policies"] = list(map(rules.once, received[key.index]))

@@ -10,6 +10,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from audit.models import Holding
+from keys.models import ApiUser
 from keys.shares.kits import certificates_of, encodings_of
 from mpc.errors import Malformed
 from mpc.kit.header import certified
@@ -21,13 +22,13 @@ KITS_IN_PLAN = 250_000  # bytes of certificates, so that the plan fits into a le
 
 def keys_that_fit(keys: Sequence[Key]) -> int:
     """Return how many of these keys one plan can have, by the size of their kits' certificates."""
-    kits = map(distinct, certificates_of([key.public_key for key in keys]).values())
+    kits = map(distinct, certificates_of([key.public_key for key in keys], user=None).values())
     return max(1, KITS_IN_PLAN // max(1, *(sum(map(len, each.values())) // 2 for each in kits)))
 
 
 def with_kits(plan: Content) -> Content:
     """Return a move with what this vertex's ledger has about its keys."""
-    kits = map(distinct, certificates_of([key.public_key for key in plan.keys]).values())
+    kits = map(distinct, certificates_of([key.public_key for key in plan.keys], user=None).values())
     certificates = [bytes.fromhex(each) for found in kits for each in found.values()]
     return replace(plan, certificates=certificates, restored=sorted(_restored(plan)))
 
@@ -38,8 +39,8 @@ def _restored(plan: Content) -> set[str]:
     return {bytes(gid).hex() for gid in rows.values_list("gid", flat=True)}
 
 
-def facts_about_kits(plan: Content) -> list[dict[str, Any]]:
-    """Return each key's facts about kits, from the plan and from this vertex's ledger."""
+def facts_about_kits(plan: Content, user: ApiUser | None) -> list[dict[str, Any]]:
+    """Return each key's facts about kits, from the plan and from the kits here that `user` may see."""
     stated = defaultdict[bytes, dict[str, str]](dict)
     for certificate in plan.certificates:
         try:
@@ -47,7 +48,7 @@ def facts_about_kits(plan: Content) -> list[dict[str, Any]]:
         except Malformed:
             break  # a dishonest initiator could as well have left the kits out
         stated[header.public_key][header.id.hex()] = certificate.hex()
-    kits = certificates_of([key.public_key for key in plan.keys])
+    kits = certificates_of([key.public_key for key in plan.keys], user=user)
     for public_key, known in kits.items():
         for encoded in encodings_of(public_key):
             known.update(stated[encoded])

@@ -12,13 +12,15 @@ from typing import Annotated
 from uuid import UUID
 
 import msgspec
+from django.db.models import Q
 from msgspec import Meta
 
 from audit import declarations
-from audit.models import Holding, Kit
+from audit.models import Holding
 from audit.queries import declarations_about
 from keys.models import KeyShare, Statement
 from keys.receipts import receipts
+from keys.shares.kits import read_kits
 from mpc.hashing import TH
 from reshare.engine.snapshot import attempt_of, rule_receipts
 from reshare.evidence import preimages
@@ -95,8 +97,9 @@ class Account:
     @cached_property
     def kits(self) -> list[StandingKit]:
         """The key's kits. A replaced generation has only its own, because later ones would show leavers the quorum."""
-        public_keys = KeyShare.objects.filter(identity=self.key_id).values("public_key")
-        found = with_drills(Kit.objects.filter(public_key__in=public_keys))
+        shares = KeyShare.objects.filter(identity=self.key_id).exclude(public_key=None)
+        share = shares.select_related("user").defer("sealed_share").first()
+        found = with_drills(read_kits(Q(public_key=share.public_key), user=share.user)) if share is not None else []
         return [each for each in found if each.kit.header.gid == self.gid or not self.facts.completed]
 
     @cached_property

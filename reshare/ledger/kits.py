@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from celery import shared_task
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from audit import services as audit
 from audit.models import Kit, KitDrill
@@ -14,7 +14,7 @@ from audit.services.people import PROPOSE, check_permission
 from keys import clock
 from keys.kits import files
 from keys.models import KeyShare
-from keys.shares.kits import record_kit, store_kit
+from keys.shares.kits import read_kits, record_kit, store_kit
 from mpc.errors import Malformed
 from mpc.hashing import TH
 from mpc.kit.header import Header
@@ -46,12 +46,12 @@ class StandingKit(NamedTuple):
         return len(self.drilled) >= self.kit.header.threshold
 
 
-def with_drills(kits: QuerySet[Kit]) -> list[StandingKit]:
-    """Return these kits, the oldest first."""
-    found, drills = list(kits.order_by("since", "id")), defaultdict(list)
-    for each in KitDrill.objects.filter(kit_id__in=kits.values("id")).order_by("since", "id") if found else ():
+def with_drills(kits: Sequence[Kit]) -> list[StandingKit]:
+    """Return these kits with their drills."""
+    drills = defaultdict(list)
+    for each in KitDrill.objects.filter(kit_id__in=[kit.id for kit in kits]).order_by("since", "id"):
         drills[each.kit_id].append(each)
-    return [StandingKit(kit, drills[kit.id]) for kit in found]
+    return [StandingKit(kit, drills[kit.id]) for kit in kits]
 
 
 def shares_with_kits() -> QuerySet[KeyShare]:
@@ -89,7 +89,7 @@ def add_drills(text: str, *, actor: str) -> int:
     check_permission(actor, PROPOSE)
     try:
         blocks = list(dict.fromkeys(files.blocks_in(text, files.DRILL, "the text")))
-        kits = Kit.objects.filter(id__in={decode(Drill, each).kit.hex() for each in blocks})
+        kits = read_kits(Q(id__in={decode(Drill, each).kit.hex() for each in blocks}), user=None)
         headers = {kit.header.id: kit.header for kit in kits}
         drills = [checked_drill(each, headers) for each in blocks]
     except InputError as error:

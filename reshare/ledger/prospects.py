@@ -48,7 +48,7 @@ def of_deletions(statements: Statements) -> dict[str, list[str]]:
     signed = {(bytes(rid).hex(), encode_keygen_id(bytes(party))) for rid, party in rows.values_list("subject", "party")}
     own = Deletion.objects.filter(id__in=uuids_in(known)).values_list("attempt", "keygen_id")
     present = signed | set(own)
-    kits = certificates_of({each["key"]["public_key"] for each in known.values()})
+    kits = certificates_of({each["key"]["public_key"] for each in known.values()}, user=None)
     return _warnings(
         [
             _Change(
@@ -94,7 +94,7 @@ def of_calls(statements: Statements) -> dict[str, list[str]]:
     shares = shares_with_kits().filter(id__in=uuids_in([each.get("key_id", "") for each in statements.values()]))
     by_id = {str(share.id): share for share in shares.select_related("identity").defer("sealed_share")}
     public_keys = {key_id: bytes(share.public_key or b"").hex() for key_id, share in by_id.items()}
-    kits, found = certificates_of(set(public_keys.values())), {}
+    kits, found = certificates_of(set(public_keys.values()), user=None), {}
     for subject, each in statements.items():
         if (share := by_id.get(each.get("key_id", ""))) is not None:
             others = {encode_keygen_id(bytes.fromhex(party)) for party in share.parties} - {keygen_id(share)}

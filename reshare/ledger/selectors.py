@@ -12,10 +12,11 @@ from audit.holdings import Exposure, Remains, exposures
 from audit.models import Holding, Kit
 from audit.names import uuids_in
 from keys.kits.custodians import fingerprint
-from keys.models import KeyShare
+from keys.models import ApiUser, KeyShare
 from keys.names import verified_names
 from keys.selectors import fields_of, public_key_hex
 from keys.shares.generations import present_share
+from keys.shares.kits import read_kits
 from mpc.identity import encode_keygen_id
 from mpc.kit.header import OUTSIDE
 from mpc.shares import chain_code_hash
@@ -52,12 +53,12 @@ def _keygen_ids(share: KeyShare) -> list[str]:
     return [encode_keygen_id(bytes.fromhex(party)) for party in share.parties]
 
 
-def ledgers_of(shares: Sequence[KeyShare]) -> list[KeyLedger]:
-    """Return the ledger of each share's key."""
+def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[KeyLedger]:
+    """Return the ledger of each share's key, as operators or this API user see it."""
     found = exposures([share.identity_id for share in shares])
     rows = [row for each in found.values() for row in each.holdings]
     kits, parties = defaultdict(list), {row.keygen_id for row in rows}.union(*map(_keygen_ids, shares))
-    for each in with_drills(Kit.objects.filter(public_key__in=[share.public_key for share in shares])):
+    for each in with_drills(read_kits(Q(public_key__in=[share.public_key for share in shares]), user=user)):
         kits[bytes(each.kit.public_key)].append(each)
         parties.update(map(encode_keygen_id, each.kit.header.parties))
     names = {row.keygen_id: row.holder for row in rows if row.holder} | verified_names(parties)
@@ -69,9 +70,9 @@ def ledgers_of(shares: Sequence[KeyShare]) -> list[KeyLedger]:
     ]
 
 
-def ledgers_of_keys(key_ids: Collection[UUID]) -> list[KeyLedger]:
+def ledgers_of_keys(key_ids: Collection[UUID], user: ApiUser | None = None) -> list[KeyLedger]:
     """Return the ledgers of these `Key`s, in the same order."""
-    return ledgers_of(list(map(present_share, key_ids)))
+    return ledgers_of(list(map(present_share, key_ids)), user)
 
 
 def to_data(ledger: KeyLedger) -> dict[str, Any]:

@@ -46,7 +46,7 @@ class Ledger(ApiView):
         listed = Q(id__in=standing().values("key_id")) | Q(id__in=[after] if after else [])
         listed |= Q(id__in=shares_with_kits().values("identity"))
         page = paged(request, Key.objects.filter(listed, Exists(seen)), lambda key: {"id": key.id})
-        ledgers = selectors.ledgers_of_keys([each["id"] for each in page.data["results"]])
+        ledgers = selectors.ledgers_of_keys([each["id"] for each in page.data["results"]], principal_in(request).user)
         # A key's last holding may have ended between the two queries.
         page.data["results"] = [selectors.to_data(each) for each in ledgers if each.exposure.generations or each.kits]
         return page
@@ -60,7 +60,7 @@ class KeyLedger(ApiView):
     def get(self, request: Request, key_id: str) -> Response:
         """Get the old shares and copies of a key that still count."""
         share = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
-        return Response(selectors.to_data(*selectors.ledgers_of_keys([share.identity_id])))
+        return Response(selectors.to_data(*selectors.ledgers_of_keys([share.identity_id], principal_in(request).user)))
 
 
 class KeyReceiptsFile(ApiView):

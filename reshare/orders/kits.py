@@ -18,6 +18,7 @@ from reshare.models import Move, MovedKey
 from vertex.errors import ApiError
 
 Facts = Mapping[str, Any]
+NAMED_BY_DEALERS = "dealers_kits"  # in the facts of a key whose attempt has failed for an unseen kit
 
 
 class Outlook(NamedTuple):

@@ -16,6 +16,7 @@ from django.db.models import Prefetch
 from audit import services as audit
 from keys.models import KeyShare, Policy, Rule
 from keys.policies.content import policies_with_rules
+from keys.shares.kits import certificates_of
 from reshare.models import Move, MovedKey
 from reshare.orders import queries
 from reshare.orders.kits import distinct, kit_facts
@@ -88,7 +89,9 @@ def own_facts(shares: Iterable[UUID | None]) -> dict[UUID | None, dict[str, Any]
         Policy.objects.prefetch_related(Prefetch("rules", Rule.objects.order_by("name"))).in_bulk(ids) if ids else {}
     )
     facts: dict[UUID | None, dict[str, Any]] = {}
-    for share, owner, copies, kits, restored in rows:
+    for share, owner, copies, has_kits, restored in rows:
+        public_key = bytes(share.public_key or b"").hex()
+        kits = certificates_of([public_key], user=owner)[public_key] if has_kits else {}
         attach(share, user=owner, policy=policies.get(share.policy_id))
         attach(owner, default_policy=policies.get(owner.default_policy_id))
         facts[share.id] = {
@@ -96,7 +99,7 @@ def own_facts(shares: Iterable[UUID | None]) -> dict[UUID | None, dict[str, Any]
             "in_use": share.state in _USABLE and not share.suspended,
             "exports": copies,
             "policies": policies_with_rules(share),
-            **kit_facts(kits or {}, restored=restored),
+            **kit_facts(kits, restored=restored),
         }
     return facts
 

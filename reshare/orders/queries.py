@@ -136,16 +136,15 @@ def move_and_key(moved_id: int) -> tuple[Move, MovedKey]:
 
 def shares_with_owner_and_exports(
     share_ids: Iterable[UUID],
-) -> list[tuple[KeyShare, ApiUser, int, dict[str, str] | None, bool]]:
+) -> list[tuple[KeyShare, ApiUser, int, bool, bool]]:
     """Return each share that exists, with its user and the number of its standing exports, in one round trip.
 
-    Then follow its key's kits, and whether any share of its generation was restored from a backup.
+    Then follow whether its key has kits, and whether any share of its generation was restored from a backup.
     """
     query = f"""
         SELECT {{share:-sealed_share-parties}}, {{owner}},
                (SELECT count(*) FROM keys_shareexport AS found WHERE share_id = share.id AND {EXPORT_STANDS}),
-               (SELECT jsonb_object_agg(kit.id, encode(certificate, 'hex')) FROM audit_kit AS kit
-                 WHERE kit.public_key = share.public_key),
+               EXISTS (SELECT FROM audit_kit AS kit WHERE kit.public_key = share.public_key),
                EXISTS (SELECT FROM audit_holding WHERE origin = share.gid AND kind = 'restored')
           FROM keys_keyshare AS share JOIN keys_apiuser AS owner ON owner.id = user_id WHERE share.id = %s
     """  # noqa: S608 - all parts are constants
@@ -174,9 +173,3 @@ def move_has_place(move_id: UUID, *, at_once: int, unanswered: int) -> bool:
 def try_lock_deletion(deletion_id: UUID) -> bool:
     """Lock a row of the deletion ledger if no other transaction has locked it. Return whether this succeeded."""
     return bool(execute("SELECT FROM audit_deletion WHERE id = %s FOR UPDATE SKIP LOCKED", [deletion_id]))
-
-
-def kits_of(share: KeyShare) -> dict[str, str]:
-    """Return the certificates (hex) of a share's key, by their kits' ids."""
-    query = "SELECT id, encode(certificate, 'hex') FROM audit_kit WHERE public_key = %s ORDER BY id"
-    return dict(fetch(query, [share.public_key]))

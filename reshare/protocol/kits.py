@@ -2,12 +2,13 @@
 
 from collections.abc import Mapping
 
-from audit.models import Kit
+from django.db.models import Q
+
 from keys.models import ProtocolSession
-from keys.shares.kits import record_kit
+from keys.shares.kits import certificates_of_share, read_kits, record_kit
 from reshare.models import MovedKey, Reshare
 from reshare.orders import queries
-from reshare.orders.kits import distinct, header_in, keeps_quorum, refuse_risks
+from reshare.orders.kits import NAMED_BY_DEALERS, distinct, header_in, keeps_quorum, refuse_risks
 from vertex.errors import ApiError
 
 
@@ -23,7 +24,7 @@ def kit_params(row: Reshare) -> dict[str, object]:
         for certificate in shown.values():
             record_kit(bytes.fromhex(certificate))
         params["accepted_kits"] = sorted(shown)
-    return params | {"kits": distinct(queries.kits_of(row.old_share)) if row.old_share is not None else {}}
+    return params | {"kits": distinct(certificates_of_share(row.old_share)) if row.old_share is not None else {}}
 
 
 def named_by(session: ProtocolSession) -> tuple[bytes, ...]:
@@ -39,20 +40,24 @@ def accept_kits(session: ProtocolSession, certificates: Mapping[bytes, bytes]) -
         return
     accepted = session.params.get("accepted_kits", session.params.get("kits", ()))
     # A peer's letter may have brought a kit since this party's message.
-    unnamed = distinct(queries.kits_of(old), named.values()) if old is not None else {}
+    unnamed = distinct(certificates_of_share(old), named.values()) if old is not None else {}
     public_keys = [header_in(each).public_key for each in named.values()]
-    shown = Kit.objects.filter(id__in=accepted, public_key__in=public_keys)
+    shown = read_kits(Q(id__in=accepted, public_key__in=public_keys), user=None)
     if unseen := sorted(distinct(named, (bytes(each.certificate).hex() for each in shown)) | unnamed):
-        raise _refusal(row, unseen)
+        raise _refusal(row, unseen, named)
     if row.moved_id is None:
         refuse_risks(session.share, named.values(), row.new_parties, row.new_threshold)
 
 
-def _refusal(row: Reshare, unseen: list[str]) -> ApiError:
-    """Return the error, and leave the key out of its move, because each further attempt would fail too."""
+def _refusal(row: Reshare, unseen: list[str], named: dict[str, str]) -> ApiError:
+    """Return the error, and leave the key out of its move, because each further attempt would fail too.
+
+    The key's facts keep the kits that the dealers have named, so that the user's next move shows them.
+    """
     if row.moved_id is not None:
         text = f"the key has the recovery kit {unseen[0]}, which operators were not shown: ask again"
-        MovedKey.objects.filter(id=row.moved_id).update(refused=text)
+        facts = queries.move_and_key(row.moved_id)[1].facts | {NAMED_BY_DEALERS: named}
+        MovedKey.objects.filter(id=row.moved_id).update(refused=text, facts=facts)
     elif row.old_share is not None:
         text = f"the key has the recovery kit {unseen[0]}, which is new here: read the ledger, and repeat the call"
     else:

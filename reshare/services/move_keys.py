@@ -26,7 +26,7 @@ from mpc.identity import decode_keygen_id, encode_keygen_id
 from mpc.schemes import scheme_of
 from mpc.wire import MAX_RULES_BYTES
 from reshare.models import Move, MovedKey, Reshare
-from reshare.orders.kits import kit_facts, verified_kits
+from reshare.orders.kits import NAMED_BY_DEALERS, kit_facts, verified_kits
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
 from reshare.services import queries
@@ -91,7 +91,7 @@ def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Seque
         names |= dict.fromkeys(each.parties, label)
     own = own_facts(shares)
     joining = [key for key in keys if shares[key["key_id"]].gid is None]
-    for key, facts in zip(joining, _received_kits(joining), strict=True):
+    for key, facts in zip(joining, _received_kits(joining, user), strict=True):
         own[key["key_id"]] |= facts
     rules = _received_rules(joining)
     rows = [_moved_key(shares[key["key_id"]], key, names, own[key["key_id"]], rules) for key in keys]
@@ -107,10 +107,13 @@ def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Seque
     return move
 
 
-def _received_kits(joining: Sequence[WantedKey]) -> list[dict[str, Any]]:
-    """Return each joining key's facts about kits: those of the request, and those that this vertex knows."""
+def _received_kits(joining: Sequence[WantedKey], user: ApiUser) -> list[dict[str, Any]]:
+    """Return each joining key's facts about kits: those of the request, and those that the user knows here."""
     public_keys = [key.get("public_key", b"").hex() for key in joining]
-    known = certificates_of(public_keys)
+    known = certificates_of(public_keys, user=user)
+    failed = MovedKey.objects.filter(move__user=user, facts__has_key=NAMED_BY_DEALERS).exclude(refused="")
+    for facts in failed.filter(facts__public_key__in=public_keys).values_list("facts", flat=True):
+        known[facts["public_key"]] |= facts[NAMED_BY_DEALERS]
     return [
         kit_facts(verified_kits(key.get("kits", ()), each) | known[each], restored=key.get("restored", False))
         for key, each in zip(joining, public_keys, strict=True)

@@ -15,12 +15,13 @@ from vertex.errors import ApiError
 
 @dataclass(frozen=True)
 class Scope:
-    """The rows of a proof. `keys` are reported even if they had no reshare."""
+    """The rows of a proof. `keys` are reported even if they had no reshare. `user` is None for operators."""
 
     text: str
     attempts: QuerySet[Reshare]
     moved: QuerySet[MovedKey]
     keys: tuple[UUID, ...]
+    user: ApiUser | None
 
 
 def scope_of(
@@ -60,7 +61,7 @@ def scope_of(
         moved = moved.filter(move__created_at__lt=after)
         attempts = attempts.filter(Q(created_at__lt=after) | Q(moved__in=moved))
         words.append(f"until {cleaned(end)}")
-    return Scope(", ".join(words), attempts, moved, (key.identity_id,) if key and len(words) == 1 else ())
+    return Scope(", ".join(words), attempts, moved, (key.identity_id,) if key and len(words) == 1 else (), user)
 
 
 def _span(name: str, typed: str) -> tuple[datetime | None, datetime | None]:

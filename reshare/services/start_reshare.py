@@ -15,6 +15,7 @@ from keys.sessions.relays import resolve
 from keys.sessions.rooms import Room, RoomRefused
 from keys.sessions.services import in_flight, session_open
 from keys.shares import bans
+from keys.shares.kits import certificates_of_share
 from keys.shares.permissions import require
 from mpc.identity import encode_keygen_id
 from mpc.quorums import deletions_range
@@ -23,7 +24,6 @@ from reshare.models import Reshare
 from reshare.orders.attempt_orders import has_open_attempt, may_supersede, policy_confirms
 from reshare.orders.kits import refuse_risks
 from reshare.orders.moves import approved_key
-from reshare.orders.queries import kits_of
 from reshare.services import queries
 from vertex.errors import ApiError
 
@@ -204,7 +204,7 @@ def _open(
     if move_id is not None and (moved is None or moved.move_id != move_id):
         raise ApiError("reshare_conflict", "the operators' decision about this move does not cover this reshare")
     if old and moved is None and not refresh:
-        refuse_risks(key, kits_of(key).values(), new, threshold)
+        refuse_risks(key, certificates_of_share(key).values(), new, threshold)
     permit = None
     if old:
         token = operation.token if operation is not None else ""

@@ -80,7 +80,7 @@ def _keys(scope: Scope, rows: Sequence[Reshare], moved: Sequence[MovedKey]) -> I
         parties[public_keys[each.key_id]].add(bytes(each.party).hex())
     for row in rows:
         parties[_public_key(row)].update(row.old_parties, row.new_parties)
-    kits = certificates_of(titles)
+    kits = certificates_of(titles, user=scope.user)
     for public_key, found in kits.items():
         parties[public_key].update(party.hex() for kit in found.values() for party in header_in(kit).parties)
     names = _names(set().union(*parties.values()), moved, [each for found in holdings.values() for each in found])

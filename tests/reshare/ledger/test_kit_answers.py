@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from audit.models import KitDrill
 from keys.kits import files
 from keys.kits.custodians import fingerprint
-from keys.models import KeyShare
+from keys.models import KeyShare, PartyIdentity
 from keys.shares.kits import record_kit
 from mpc.kit.recovery import Drill
 from mpc.wire import decode, encode
@@ -155,3 +155,16 @@ def test_survival_counts_vertices_and_only_kits_with_the_keys_chain_code(key, ad
 def test_kit_of_a_failed_attempt_is_marked(key):
     KitFile.objects.create(id=record_kit(certificate(kit())).id, plan_id=key.id, index=0, key_id=key.identity_id)
     assert "not finished here" in visible(client_of("viewer").get(f"/console/keys/keyshare/{key.id}/change/"))
+
+
+@pytest.mark.parametrize(
+    ("party", "suspended", "sees"),
+    [("Z", "", True), ("Z", KeyShare.RESTORED, False), ("A", KeyShare.RESTORED, True)],
+    ids=["agreed", "invented", "signed the kit"],
+)
+def test_restored_share_shows_its_user_the_kits_unless_it_may_be_invented(key, bob, party, suspended, sees):
+    record_kit(certificate(kit()))
+    KeyShare.objects.update(user=bob.user, suspended=suspended, backed_up_at=key.created_at)
+    PartyIdentity.objects.update(public=identity(party).public)
+    assert bool(bob.call(f"GET /keys/{key.id}/ledger").json()["kits"]) == sees
+    assert bool(bob.call(f"GET /keys/{key.id}/ledger/receipts").json()["entries"]) == sees
