@@ -34,6 +34,7 @@ from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.attaching import PolicyOfKey, PolicyOfUser, key_policy_set, user_policy_set
 from keys.policies.callers import waiver_sentence
 from keys.policies.content import content_of
+from keys.shares.generations import share_standing_for
 
 _NO_POLICY = "none"  # the query's `policy` for detaching
 
@@ -64,7 +65,7 @@ class _WaiverForm(forms.Form):
 def of_key(policies: ReadOnlyAdmin, request: HttpRequest, key_id: UUID) -> HttpResponse:
     """Show the page that changes a key's policy."""
     check_may_write(request)
-    key = get_object_or_404(KeyShare.objects.defer("sealed_share"), pk=key_id)
+    key = share_standing_for(get_object_or_404(KeyShare.objects.defer("sealed_share"), pk=key_id))
     heading, service = f"Policy of the key {key.title}", partial(key_policy_set, key_id=key.pk)
     holder = _Holder(key, heading, key.policy, "this key", PolicyOfKey.name, service, bool(key.received_policies))
     return _page(policies, request, holder)

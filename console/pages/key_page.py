@@ -29,7 +29,7 @@ from keys.names import verified_names
 from keys.selectors import public_key_hex
 from keys.services import reactivation
 from keys.shares import bans
-from keys.shares.generations import generations_of, precedence, present_share, present_shares
+from keys.shares.generations import generations_of, share_standing_for
 from mpc.identity import decode_keygen_id, encode_keygen_id
 from peers.models import PeerParty, Plan
 from peers.schedule.status import status_of
@@ -84,11 +84,7 @@ def shown_share(named: KeyShare) -> KeyShare:
     """Return the share that stands for a share's key. A suspended share has its own page, for its decision."""
     if named.suspended and named.state not in KeyShare.ENDED:
         return named
-    share = present_share(named.identity_id)
-    if share.state in KeyShare.ENDED and share.public_key is not None:  # this vertex may have joined again
-        same = KeyShare.objects.filter(public_key=share.public_key, scheme=share.scheme, user=share.user_id)
-        return max(present_shares(same).defer("sealed_share"), key=precedence)
-    return share
+    return share_standing_for(named)
 
 
 def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:

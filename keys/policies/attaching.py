@@ -6,18 +6,27 @@ from uuid import UUID
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from audit.models import Decision
 from audit.services import DecisionKind, Question, owner_actors
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.admission import check_default_policy, check_policy_of_key
 from keys.policies.callers import waiver_sentence
-from keys.policies.changes import change_or_propose, count_keys, lock_key, lock_policy, lock_user, record_change
+from keys.policies.changes import (
+    change_or_propose,
+    count_keys,
+    lock_key,
+    lock_keys,
+    lock_policy,
+    lock_user,
+    record_change,
+)
 from keys.policies.content import content_of
 from keys.policies.spent import take_over_counts
 from keys.policies.waiting import end_refused_sessions
 from keys.selectors import public_key_hex
+from keys.shares.generations import other_lines
 from keys.signals import callers_changed
 from vertex.errors import ApiError
 
@@ -27,13 +36,14 @@ _ONE_KEY, _ALL_KEYS = "this key", "every key of this user"
 def key_policy_set(
     *, key_id: UUID, policy_id: UUID | None, callers_sign_anything: bool = False, actor: str
 ) -> Decision | None:
-    """Attach a policy to a key share. If `policy_id` is None, detach the present policy.
+    """Attach a policy to the key of any share. If `policy_id` is None, detach the present policy.
 
     Two people must decide if the change could allow more calls than before. Return the decision if it still waits for
     the second person, else None. With `callers_sign_anything` the actor confirms the policy's waiver.
     """
     with transaction.atomic():
-        key, policy = lock_key(key_id), lock_policy(policy_id) if policy_id is not None else None
+        key = _key_to_change(key_id, detaches=policy_id is None)
+        policy = lock_policy(policy_id) if policy_id is not None else None
         _check_has_waiver(policy, confirmed=callers_sign_anything)
         if policy is None and key.policy_id is None and not key.received_policies:
             raise ApiError("policy_not_found", "this key has no policy")
@@ -41,7 +51,7 @@ def key_policy_set(
             return None
         if _only_protects(key.policy_id, policy) and not key.received_policies:
             check_policy_of_key(key, policy)
-            attach_to_keys([key], policy, actor)
+            attach_to_keys(with_other_attempts(key), policy, actor)
             return None
     _check_waiver_confirmed(policy, _ONE_KEY, confirmed=callers_sign_anything)
     return change_or_propose(PolicyOfKey.name, str(key_id), actor, acknowledged=True, policy_id=policy_id)
@@ -74,7 +84,7 @@ class PolicyOfKey(DecisionKind):
     done = "The key has the new policy."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        key, policy = lock_key(UUID(subject)), _named(arguments)
+        key, policy = self._locked(subject, arguments)
         if policy != key.policy:
             check_policy_of_key(key, policy)
         statement = {
@@ -88,7 +98,12 @@ class PolicyOfKey(DecisionKind):
         return _question(statement, key.user, waiver_sentence(policy, _ONE_KEY))
 
     def carry_out(self, decision: Decision) -> None:
-        attach_to_keys([lock_key(UUID(decision.subject))], _named(decision.arguments), decision.decided_by or "")
+        key, policy = self._locked(decision.subject, decision.arguments)
+        attach_to_keys(with_other_attempts(key), policy, decision.decided_by or "")
+
+    @staticmethod
+    def _locked(subject: str, arguments: Mapping[str, Any]) -> tuple[KeyShare, Policy | None]:
+        return _key_to_change(UUID(subject), detaches=arguments.get("policy_id") is None), _named(arguments)
 
 
 class PolicyOfUser(DecisionKind):
@@ -110,6 +125,19 @@ class PolicyOfUser(DecisionKind):
 
     def carry_out(self, decision: Decision) -> None:
         _set_default(lock_user(UUID(decision.subject)), _named(decision.arguments), decision.decided_by or "")
+
+
+def _key_to_change(share_id: UUID, *, detaches: bool) -> KeyShare:
+    """Lock and return the present share of a share's key. Raise `share_erased` if no share is left to protect.
+
+    The erased shares of an earlier membership keep their policy in use. So they are next once the key has none.
+    """
+    key = lock_key(share_id)
+    if detaches:
+        return key if key.policy_id is not None or key.received_policies else lock_keys([share_id])[0]
+    if key.state in KeyShare.ENDED:
+        raise ApiError("share_erased", "this vertex has no share of this key any more: attach the policy at a holder")
+    return key
 
 
 def _question(statement: dict[str, Any], user: ApiUser, waiver: str) -> Question:
@@ -137,6 +165,15 @@ def _check_waiver_confirmed(policy: Policy | None, keys: str, *, confirmed: bool
 
 def _only_protects(before: UUID | None, policy: Policy | None) -> bool:
     return before is None and policy is not None and not policy.has_grants
+
+
+def with_other_attempts(key: KeyShare) -> list[KeyShare]:
+    """Return a locked key, and the shares of this vertex's other attempts to join it, which may still become active.
+
+    A share with a policy of its own keeps it. One with received rules doesn't sign before a policy is attached to it.
+    """
+    waiting = Q(state__in=(KeyShare.State.QUARANTINED, KeyShare.State.PARKED), predecessor=None, generation__gt=1)
+    return [key, *KeyShare.objects.filter(other_lines(key), waiting, policy=key.policy_id, received_policies=[])]
 
 
 def attach_to_keys(keys: Sequence[KeyShare], policy: Policy | None, actor: str) -> None:

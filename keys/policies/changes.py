@@ -13,6 +13,7 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer, decide
 from keys.models import ApiUser, KeyShare, Policy, Rule
+from keys.shares.generations import other_lines, share_standing_for
 from vertex.errors import ApiError, get_or_refuse
 
 
@@ -55,8 +56,12 @@ def is_used(policy: Policy) -> bool:
 
 
 def lock_key(key_id: UUID) -> KeyShare:
-    """Return a key, locked as in `lock_keys`."""
-    return lock_keys([key_id])[0]
+    """Return the share that stands for a share's key now. Lock all shares of the key, as in `lock_keys`."""
+    shares = KeyShare.objects.select_related("identity").defer("sealed_share")
+    named = get_or_refuse(shares, "key_id_not_exists", "there is no such key", id=key_id)
+    of_key = KeyShare.objects.filter(Q(identity=named.identity_id) | other_lines(named))
+    list(of_key.select_for_update().order_by("created_at").values("id", "identity"))
+    return share_standing_for(named)
 
 
 def lock_keys(ids: Collection[UUID]) -> list[KeyShare]:

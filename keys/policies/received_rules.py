@@ -11,7 +11,7 @@ from django.db.models import Exists, OuterRef, Q
 from audit import services as audit
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.name_forms import shortened
-from keys.policies.attaching import attach_to_keys
+from keys.policies.attaching import attach_to_keys, with_other_attempts
 from keys.policies.builtin import KINDS
 from keys.policies.changes import lock_key, lock_keys, lock_rules
 from keys.policies.content import why_missing
@@ -34,7 +34,7 @@ def received_rules_attach(*, key_id: UUID, actor: str) -> Policy:
             text = f'the policy "{each["name"][:200]}" of the old quorum has not arrived: {why_missing(each)}'
             raise ApiError("policy_not_found", f"{text}. Create it here, and use attach-policy-to-key")
     policy = _received_policy(str(key_id), key.received_policies, key, {}, actor)
-    attach_to_keys([key], policy, actor)
+    attach_to_keys(with_other_attempts(key), policy, actor)
     return policy
 
 

@@ -40,6 +40,24 @@ def present_share(key_id: UUID) -> KeyShare:
     return max(queries.last_shares(key_id), key=precedence)
 
 
+def other_lines(share: KeyShare) -> Q:
+    """Return the condition for the shares that a key has under other identities, because this vertex joined it anew.
+
+    Shares of a generation in which this share's party takes part belong to another holder.
+    """
+    same = Q(public_key=share.public_key or b"", scheme=share.scheme, user=share.user_id)
+    return same & ~Q(identity=share.identity_id) & ~Q(parties__contains=[bytes(share.identity.public).hex()])
+
+
+def share_standing_for(named: KeyShare) -> KeyShare:
+    """Return the present share of a share's key, also if this vertex has left the key and joined it again."""
+    share = present_share(named.identity_id)
+    if share.state not in (*KeyShare.ENDED, State.PARKED):
+        return share
+    others = KeyShare.objects.filter(other_lines(share)).select_related("identity", "user").defer("sealed_share")
+    return max([share, *present_shares(others)], key=precedence)
+
+
 def present_shares(shares: QuerySet[KeyShare]) -> QuerySet[KeyShare]:
     """Return those shares that stand for their keys. A key that this vertex has left and joined again has one."""
     rank = Case(*(When(state=state, then=value) for state, value in _RANKS.items()))

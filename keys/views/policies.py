@@ -207,10 +207,13 @@ class SetSchedule(PolicyChange):
 class AttachPolicy(PolicyChange):
     """POST /admin/policies/attach-policy-to-key"""
 
-    @refuses("policy_not_found", "key_id_not_exists", "policy_validation_failed")
+    @refuses("policy_not_found", "key_id_not_exists", "policy_validation_failed", "share_erased")
     @extend_schema(request=PolicyOfKeySerializer, responses={200: Empty, 202: Waiting()})
     def post(self, request: Request) -> Response:
-        """Attach a policy to a key. If it replaces another policy or has grants, two operators decide."""
+        """Attach a policy to a key. If it replaces another policy or has grants, two operators decide.
+
+        The id of an earlier share stands for the key's present one.
+        """
         return self.change(request, attaching.key_policy_set, PolicyOfKeySerializer)
 
 

@@ -25,7 +25,14 @@ from vertex.openapi import Empty, refuses
 class Approve(decisions.Approve):
     """POST /decisions/{id}/approve"""
 
-    @refuses("not_found", "already_voted", "policy_validation_failed", "policy_not_found", "user_id_not_exists")
+    @refuses(
+        "not_found",
+        "already_voted",
+        "policy_validation_failed",
+        "policy_not_found",
+        "user_id_not_exists",
+        "share_erased",
+    )
     @extend_schema(request=ApproveSerializer, responses={200: decisions.ApprovedAnswer})
     def post(self, request: Request, decision_id: str) -> Response:
         """Approve a request or a proposal. If two operators must decide, the second one does it at the console. Other
