@@ -13,8 +13,9 @@ from node import queries
 from peers.generations import withdraw_futile_decisions
 from peers.plans.orders import delete_old_plans
 from peers.sweep import sweep as sweep_peers
-from reshare.ledger.decisions import request_declarations
 from reshare.orders import wake
+from reshare.orders.destruction import request_declarations
+from reshare.orders.kept_backups import review_decisions
 from reshare.services import clean_up, restore_backup
 from vertex.celery import app
 from vertex.liveness import partly_reconciled, reconciled
@@ -56,6 +57,7 @@ def clean_once() -> bool:
     sealed_secrets.request_renewal()
     delete_old_questions()
     decisions_expire()
+    review_decisions()
     withdraw_futile_decisions()
     delete_old_plans()
     audit.record_counted_refusals()

@@ -16,6 +16,7 @@ class ReshareConfig(AppConfig):
         from reshare.ledger.losses import FOUND, LOST
         from reshare.ledger.prospects import of_calls, of_deletions, of_moves
         from reshare.ledger.selectors import names as holding_names
+        from reshare.orders.backups_decision import BackupsDestroyed
         from reshare.orders.decisions import CHOICES
         from reshare.orders.move_decision import MoveKeys
         from reshare.protocol.session import ReshareHandler
@@ -24,7 +25,7 @@ class ReshareConfig(AppConfig):
         names.register(holding_names)
         names.register(selectors.names)
         register(ReshareHandler())
-        for decision_kind in (*CHOICES.values(), MoveKeys(), DESTROYED, LOST, FOUND):
+        for decision_kind in (*CHOICES.values(), MoveKeys(), BackupsDestroyed(), DESTROYED, LOST, FOUND):
             services.register(decision_kind)
         prospects.register(services.DeleteShare.name, of_deletions)
         prospects.register(MoveKeys.name, of_moves)

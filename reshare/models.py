@@ -50,6 +50,8 @@ class MovedKey(models.Model):
     facts = models.JSONField()  # what operators were shown about this key
     # The reason why the decision does not cover this key. Empty if it does.
     refused = models.CharField(max_length=300, default="", blank=True)
+    # Operators have approved the move without stating that the share's exports are destroyed.
+    keeps_exports = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         default_permissions = ()

@@ -29,7 +29,7 @@ from reshare.engine.alarms import Alarm
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import CHOICES
 from reshare.services.move_keys import MAX_KEYS, Stage
-from vertex.openapi import ErrorSerializer, PeerOutcomeSerializer
+from vertex.openapi import BackupsDecisionSerializer, ErrorSerializer, PeerOutcomeSerializer
 
 
 @extend_schema_field({"type": "integer", "minimum": 1, "maximum": settings.VERTEX_MAX_PARTIES})
@@ -318,6 +318,7 @@ class PlanAnswer(serializers.Serializer[Any]):
 
 class MoveAnswer(MoveLineAnswer):
     plan = PlanAnswer(allow_null=True)
+    backups_decision = BackupsDecisionSerializer(allow_null=True)
     stages = serializers.DictField(child=serializers.IntegerField(), help_text="The number of keys in each stage.")
     keys = MovedKeyAnswer(many=True)
     party_names = PartyNames()

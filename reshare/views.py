@@ -7,6 +7,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit import services as audit
+from audit.models import Deletion
 from keys.models import Operation
 from keys.receipts.receipts import Bundle
 from keys.request_fields import PageSerializer
@@ -28,6 +29,7 @@ from keys.views.base import (
     perform_call,
     valid,
 )
+from keys.views.decisions import check_exports_destroyed
 from reshare import selectors
 from reshare.orders import attempt_orders
 from reshare.orders.decisions import CHOICES
@@ -153,8 +155,11 @@ class ConfirmDeletion(OperatorDecision):
         """Confirm the deletion of this vertex's old share. If two operators must decide, this call only proposes it."""
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
         fields = valid(VoteSerializer, request.data)
+        deletion = attempt_orders.deletion_of(row)
+        if deletion.ready_at is not None and deletion.state in (Deletion.State.PENDING, Deletion.State.ABORTED):
+            check_exports_destroyed(deletion.statement, fields)
         answer = operator_answer(request, fields, acknowledged=fields["exports_destroyed"])
-        audit.decide(kind=audit.DeleteShare.name, subject=str(attempt_orders.deletion_of(row).id), answer=answer)
+        audit.decide(kind=audit.DeleteShare.name, subject=str(deletion.id), answer=answer)
         row.refresh_from_db()
         return Response(selectors.reshare_detail(row))
 

@@ -82,6 +82,16 @@ class PeerOutcomeSerializer(serializers.Serializer[Any]):
     )
     err_type = serializers.CharField(required=False, help_text="The peer's error type, or the cause of the failure.")
     decision_id = serializers.UUIDField(required=False, help_text="The decision that waits at that peer.")
+    until = serializers.DateTimeField(
+        required=False, help_text="With `ready`: that decision is about old backups, and this is its deadline."
+    )
+
+
+class BackupsDecisionSerializer(serializers.Serializer[Any]):
+    """The decision in which this vertex's operators state that the backups of a move's old shares are destroyed."""
+
+    decision_id = serializers.UUIDField()
+    until = serializers.DateTimeField(help_text="The deadline, after which this vertex no longer confirms the move.")
 
 
 class ErrorSerializer(serializers.Serializer[Any]):

@@ -55,6 +55,8 @@ class Decision(models.Model):
     proposed_by = models.CharField(max_length=200, null=True)  # the first operator, if two must decide
     decided_by = models.CharField(max_length=200, null=True)
     decided_at = models.DateTimeField(null=True)
+    # An operator has approved without the optional statement that exports are destroyed. Earlier releases required it.
+    keeps_exports = models.BooleanField(default=False, db_default=False)
     created_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:

@@ -37,7 +37,8 @@ class OperatorAnswer:
 
     `statement_hash` (32 bytes) is the hash of the facts that the operator saw. `in_person` means that the operator
     answered at the console, with a passkey or a password. `proof` is the passkey's signature. `acknowledged` means that
-    the operator confirms the question's condition, and `accepts_kit_risk` the statement's `KIT_RISK`.
+    the operator confirms the question's condition, and `accepts_kit_risk` the statement's `KIT_RISK`. With
+    `exports_destroyed`, the operator states that the exported copies of the shares are destroyed.
     """
 
     actor: str
@@ -47,6 +48,7 @@ class OperatorAnswer:
     acknowledged: bool = False
     proof: Proof | None = None
     accepts_kit_risk: bool = False
+    exports_destroyed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,13 +56,15 @@ class Question:
     """The current facts on which operators decide.
 
     The operators in `involved` own the API user that asked for the change, so they may not approve it. `condition` is a
-    sentence that each operator must confirm, or empty.
+    sentence that each operator must confirm, or empty. With `has_exports`, operators may add `exports_destroyed`, which
+    counts only if all of them do.
     """
 
     statement: dict[str, Any]
     user_id: UUID | None = None
     involved: frozenset[str] = frozenset()
     condition: str = ""
+    has_exports: bool = False
 
 
 class AliasEvent(NamedTuple):
@@ -151,8 +155,11 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
         raise ApiError("bad_request_params", f"{text}. Accept that (accept_kit_risk), or reject the move")
     decision = _open_locked(kind, subject, current) or _new(kind, subject, named, question, asked_by=answer.actor)
     agreement = Agreement(decision_kind.people, question.involved, decision)
+    keeps_exports = question.has_exports and not answer.exports_destroyed
     if agreement.step_of(answer.actor, in_person=answer.in_person) is Step.PROPOSE:
+        decision.keeps_exports = keeps_exports
         return _propose(decision, answer, agreement)
+    decision.keeps_exports |= keeps_exports
     if settings.VERTEX_TWO_PERSON and answer.statement_hash is None:
         raise ApiError("bad_request_params", "statement_hash is required: the hash of the facts that you approve")
     if decision.proposed_by is not None:
@@ -293,6 +300,8 @@ def _record(action: str, decision: Decision, actor: str, proof: Proof | None = N
         "reason": decision.reason,
         **more,
     }
+    if decision.keeps_exports:
+        data["exports_destroyed"] = False
     if proof is not None:
         data["passkey"] = msgspec.to_builtins(proof)
     alias = DECISION_KINDS[decision.kind].alias_event(action, decision)

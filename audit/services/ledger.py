@@ -28,6 +28,7 @@ from audit.statement import DeletionStatement
 from vertex.errors import ApiError
 
 _STATE = Deletion.State
+_DESTROYED = "state that every exported copy of this share is destroyed"
 # The possible next states for each state. An aborted deletion can still become erased, because the reshare can complete
 # although one party has voted to abort it.
 _MARKS: dict[str, frozenset[str]] = {
@@ -96,7 +97,7 @@ class DeleteShare(DecisionKind):
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         deletion = _own_locked(UUID(subject))
         _check_open(deletion)
-        condition = "state that every exported copy of this share is destroyed" if deletion.statement["exports"] else ""
+        condition = _DESTROYED if deletion.statement["exports"] else ""
         return Question(deletion.statement, involved=owner_actors(deletion.owner), condition=condition)
 
     def carry_out(self, decision: Decision) -> None:
@@ -105,6 +106,7 @@ class DeleteShare(DecisionKind):
             actor=decision.decided_by or "",
             reason=decision.reason,
             proposed_by=decision.proposed_by,
+            exports_destroyed=bool(decision.statement["exports"]),  # each operator has confirmed the condition
         )
 
     def may_reject(self, subject: str) -> bool:
@@ -125,17 +127,21 @@ class DeleteShare(DecisionKind):
 
 
 @transaction.atomic
-def deletion_confirm(*, deletion_id: UUID, actor: str, reason: str, proposed_by: str | None = None) -> Deletion:
+def deletion_confirm(
+    *, deletion_id: UUID, actor: str, reason: str, proposed_by: str | None = None, exports_destroyed: bool = False
+) -> Deletion:
     """Confirm the deletion of this vertex's old share, after operators or a policy have allowed it.
 
-    This is possible even after this vertex has voted to abort the reshare. Raise ApiError: not_found, already_voted,
-    deletion_not_ready.
+    This is possible even after this vertex has voted to abort the reshare. If the share was exported, operators must
+    have stated `exports_destroyed`. Raise ApiError: not_found, already_voted, deletion_not_ready.
     """
     deletion = _own_locked(deletion_id)
     _check_open(deletion)
     previous = deletion.state
-    # If the share was exported, operators can only confirm after they state that every exported copy is destroyed.
-    deletion.exports_destroyed = bool(deletion.statement["exports"])
+    if deletion.statement["exports"]:
+        if not exports_destroyed:
+            raise ApiError("deletion_not_ready", f"this share was exported: an operator must {_DESTROYED}")
+        deletion.exports_destroyed = True
     _decide(deletion, _STATE.CONFIRMED, actor, reason)
     signals.deletion_confirmed.send(sender=Deletion, deletion=deletion, actor=actor, previous=previous)
     exports = deletion.exports_destroyed

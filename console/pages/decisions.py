@@ -79,7 +79,14 @@ class DecisionPage:
         self.agreement = agreement_on(self.decision_kind, self.question, self.proposal)
         self.changed = self.proposal is not None and self.agreement.proposal is None
         self.form = DecisionForm(request, kind=kind, subject=subject, question=self.question)
+        if not self._first_has_stated_exports():  # the console asks for that only after the new shares are stored
+            del self.form.fields["exports_destroyed"]
         self.may_decide = request.user.has_perm(APPROVE if self.decision_kind.people == 1 else PROPOSE)
+
+    def _first_has_stated_exports(self) -> bool:
+        if self.question is None or not self.question.has_exports or (proposal := self.agreement.proposal) is None:
+            return False
+        return self.agreement.first is not None and not proposal.keeps_exports
 
     def chosen_arguments(self) -> Mapping[str, Any]:
         """Return the details of the change that the page shows and decides. By default they are the proposal's."""

@@ -1,14 +1,15 @@
 """Console pages about moves: what each waits for, the progress of its keys, and the orders of one operator."""
 
 from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
 from typing import Any
 
 from django.contrib import admin, messages
 from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import PermissionDenied
-from django.db.models import Count, OuterRef, QuerySet, Subquery
+from django.db.models import Count, F, OuterRef, QuerySet, Subquery
 from django.db.models.fields.json import KeyTransform
-from django.db.models.functions import Coalesce
+from django.db.models.functions import Coalesce, Now
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.utils.html import format_html
@@ -32,7 +33,8 @@ from peers.plans.content import works_without
 from peers.plans.orders import plan_continue
 from peers.plans.state import PlanState, read
 from reshare.models import Move, MovedKey, Reshare
-from reshare.orders import moves
+from reshare.orders import kept_backups, moves
+from reshare.orders.decisions import HOLDING, Supersede
 from reshare.orders.move_decision import MoveKeys
 from reshare.services.move_keys import move_detail
 from vertex.errors import ApiError
@@ -184,6 +186,8 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         "refresh": (3 if len(keys) <= _SHOWN else 15) if unfinished or missing else 0,
         "decision_url": decision_url(MoveKeys.name, str(move.id)),
         "decide": _DECIDE.get(move.state, ""),
+        **_about_backups(move, detail),
+        "hung": _hung(move) if "stored" in detail["stages"] or "refused" in detail["stages"] else [],
         "digits": vertices.listed(),
         "ids": [("id of the move", str(move.id))],
     }
@@ -199,6 +203,27 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         "asked_by": f"the API user {move.user.name}" if move.user is not None else "",
         "missing": plan_words.missing_text([*waits, *missing]),
     }
+
+
+def _about_backups(move: Move, detail: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the variables about the old backups that operators can now destroy, with or without an open decision."""
+    has_exports = any(key["facts"]["exports"] for key in detail["keys"])
+    waiting = detail["backups_decision"]
+    return {
+        "backups": len(kept_backups.replaced_keys(move.id)) if has_exports else 0,
+        "backups_url": decision_url(kept_backups.KIND, str(move.id)),
+        "backups_until": datetime.fromisoformat(waiting["until"]) if waiting else None,
+    }
+
+
+def _hung(move: Move) -> list[dict[str, Any]]:
+    """Return the move's reshares whose time to vote has ended without an outcome, and in which this vertex can deal."""
+    rows = Reshare.objects.filter(moved__move=move, state=Reshare.State.VOTING, old_share__state__in=HOLDING)
+    late = rows.filter(began_at__lt=Now() - F("vote_by") * timedelta(seconds=1)).order_by("created_at")
+    return [
+        {"name": name, "url": decision_url(Supersede.name, str(pk)), "is_ordered": Supersede.order in orders}
+        for pk, name, orders in late.values_list("pk", "moved__facts__name", "orders")[:_SHOWN]
+    ]
 
 
 def _of_plan(state: PlanState, about: Mapping[str, Any], live: Mapping[str, Any]) -> dict[str, Any]:

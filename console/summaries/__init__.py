@@ -26,6 +26,7 @@ def register_summarisers() -> None:
         register(name, reshares.order_summary, load=reshares.load_reshares)
     register("move", moves.move_summary, load=moves.load_moves)
     register("move", plans.planned_move_summary, load=plans.load_plans, having="plan")
+    register("backups_destroyed", moves.backups_summary, load=moves.load_deadlines)
     register("new_key", plans.new_key_summary, load=plans.load_plans)
     register("kit", kit_making.kit_summary)
     register("custodian", kit_making.custodian_summary)

@@ -3,6 +3,7 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -11,18 +12,20 @@ from django.utils.html import format_html, format_html_join
 from audit.names import uuids_in
 from console.summaries.words import policies_text
 from console.toolkit.day_totals import totals_of_move
-from console.toolkit.labels import Fact, Text, bold, counted, whole
+from console.toolkit.labels import Fact, Text, bold, counted, quoted, whole
 from console.toolkit.parties import ClaimedName, change_text, is_verified, quorum_text, vertex_label
 from console.toolkit.summaries import Case, Summary
 from console.toolkit.vertices import Vertices, known_digits
 from reshare.models import Move, MovedKey
+from reshare.orders.kept_backups import waiting_decision
 from reshare.services.move_keys import UNSIGNED
 
 _QUORUMS = re.compile(r"(\d+) × (\d+) of (.*) → (\d+) of (.*)")
 _COMMA = re.compile(r", (?![^()]*\))")  # not one in a remark such as "(user x, y)"
 _OPEN_KEYS = 20  # a longer list of keys is folded
+EXPORTED = "This vertex's shares have backups, which you need not destroy before the new shares are stored"
 _UNUSUAL = {
-    "keys_with_exported_copies": "Copies of this vertex's shares were exported, and are not erased with them",
+    "keys_with_exported_copies": EXPORTED,
     "keys_that_a_policy_refuses_to_move": "A policy refuses the move",
     "keys_whose_quorum_changes_its_size": "The threshold or the number of shares changes",
     "keys_that_need_a_leaving_vertex": "A vertex that leaves must take part",
@@ -128,9 +131,39 @@ def key_facts(move_id: str) -> Iterator[Fact]:
     columns = ("facts__name", "facts__public_key", "refused")
     rows = sorted(MovedKey.objects.filter(move=UUID(move_id)).values_list(*columns), key=str)
     for label, keys in (("keys", [row for row in rows if not row[2]]), ("left out", [row for row in rows if row[2]])):
-        lines = ((bold(name), whole(key) if key else "", reason) for name, key, reason in keys)
-        listed = format_html('<ul class="vx-keys">{}</ul>', format_html_join("", "<li>{} {} {}</li>", lines))
-        if len(keys) > _OPEN_KEYS:
-            listed = format_html("<details><summary>{}</summary>{}</details>", counted(len(keys), "key"), listed)
         if keys:
-            yield label, listed
+            yield label, key_list(keys)
+
+
+def key_list(keys: Sequence[tuple[str, str, str]]) -> Text:
+    """Return a list of keys, each given by its name, its public key and a remark. A long one is folded."""
+    lines = ((bold(name), whole(key) if key else "", remark) for name, key, remark in keys)
+    listed = format_html('<ul class="vx-keys">{}</ul>', format_html_join("", "<li>{} {} {}</li>", lines))
+    if len(keys) <= _OPEN_KEYS:
+        return listed
+    return format_html("<details><summary>{}</summary>{}</details>", counted(len(keys), "key"), listed)
+
+
+def load_deadlines(cases: Sequence[Case]) -> dict[str, datetime]:
+    """Return the deadline of each open decision about a move's backups."""
+    waiting = {case.subject: waiting_decision(UUID(case.subject)) for case in cases if case.is_open}
+    return {subject: each.until for subject, each in waiting.items() if each is not None}
+
+
+def backups_summary(case: Case) -> Summary:
+    """Return the summary of the decision that the backups of a move's old shares are destroyed."""
+    exports = case.statement["exports"]
+    what = format_html("the key {}", quoted(exports[0]["name"])) if len(exports) == 1 else f"{len(exports)} keys"
+    keys = [(each["name"], each["public_key"], f"exported {counted(each['count'], 'time')}") for each in exports]
+    return Summary(
+        format_html("state that the old backups of {} are destroyed", what),
+        "The signed statement can't be taken back.",
+        facts=[("keys", key_list(keys))],
+        ids=(
+            (format_html("{} of {}", label, quoted(each["name"])), whole(each[entry]))
+            for each in exports
+            for entry, label in (("key_id", "key id"), ("rid", "id of the reshare"))
+        ),
+        replaces=["exports"],
+        until=case.loaded,
+    )

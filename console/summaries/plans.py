@@ -8,7 +8,7 @@ from django.urls import reverse
 from django.utils.html import format_html, format_html_join
 
 from audit.names import uuids_in
-from console.summaries.moves import key_facts
+from console.summaries.moves import EXPORTED, key_facts
 from console.summaries.outlook import outlook_facts, outlook_warnings
 from console.summaries.words import merged_policies_text, policies_text
 from console.toolkit.labels import Fact, Text, bold, counted, whole
@@ -31,7 +31,7 @@ from reshare.models import Move
 Statement = Mapping[str, Any]
 _OPEN_KEYS = 20  # a longer list of keys is folded
 _UNUSUAL = {
-    "keys_with_exported_copies": "Copies of this vertex's shares were exported, and are not erased with them",
+    "keys_with_exported_copies": EXPORTED,
     "keys_that_a_policy_refuses_to_move": "A policy refuses the move",
     "keys_that_need_a_leaving_vertex": "A vertex that leaves must take part",
 }

@@ -54,6 +54,11 @@ class DecisionForm(forms.Form):
         widget=UnfoldBooleanWidget,
         label="Accept that former parties, or fewer companies than the new threshold, can recover a key from its kit",
     )
+    exports_destroyed = forms.BooleanField(
+        required=False,
+        widget=UnfoldBooleanWidget,
+        label="Optional: the first operator has stated that the exported copies are destroyed already, and I agree",
+    )
 
     def __init__(self, request: HttpRequest, *, kind: str, subject: str, question: Question | None) -> None:
         super().__init__(request.POST if request.method == "POST" else None)
@@ -141,6 +146,7 @@ class DecisionForm(forms.Form):
             acknowledged=fields.get("acknowledged", False),
             proof=self._proof,
             accepts_kit_risk=fields.get("accept_kit_risk", False),
+            exports_destroyed=fields.get("exports_destroyed", False),
         )
 
     def _has_password(self) -> bool:

@@ -136,7 +136,8 @@ def missing_answers(outcomes: Iterable[Mapping[str, str]]) -> list[Text]:
     """Return whose answer or approval is missing, given the result of `progress.outcomes_of`."""
     names: dict[str, list[str]] = {}
     for each in outcomes:
-        if words := _outcome(each).missing:
+        words = "the statement that old backups are destroyed at {}" if "until" in each else _outcome(each).missing
+        if words:
             names.setdefault(words, []).append(each["name"])
     return [format_html(words, listed(vertices)) for words, vertices in names.items()]
 

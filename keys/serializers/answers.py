@@ -181,6 +181,9 @@ class OperationAnswer(serializers.Serializer[Any]):
     decision_id = serializers.UUIDField(
         required=False, help_text="With `peers`: a decision of this vertex for which the call waits."
     )
+    until = serializers.DateTimeField(
+        required=False, help_text="If `decision_id` is about the old backups of a move: its deadline."
+    )
     move_ids = serializers.ListField(
         child=serializers.UUIDField(), required=False, help_text="With `peers`: its moves."
     )

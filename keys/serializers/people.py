@@ -91,7 +91,10 @@ class DecisionSerializer(RequestSerializer):
 
 
 class ConfirmationSerializer(DecisionSerializer):
-    """An operator's approval. That of a move or a deletion needs `exports_destroyed` if the old shares have backups."""
+    """An operator's approval. `exports_destroyed` states that the backups of the old shares are destroyed.
+
+    A deletion with backups needs it, and so does `backups_destroyed`. Approve a move without it.
+    """
 
     exports_destroyed = StrictBooleanField(required=False, default=False)
     accept_kit_risk = StrictBooleanField(required=False, default=False, help_text=ACCEPT_KIT_RISK)

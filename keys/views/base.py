@@ -222,6 +222,7 @@ def operator_answer(request: Request, fields: Mapping[str, Any], *, acknowledged
         fields.get("statement_hash"),
         acknowledged=acknowledged,
         accepts_kit_risk=fields.get("accept_kit_risk", False),
+        exports_destroyed=fields.get("exports_destroyed", False),
     )
 
 

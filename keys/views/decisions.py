@@ -1,5 +1,6 @@
 """/decisions: the decisions of operators. /admin/stop and /admin/start: the emergency stop."""
 
+from collections.abc import Mapping
 from typing import Any
 
 from drf_spectacular.utils import extend_schema
@@ -126,6 +127,13 @@ class DecisionView(ApiView):
         return Response(decision_answer(request, _found(request, decision_id)))
 
 
+def check_exports_destroyed(statement: Mapping[str, Any], fields: Mapping[str, Any]) -> None:
+    """Raise ApiError if the approval of these facts would state a destruction that the request doesn't state."""
+    if statement.get("exports") and not fields["exports_destroyed"]:
+        text = "this states that every exported copy of the old shares is destroyed: if so, send exports_destroyed"
+        raise ApiError("bad_request_params", text)
+
+
 class ApprovedAnswer(DecisionDetailAnswer):
     approval = ApprovalAnswer(required=False, help_text="The decision as `/approvals` lists it, if it is listed there.")
 
@@ -145,12 +153,7 @@ class Approve(OperatorDecision):
         is_approval = approvals().filter(id=decision.id).exists()
         if is_approval and fields.get("statement_hash") == bytes.fromhex(approval_of(decision)["statement_hash"]):
             fields = {**fields, "statement_hash": bytes(decision.statement_hash)}
-        has_copies = any(map(decision.statement.get, ("exports", "keys_with_exported_copies")))
-        if has_copies and not fields["exports_destroyed"]:
-            text = (
-                "approving states that all backups of the old shares are destroyed: if they are, send exports_destroyed"
-            )
-            raise ApiError("bad_request_params", text)
+        check_exports_destroyed(decision.statement, fields)
         answer = operator_answer(request, fields, acknowledged=True)
         taken = audit.decide(kind=decision.kind, subject=decision.subject, answer=answer, arguments=decision.arguments)
         return Response(decision_answer(request, taken) | ({"approval": approval_of(taken)} if is_approval else {}))

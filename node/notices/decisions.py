@@ -23,6 +23,7 @@ from keys.models import Message, Operator, Recipient
 from node.notices.moves import move_in_words
 from node.notices.notice import Notice, quoted
 from reshare.models import Reshare
+from reshare.orders import kept_backups
 from vertex.errors import ApiError
 
 SOON = timedelta(days=1)  # a reminder comes in the last quarter of a decision's time, but no earlier than this
@@ -91,20 +92,26 @@ def waiting_decisions(now: datetime) -> Iterator[Notice]:
         ends = [since + LIFE, *(datetime.fromisoformat(each.replace(" UTC", "Z")) for each in stated if each)]
         if kind == DeleteShare.name and subject in deletions:
             ends += deletions.pop(subject)[1]
-        yield from _with_reminder(_notice(kind, subject, pk, proposer), since, ends, now)
+        notice = _notice(kind, subject, pk, proposer)
+        if kind == kept_backups.KIND and (waiting := kept_backups.waiting_decision(UUID(subject))) is not None:
+            ends, notice = [waiting.until], replace(notice, sentence=f"{notice.sentence} until {_time(waiting.until)}")
+        yield from _with_reminder(notice, since, ends, now)
     for subject, (since, ends) in deletions.items():
         if since <= now:
             yield from _with_reminder(_notice(DeleteShare.name, subject, None, None), since, ends, now)
 
 
 def _deletions() -> dict[str, tuple[datetime, list[datetime]]]:
-    """Return the time from which each old share waits for operators, and the end of its reshare's open vote."""
+    """Return the time from which each old share waits for operators, and the end of its reshare's open vote.
+
+    The shares of a move that wait for the decision about their backups are left out.
+    """
     unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)  # the condition of an index
-    ready = list(
-        unerased.filter(state=Deletion.State.PENDING).order_by("created_at").values_list("id", "attempt", "ready_at")
-    )
-    rows = Reshare.objects.filter(rid__in=[bytes.fromhex(attempt) for _, attempt, _ in ready])
-    moved, ends = set(), {}
+    pending = unerased.filter(state=Deletion.State.PENDING).order_by("created_at")
+    ready = list(pending.values_list("id", "attempt", "key_id", "ready_at"))
+    rows = Reshare.objects.filter(rid__in=[bytes.fromhex(attempt) for _, attempt, *_ in ready])
+    keeping = rows.filter(moved__keeps_exports=True, moved__refused="").values_list("rid", "old_share")
+    kept, moved, ends = {(bytes(rid or b"").hex(), share_id) for rid, share_id in keeping}, set(), {}
     for row in rows.only("rid", "state", "began_at", "vote_by", "moved_id"):
         if row.moved_id is not None:
             moved.add(row.attempt)
@@ -112,8 +119,8 @@ def _deletions() -> dict[str, tuple[datetime, list[datetime]]]:
             ends[row.attempt] = [row.began_at + timedelta(seconds=row.vote_by)]
     return {
         str(pk): (ready_at + (BY_MOVE if attempt in moved else BY_POLICY), ends.get(attempt, []))
-        for pk, attempt, ready_at in ready
-        if ready_at is not None
+        for pk, attempt, share_id, ready_at in ready
+        if ready_at is not None and (attempt, share_id) not in kept
     }
 
 
@@ -129,11 +136,15 @@ def _notice(kind: str, subject: str, proposal: UUID | None, proposer: str | None
     )
 
 
+def _time(at: datetime) -> str:
+    return f"{at.astimezone(UTC):%Y-%m-%d at %H:%M} UTC"
+
+
 def _with_reminder(notice: Notice, since: datetime, ends: Iterable[datetime], now: datetime) -> list[Notice]:
     """Return the notice. Shortly before the next of its deadlines, only a reminder is due."""
     end = min((each for each in ends if each > now), default=None)
     if end is None or end - since < SHORTEST or end - now > min(SOON, (end - since) / 4):
         return [notice]
-    when = f"{end.astimezone(UTC):%Y-%m-%d at %H:%M} UTC"
+    when = _time(end)
     topic, sentence = f"{notice.topic}:{when}", f"A decision expires on {when}"
     return [replace(notice, is_due=False), replace(notice, topic=topic, kind=Message.Kind.EXPIRES, sentence=sentence)]

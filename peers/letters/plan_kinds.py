@@ -89,6 +89,7 @@ class Ask(Letter, frozen=True, tag="plan"):
 class Position(Letter, frozen=True, tag="position"):
     """The answer to `Ask`, which a vertex also sends when it changes. `decision` waits for its operators.
 
+    With the stage `ready`, it is about their old backups, and ends at `until` (Unix seconds).
     `busy` are the keys that can't begin an attempt now, and `done` the finished ones. `driver` has this `turn`.
     With `no_grant`, the sender joins on terms under which the initiator can't ask it to sign with some key.
     """
@@ -106,6 +107,7 @@ class Position(Letter, frozen=True, tag="position"):
     done: Indexes = []
     no_grant: bool = False
     callers: Callers | None = None
+    until: Annotated[int, Meta(ge=0, lt=1 << 36)] | None = None
 
 
 class Attempt(Struct, frozen=True):

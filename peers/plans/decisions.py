@@ -133,9 +133,7 @@ class PlannedMove(MoveKeys):
         owners = ApiUser.objects.filter(shares__moves__move=move).values_list("owner__username", flat=True).distinct()
         involved = frozenset[str]().union(*map(audit.owner_actors, owners))
         waiver = waiver_condition(callers["joining"]) if callers["sign_anything"] and settings.VERTEX_TWO_PERSON else ""
-        return Question(
-            statement, question.user_id, involved, ", and ".join(filter(None, (question.condition, waiver)))
-        )
+        return Question(statement, question.user_id, involved, waiver, question.has_exports)
 
     def carry_out(self, decision: Decision) -> None:
         super().carry_out(decision)

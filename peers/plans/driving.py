@@ -37,7 +37,7 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
     if (heard.stage, heard.decision) != (position.stage, position.decision):
         state.changed()
     heard.stage, heard.decision, heard.unreachable = position.stage, position.decision, False
-    heard.no_grant = position.no_grant
+    heard.no_grant, heard.until = position.no_grant, position.until
     heard.busy, heard.done, heard.at = position.busy, position.done, state.now.timestamp()
     for index, cause in position.left_out.items():
         if index < count and state.keys[index].stage == "idle":

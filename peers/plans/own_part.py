@@ -22,6 +22,7 @@ from peers.plans.standing import use_standing
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
 from peers.plans.storing import backups_of, open_refreshes_of
 from reshare.models import Move
+from reshare.orders.kept_backups import Waiting, waiting_decision
 from reshare.orders.moves import CHANGED
 from vertex.errors import ApiError
 
@@ -77,13 +78,15 @@ def position(state: PlanState, *, with_seats: bool) -> Position:
     stage, stop = stage_of(state), state.stop
     seats = {key.index: state.seats[key.index].get(state.own) for key in state.in_stage("idle") if with_seats}
     refusals = {key.index: key.refusal for key in state.in_stage("left_out") if stop is None or key.refusal != stop}
+    backups = backups_decision(state)
     return Position(
         state.plan.id,
         stage,
         state.plan.turn,
         state.plan.driver,
         cause=stop.cause if stop is not None else None,
-        decision=state.plan.decision if stage == "approval" else None,
+        decision=state.plan.decision if stage == "approval" else backups.decision_id if backups else None,
+        until=int(backups.until.timestamp()) if backups else None,
         seats={index: seat for index, seat in seats.items() if seat is not None},
         rules=state.rules.get(state.own) if with_seats else None,
         left_out={index: each.cause for index, each in refusals.items() if each and each.cause.vertex == state.own},
@@ -92,6 +95,12 @@ def position(state: PlanState, *, with_seats: bool) -> Position:
         no_grant=state.joins and stage == "ready" and not _grants_initiator(state),
         callers=state.callers.get(state.own) if with_seats else None,
     )
+
+
+def backups_decision(state: PlanState) -> Waiting | None:
+    """Return the decision about this vertex's old backups, if the move's stored keys wait for it."""
+    waits = state.plan.move is not None and not state.joins and state.in_stage("stored")
+    return waiting_decision(state.plan.id) if waits else None
 
 
 def _grants_initiator(state: PlanState) -> bool:

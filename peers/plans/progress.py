@@ -1,6 +1,7 @@
 """The progress of a plan, for the API and the console. Only the driver has asked the other vertices itself."""
 
 from collections.abc import Collection
+from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
@@ -12,6 +13,7 @@ from peers.plans.causes import Refusal
 from peers.plans.content import parse
 from peers.plans.state import PlanState, read
 from reshare.models import Move
+from reshare.orders.kept_backups import Waiting
 from vertex.errors import ApiError
 
 _MISSING = {
@@ -54,8 +56,16 @@ def _outcomes(state: PlanState) -> dict[str, dict[str, str]]:
         elif outcome == "silent" and driving.is_behind(state, vertex):
             outcome = "not_asked"
         waiting = {"decision_id": str(decision)} if outcome == "approval" and decision else {}
+        if outcome == "ready" and state.plan.ended_at is None and (backups := _backups_decision(state, vertex)):
+            waiting = backups.to_data()
         found[vertex] = {"name": state.members.name(vertex), "outcome": outcome, **waiting}
     return found
+
+
+def _backups_decision(state: PlanState, vertex: str) -> Waiting | None:
+    if (heard := state.heard.get(vertex)) is None:
+        return own_part.backups_decision(state)
+    return Waiting(heard.decision, datetime.fromtimestamp(heard.until, UTC)) if heard.decision and heard.until else None
 
 
 def _own_stage(state: PlanState) -> str:
@@ -76,6 +86,9 @@ def missing_of(state: PlanState) -> str:
         if outcome in _MISSING:
             tried = sorted(url for url, vertices in silent.items() if vertex in vertices) or [chosen]
             missing.append(_MISSING[outcome].format(shown["name"], " or ".join(tried)))
+        elif "until" in shown:
+            text = "the operators of {name} must state until {until} that their old backups are destroyed"
+            missing.append(text.format(**shown))
     return "; ".join(missing) or "the protocol has not ended"
 
 
@@ -134,16 +147,16 @@ def progress_of(operation_id: UUID) -> dict[str, Any]:
     states = [read(plan) for plan in Plan.objects.filter(operation=operation_id).order_by("created_at")]
     lines = [(each, state) for state in states if state.plan.ended_at is None for each in outcomes_of(state)]
     peers = {tuple(each.items()) for each, state in lines if each["name"] != state.members.name(state.own)}
-    own = [each["decision_id"] for each, _ in lines if "decision_id" in each and tuple(each.items()) not in peers]
+    own = [each for each, _ in lines if "decision_id" in each and tuple(each.items()) not in peers]
     moves = [str(state.plan.id) for state in states if state.plan.kind == "move"]
-    more = {"decision_id": own[0] if own else None, "move_ids": moves}
+    more = {name: own[0].get(name) if own else None for name in ("decision_id", "until")} | {"move_ids": moves}
     return {"peers": list(map(dict, sorted(peers)))} | {name: value for name, value in more.items() if value}
 
 
 def unfinished_error(operation_id: UUID) -> ApiError:
     """Return the error for a synchronous call whose plan goes on."""
     state, shown = read(Plan.objects.get(operation=operation_id)), progress_of(operation_id)
-    waits = "decision_id" in shown or any(each["outcome"] == "approval" for each in shown["peers"])
+    waits = "decision_id" in shown or any(each["outcome"] == "approval" or "until" in each for each in shown["peers"])
     if state.plan.kind == "refresh":
         advice = "Repeat the call afterwards, or use Prefer: respond-async"
     else:

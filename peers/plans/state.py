@@ -47,6 +47,7 @@ class Heard(msgspec.Struct, omit_defaults=True):
     asked: str = ""  # the hash of the last question
     unreachable: bool = False
     no_grant: bool = False
+    until: int | None = None
 
 
 class RelayRecord(msgspec.Struct, omit_defaults=True):

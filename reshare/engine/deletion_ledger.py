@@ -161,13 +161,16 @@ def attestation(
     It carries the party's declarations, so that no ledger learns of the erasure before it learns of the copies.
     """
     me, gid, exports = bytes(row.identity.public), bytes(row.gid or b""), len(_exports(share))
+    if exports:
+        stated = standing().filter(key_id=row.identity_id, gid=gid, party=me, kind="backup").exclude(stated_at=None)
+        with transaction.atomic(), audit.recorded_last():
+            for each in stated:
+                declare_destroyed(row.identity, each, at=each.stated_at or each.since)
+        exports = len(_exports(share))
     deletion, destroyed = _rows_of(row).get(me), False
     # The operators' statement covers only the copies that they were shown.
     if deletion is not None and deletion.exports_destroyed and len(deletion.statement["exports"]) >= exports:
         destroyed, exports = True, len(deletion.statement["exports"])
-        with transaction.atomic(), audit.recorded_last():
-            for each in standing().filter(key_id=row.identity_id, gid=gid, party=me, kind="backup"):
-                declare_destroyed(row.identity, each, at=deletion.decided_at or deletion.created_at)
     known = {encoded: declarations.parse(encoded) for encoded in declarations_about(row.identity_id, gid)}
     own = [encoded for encoded, each in known.items() if (each.signer, each.gid) == (me, gid)]
     return {

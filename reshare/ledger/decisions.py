@@ -11,9 +11,7 @@ from typing import Any, ClassVar
 from uuid import UUID
 
 from celery import shared_task
-from django.db import transaction
 from django.db.models import Exists, OuterRef, QuerySet
-from django.db.models.functions import Now
 
 from audit import services as audit
 from audit.declarations import WHOLE_KEY
@@ -24,13 +22,14 @@ from keys import clock
 from keys.models import KeyShare, PartyIdentity
 from keys.shares.copies import declare_destroyed
 from keys.shares.storage import ShareUnusable
-from vertex.celery import app
+from reshare.models import MovedKey
+from reshare.orders import moves
+from reshare.orders.destruction import DECLARE_TASK, state_destroyed
 from vertex.errors import ApiError
 from vertex.liveness import reconciled
 
 HOLDER = "holder:"
 AT_ONCE, _LISTED = 1_000, 20  # the holdings that one decision covers, and those that its statement names
-_TASK = "reshare.declare"
 
 
 class HoldingDecision(DecisionKind):
@@ -113,22 +112,21 @@ class CopiesDestroyed(HoldingDecision):
         return standing().filter(Exists(signs), kind__in=Holding.COPIES, stated_at=None)
 
     def apply(self, rows: list[Holding]) -> None:
-        Holding.objects.filter(id__in=[row.id for row in rows]).update(stated_at=Now())
-        transaction.on_commit(request_declarations, robust=True)
+        state_destroyed(rows)
 
 
 DESTROYED = CopiesDestroyed()
 
 
-def request_declarations() -> None:
-    """Have a worker sign the destructions that operators have stated. The sweep repeats this for a lost task."""
-    if standing().exclude(stated_at=None).exists():
-        app.send_task(_TASK, queue="life")
-
-
-@shared_task(name=_TASK)
+@shared_task(name=DECLARE_TASK)
 def declare_task() -> None:
-    """Sign the stated destructions. A restored database must first learn of later copies from the journal."""
-    for row in standing().exclude(stated_at=None)[:AT_ONCE] if reconciled() else ():
+    """Sign the stated destructions, and continue the moves that waited for them.
+
+    A restored database must first learn of later copies from the journal.
+    """
+    rows = list(standing().exclude(stated_at=None)[:AT_ONCE]) if reconciled() else []
+    for row in rows:
         with suppress(ShareUnusable):
             declare_destroyed(PartyIdentity.objects.get(id=row.key_id), row, at=row.stated_at or clock.now())
+    waiting = MovedKey.objects.filter(keeps_exports=True, share__identity__in=[row.key_id for row in rows])
+    moves.confirm_deletions(*waiting.values_list("id", flat=True))

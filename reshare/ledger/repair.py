@@ -22,6 +22,7 @@ from reshare.ledger import queries
 from reshare.ledger.entries import Account
 from reshare.ledger.intake import store_outcomes
 from reshare.models import Reshare
+from reshare.orders.destruction import record_earlier_statements
 
 
 def restore_copies() -> None:
@@ -43,6 +44,7 @@ def restore_copies() -> None:
         with suppress(ShareUnusable):
             copies.declare_copy(share, "restored", made=share.created_at)
     _declare_exports()
+    record_earlier_statements()
     _declare_imports()
 
 

@@ -15,6 +15,7 @@ from keys.models import KeyShare
 from reshare import webhook_events
 from reshare.models import MovedKey, Reshare
 from reshare.orders import queries
+from reshare.orders.destruction import state_backups_destroyed
 from reshare.orders.wake import wake_worker
 from reshare.rule.types import OrderKind
 from vertex.errors import ApiError
@@ -49,6 +50,8 @@ def order_deletion(*, deletion: Deletion, actor: str, previous: str, **_: Any) -
         raise ApiError("already_voted", "this reshare has ended, so no deletion can be confirmed any more")
     kind = OrderKind.ERASE if previous == Deletion.State.ABORTED else OrderKind.CONFIRM
     add_order(row, kind, actor=actor, reason=deletion.reason)
+    if deletion.exports_destroyed and deletion.key_id is not None:
+        state_backups_destroyed({deletion.key_id: len(deletion.statement["exports"])})
     webhook_events.deletion_changed(row, deletion, Deletion.State.CONFIRMED)
 
 

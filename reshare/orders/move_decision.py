@@ -19,9 +19,9 @@ from audit.services.decisions import KIT_RISK
 from keys.models import Rule
 from keys.policies.received_rules import rules_attach_before_joining
 from reshare.models import Move, MovedKey, Reshare
+from reshare.orders import moves
 from reshare.orders.kits import kit_lines, risks_in
-from reshare.orders.moves import confirm_deletions, leave_out_changed
-from vertex.errors import ApiError, get_or_refuse
+from vertex.errors import ApiError
 from vertex_input.repeated_rules import RepeatedRules
 
 _LISTED = 20  # maximum number of keys that a fact names
@@ -36,29 +36,29 @@ class MoveKeys(DecisionKind):
     name = "move"
     title = "Move these keys"
     meaning = (
-        "The new parties get shares of these keys. Then this vertex's old shares are deleted without another question. "
-        "Compare the digits of each vertex that you don't know yet with its operators."
+        "The new parties get shares of these keys. Then this vertex's old shares are deleted, without another question "
+        "unless they have backups. Compare the digits of each vertex that you don't know yet with its operators."
     )
     done = "The keys may move."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        move = _locked(subject)
+        move = moves.locked(subject)
         if move.state not in (State.WAITING, State.PAUSED):
             raise ApiError("already_voted", f"this move is {move.state} already")
         keys = list(move.keys.order_by("id"))
         exported = any(key.facts["exports"] for key in keys if not key.refused)
-        condition = "state that every exported copy of these shares is destroyed" if exported else ""
         involved = audit.owner_actors(move.user.owner_name if move.user is not None else None)
-        return Question(statement_of(move, keys), move.user_id, involved, condition)
+        return Question(statement_of(move, keys), move.user_id, involved, has_exports=exported)
 
+    @audit.recorded_last()
     def carry_out(self, decision: Decision) -> None:
-        move = _locked(decision.subject)
+        move = moves.locked(decision.subject)
         self.prepare(move, decision)
+        _settle_exports(move, decision)
         move.state, move.approved_at = State.APPROVED, timezone.now()
         move.proposed_by, move.approved_by = decision.proposed_by, decision.decided_by
         move.save()
-        some_key = move.keys.values_list("id", flat=True)[0]
-        transaction.on_commit(lambda: confirm_deletions(some_key))  # of reshares that a pause has stopped
+        transaction.on_commit(lambda: moves.go_on(move.id))  # with reshares that a pause has stopped
 
     def prepare(self, move: Move, decision: Decision) -> None:
         """Settle which keys an approval covers, and give the joining ones their policies."""
@@ -77,9 +77,14 @@ class MoveKeys(DecisionKind):
         Move.objects.filter(id=UUID(subject), state=State.WAITING).update(state=State.REJECTED)
 
 
-def _locked(subject: str) -> Move:
-    moves = Move.objects.select_for_update(of=("self",)).select_related("user__owner")
-    return get_or_refuse(moves, "not_found", "there is no such move", id=UUID(subject))
+def _settle_exports(move: Move, decision: Decision) -> None:
+    """Record whether the approval states that exports are destroyed. The end of a pause takes no statement back."""
+    exported = move.keys.filter(facts__exports__gt=0)
+    if move.state == State.WAITING:
+        exported.update(keeps_exports=True)
+    if not decision.keeps_exports:
+        covered = exported.filter(refused="").exclude(share=None)
+        moves.record_statement(move, dict(covered.values_list("share", "facts__exports")))
 
 
 def _leave_out_changed(move: Move) -> None:
@@ -90,7 +95,7 @@ def _leave_out_changed(move: Move) -> None:
     """
     committed = Reshare.objects.filter(moved__move=move, state__in=_COMMITTED)
     keys = move.keys.filter(refused="").exclude(attempts__in=committed)
-    leave_out_changed([key for key in keys if move.state == State.WAITING or key.facts["gid"]])
+    moves.leave_out_changed([key for key in keys if move.state == State.WAITING or key.facts["gid"]])
 
 
 def _leave_in_one_move(move: Move) -> None:

@@ -18,9 +18,10 @@ from keys.models import KeyShare, Policy, Rule
 from keys.policies.content import policies_with_rules
 from keys.shares.kits import certificates_of
 from reshare.models import Move, MovedKey
-from reshare.orders import queries
+from reshare.orders import kept_backups, queries
+from reshare.orders.destruction import state_backups_destroyed
 from reshare.orders.kits import distinct, kit_facts
-from vertex.errors import ApiError
+from vertex.errors import ApiError, get_or_refuse
 from vertex.postgres.rows import attach
 
 log = structlog.get_logger()
@@ -31,6 +32,12 @@ UNANSWERED = 60
 CHANGED = "the key has changed since operators were shown it (its share, policies, copies or kits): ask again"
 _AT_REST = (KeyShare.State.CREATED, KeyShare.State.ACTIVE)
 _USABLE = (*_AT_REST, KeyShare.State.RETIRING)
+
+
+def locked(move_id: str) -> Move:
+    """Lock a move, and return it with its user's owner. Raise ApiError `not_found` for an unknown id."""
+    moves = Move.objects.select_for_update(of=("self",)).select_related("user__owner")
+    return get_or_refuse(moves, "not_found", "there is no such move", id=UUID(move_id))
 
 
 def approved_key(
@@ -118,7 +125,7 @@ def leave_out_changed(keys: Sequence[MovedKey]) -> list[int]:
 
 
 def _has_changed(shown: Mapping[str, Any], now: Mapping[str, Any] | None) -> bool:
-    """Return whether a key can't move any more, or whether its share, policies, exports or kits have changed.
+    """Return whether a key can't move any more, has further exports, or has another share, policy or kit.
 
     If this vertex joins the quorum, the decision itself changes the key's policies. They don't matter then, because
     this vertex has no old share to delete.
@@ -127,19 +134,34 @@ def _has_changed(shown: Mapping[str, Any], now: Mapping[str, Any] | None) -> boo
         return True
     if distinct(now.get("kits", {}), shown.get("kits", {}).values()):
         return True
-    return bool(shown["gid"]) and any(now[name] != shown[name] for name in ("exports", "policies"))
+    return bool(shown["gid"]) and (now["exports"] > shown["exports"] or now["policies"] != shown["policies"])
+
+
+def record_statement(move: Move, shown: Mapping[UUID, int]) -> None:
+    """Record that operators have destroyed the exports of these shares of a locked move. `shown` has their numbers."""
+    if shown:
+        move.keys.filter(share__in=list(shown)).update(keeps_exports=False)
+        state_backups_destroyed(shown)
+
+
+def go_on(move_id: UUID) -> None:
+    """Confirm the deletions that a decision about a move has just allowed. Call this outside of transactions."""
+    confirm_deletions(*MovedKey.objects.filter(move=move_id).values_list("id", flat=True)[:1])
 
 
 def confirm_deletions(*moved_ids: int) -> set[int]:
     """Confirm all deletions that the moves of these keys (`MovedKey`) allow now. Return the ids of their keys.
 
-    A key that has changed since the decision is left out, so that an operator decides about it.
+    A key that has changed since the decision is left out, so that an operator decides about it. A key with exports
+    waits for the statement that they are destroyed, and operators are asked for that.
 
     Call this outside of transactions, when all new shares of a key are stored, and when a reshare has ended. Each
     deletion has a transaction of its own. With several in one, two workers could wait for each other for ever.
     """
+    if not moved_ids:
+        return set()
     confirmed = set()
-    ready = queries.ready_deletions(moved_ids, at_once=AT_ONCE, unanswered=UNANSWERED) if moved_ids else []
+    ready, keeping = queries.ready_deletions(moved_ids, at_once=AT_ONCE, unanswered=UNANSWERED)
     for move, key, deletion in ready:
         if leave_out_changed([key]):
             continue
@@ -156,10 +178,13 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
                     actor=cast("str", move.approved_by),
                     reason=f"move {move}",
                     proposed_by=move.proposed_by,
+                    exports_destroyed=True,  # or else the key would not be ready, or would have changed
                 )
             confirmed.add(key.pk)
         except ApiError:  # another worker, or an operator, has just decided about it
             log.info("deletion_decided_meanwhile", deletion=str(deletion))
+    for move_id in keeping:
+        kept_backups.ask_operators(move_id)
     return confirmed
 
 

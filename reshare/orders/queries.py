@@ -2,14 +2,25 @@
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db.models import Model
 
+from audit.models import Holding
 from keys.models import ApiUser, KeyShare, PartyIdentity, Policy, ProtocolSession
 from reshare.models import Move, MovedKey, Reshare, SharingOrder
 from vertex.postgres.rows import execute, execute_later, fetch, fetch_each, select, update_later
 
+# Each share `copied`, with the holding `held` of its backups.
+_BACKUPS = """keys_keyshare AS copied JOIN keys_partyidentity AS own ON own.id = copied.identity_id
+    JOIN audit_holding AS held
+      ON (held.key_id, held.gid, held.party, held.kind) = (own.id, copied.gid, own.public, 'backup')"""
+# The condition that the export `found` is not a backup whose destruction this party has declared.
+EXPORT_STANDS = f"""(found.kind = 'whole key' OR NOT EXISTS (
+    SELECT FROM {_BACKUPS} WHERE copied.id = found.share_id AND held.ended_at IS NOT NULL))"""
+# The standing exports of the key `moved`, if its operators have not stated their destruction.
+_KEPT = f"keys_shareexport AS found WHERE moved.keeps_exports AND found.share_id = moved.share_id AND {EXPORT_STANDS}"
 # The number of deletions that `move` may confirm now. The parameters are `at_once` and `unanswered`.
 _PLACES = """
     SELECT greatest(0, %s - count(*)) FROM reshare_reshare AS begun
@@ -18,23 +29,20 @@ _PLACES = """
        AND (begun.state = 'committed'
             OR (begun.orders -> 'confirm' ->> 'at')::timestamptz > statement_timestamp() - %s * interval '1 second')
 """
-# The deletions that wait for a move's confirmation, as many as it may confirm now.
+# The deletions that wait for a move's confirmation, as many as it may confirm now. Each move has at least one row.
 _READY = f"""
-    SELECT {{move}}, {{moved}}, moved.deletion FROM reshare_move AS move, LATERAL (
+    SELECT {{move}}, {{moved}}, moved.deletion,
+           EXISTS (SELECT FROM reshare_movedkey WHERE move_id = move.id AND keeps_exports)
+      FROM reshare_move AS move LEFT JOIN LATERAL (
         SELECT moved.*, deletion.id AS deletion FROM reshare_reshare AS attempt
           JOIN reshare_movedkey AS moved ON moved.id = attempt.moved_id
           JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND deletion.key_id = moved.share_id
          WHERE moved.move_id = move.id AND refused = '' AND attempt.state = 'voting'
-           AND own AND deletion.state = 'pending' AND ready_at IS NOT NULL
-         ORDER BY attempt.public_key LIMIT ({_PLACES})) AS moved
-     WHERE move.id IN (SELECT move_id FROM reshare_movedkey WHERE id = ANY(%s)) AND move.state = 'approved'
-"""  # noqa: S608 - both parts are constants
+           AND own AND deletion.state = 'pending' AND ready_at IS NOT NULL AND NOT EXISTS (SELECT FROM {_KEPT})
+         ORDER BY attempt.public_key LIMIT ({_PLACES})) AS moved ON move.state = 'approved'
+     WHERE move.id IN (SELECT move_id FROM reshare_movedkey WHERE id = ANY(%s))
+"""  # noqa: S608 - all parts are constants
 _HAS_PLACE = f"SELECT FROM reshare_move AS move WHERE ({_PLACES}) > 0 AND id = %s AND state = 'approved'"
-# The condition that the export `found` is not a backup whose destruction this party has declared.
-EXPORT_STANDS = """(found.kind = 'whole key' OR NOT EXISTS (
-    SELECT FROM keys_keyshare AS copied JOIN keys_partyidentity AS own ON own.id = copied.identity_id
-      JOIN audit_holding AS held ON (held.key_id, held.gid, held.party) = (own.id, copied.gid, own.public)
-     WHERE copied.id = found.share_id AND held.kind = 'backup' AND held.ended_at IS NOT NULL))"""
 _WITH_MOVE = "SELECT {move}, {key} FROM reshare_movedkey AS key JOIN reshare_move AS move ON move.id = move_id"
 _WAITING = """
     SELECT move.id FROM keys_keyshare AS share
@@ -43,6 +51,22 @@ _WAITING = """
        AND new_parties <> '[]'
      ORDER BY move.created_at LIMIT 1
 """
+
+
+class KeptKey(NamedTuple):
+    """A key of a move whose old share has `exports` that operators have not stated as destroyed.
+
+    `rid` (hex) is the attempt whose stored new shares can replace it, if there is one. `vote_ends` is None once that
+    attempt needs no vote of this vertex.
+    """
+
+    share_id: UUID
+    name: str
+    public_key: str
+    exports: int
+    rid: str | None
+    stored_at: datetime | None
+    vote_ends: datetime | None
 
 
 def lock_attempt(rid: bytes, party: bytes) -> Reshare | None:
@@ -152,12 +176,78 @@ def shares_with_owner_and_exports(
     return [row for each in found for row in each]
 
 
-def ready_deletions(moved_ids: Iterable[int], *, at_once: int, unanswered: int) -> list[tuple[Move, MovedKey, UUID]]:
+def ready_deletions(
+    moved_ids: Iterable[int], *, at_once: int, unanswered: int
+) -> tuple[list[tuple[Move, MovedKey, UUID]], set[UUID]]:
     """Return the move, the key and the id of each deletion that the approved moves of these keys may confirm now.
 
     A move has `at_once` places. A committed reshare takes one, and so does a vote of the last `unanswered` seconds.
+    Also return the ids of those moves in which operators keep exports.
     """
-    return fetch(_READY, [at_once, unanswered, list(moved_ids)], move=Move, moved=MovedKey)
+    rows = fetch(_READY, [at_once, unanswered, list(moved_ids)], move=Move, moved=MovedKey)
+    ready = [(move, key, deletion) for move, key, deletion, _ in rows if deletion is not None]
+    return ready, {move.id for move, *_, keeps_exports in rows if keeps_exports}
+
+
+def keys_with_kept_exports(move_id: UUID) -> list[KeptKey]:
+    """Return the keys of a move whose exports operators have kept, unless the move has left them out.
+
+    An attempt counts if it is committed, or if the move could confirm its deletion but for these exports.
+    """
+    query = f"""
+        SELECT moved.share_id, facts ->> 'name', facts ->> 'public_key', kept.number,
+               stored.rid, stored.since, stored.vote_ends
+          FROM reshare_movedkey AS moved JOIN reshare_move AS move ON move.id = moved.move_id
+          CROSS JOIN LATERAL (SELECT count(*) AS number FROM {_KEPT}) AS kept
+          LEFT JOIN LATERAL (
+            SELECT deletion.attempt AS rid, coalesce(ready_at, began_at) AS since, exports_destroyed,
+                   CASE attempt.state WHEN 'voting' THEN began_at + vote_by * interval '1 second' END AS vote_ends
+              FROM reshare_reshare AS attempt JOIN audit_deletion AS deletion
+                ON deletion.attempt = encode(attempt.rid, 'hex') AND deletion.key_id = moved.share_id
+             WHERE attempt.moved_id = moved.id
+               AND (attempt.state IN ('committed', 'complete', 'clean')
+                    OR (attempt.state = 'voting' AND deletion.state = 'pending' AND ready_at IS NOT NULL
+                        AND move.state = 'approved' AND refused = ''
+                        AND began_at + vote_by * interval '1 second' > statement_timestamp()))
+             ORDER BY attempt.created_at DESC LIMIT 1) AS stored ON true
+         WHERE move.id = %s AND kept.number > 0 AND stored.exports_destroyed IS NOT TRUE
+           AND (refused = '' OR stored.rid IS NOT NULL)
+         ORDER BY moved.id
+    """  # noqa: S608 - all parts are constants
+    return [KeptKey(*row) for row in fetch(query, [move_id])]
+
+
+def lock_backups(share_ids: Iterable[UUID]) -> dict[UUID, Holding]:
+    """Lock the holdings of these shares' backups whose destruction is not stated. Return them by the share's id."""
+    query = f"""
+        SELECT {{held}}, copied.id FROM {_BACKUPS}
+         WHERE copied.id = ANY(%s) AND held.ended_at IS NULL AND held.stated_at IS NULL
+         ORDER BY held.key_id, held.party, held.id FOR UPDATE OF held
+    """  # noqa: S608 - all parts are constants
+    return {share_id: row for row, share_id in fetch(query, [list(share_ids)], held=Holding)}
+
+
+def exports_stated_by_approvals() -> dict[UUID, int]:
+    """Return the number of exports that approvals of moves and deletions have stated as destroyed, by share.
+
+    Leave out the keys that a move had refused before its approval, and the shares that were exported after it.
+    """
+    query = """
+        SELECT share_id, max(number) FROM (
+            SELECT share_id, (facts ->> 'exports')::int AS number, approved_at AS at
+              FROM reshare_movedkey JOIN reshare_move AS move ON move.id = move_id
+             WHERE approved_at IS NOT NULL AND NOT keeps_exports AND facts ->> 'exports' <> '0'
+               AND new_threshold > 0 AND EXISTS (
+                   SELECT FROM audit_decision WHERE kind = 'move' AND subject = move.id::text AND state = 'taken'
+                      AND coalesce(statement -> 'plan' -> 'keys' @> jsonb_build_array(
+                              jsonb_build_object('public_key', facts -> 'public_key')), true))
+            UNION ALL
+            SELECT key_id, jsonb_array_length(statement -> 'exports'), decided_at
+              FROM audit_deletion WHERE exports_destroyed) AS stated
+         WHERE at > (SELECT max(created_at) FROM keys_shareexport WHERE share_id = stated.share_id)
+         GROUP BY share_id
+    """
+    return dict(fetch(query, []))
 
 
 def lock_move_later(move_id: UUID) -> None:

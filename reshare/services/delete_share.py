@@ -89,8 +89,6 @@ def _confirm(key: KeyShare, actor: str) -> None:
         where = f"{settings.VERTEX_PUBLIC_URL}/console/"
         raise ApiError("deletion_not_ready", f"an operator of this vertex must confirm this deletion, at {where}")
     deletion = attempt_orders.deletion_of(row)
-    if deletion.statement["exports"]:
-        raise ApiError("deletion_not_ready", "this share was exported: an operator must state that no copy is left")
     try:
         audit.deletion_confirm(deletion_id=deletion.id, actor=actor, reason="deleted by its user")
     except ApiError as error:

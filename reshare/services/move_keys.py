@@ -26,6 +26,7 @@ from mpc.identity import decode_keygen_id, encode_keygen_id
 from mpc.schemes import scheme_of
 from mpc.wire import MAX_RULES_BYTES
 from reshare.models import Move, MovedKey, Reshare
+from reshare.orders.kept_backups import waiting_decision
 from reshare.orders.kits import NAMED_BY_DEALERS, kit_facts, verified_kits
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
@@ -255,7 +256,10 @@ def move_detail(move: Move) -> dict[str, Any]:
         key["reason"] = key["reason"] and with_peers(key["reason"], names)
     plan = next((found for describe in _PLAN_READERS if (found := describe(move)) is not None), None)
     stages = dict(Counter(key["stage"] for key in keys))
-    return move_line(move) | {"stages": stages, "keys": keys, "party_names": names, "plan": plan}
+    waiting = waiting_decision(move.id) if any(key["facts"]["exports"] for key in keys) else None
+    backups = waiting.to_data() if waiting is not None else None
+    progress = {"stages": stages, "keys": keys, "party_names": names, "plan": plan, "backups_decision": backups}
+    return move_line(move) | progress
 
 
 def register(reader: PlanReader) -> None:

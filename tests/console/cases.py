@@ -10,7 +10,17 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Decision, Deletion, Holding
 from keys import stopping, vertex_identity
-from keys.models import ApiUser, KeyShare, NamedAddress, Operator, PairState, PartyIdentity, Passkey, Policy
+from keys.models import (
+    ApiUser,
+    KeyShare,
+    NamedAddress,
+    Operator,
+    PairState,
+    PartyIdentity,
+    Passkey,
+    Policy,
+    ShareExport,
+)
 from keys.policies.approvals import arguments_of, subject_of
 from keys.policies.builtin import KINDS
 from keys.policies.request import GuardedCall
@@ -18,7 +28,7 @@ from keys.services.party_lists import PartyList, digits_of
 from mpc.identity import encode_keygen_id
 from peers.models import Peer, PeerParty
 from reshare.engine.deletion_ledger import open_row
-from reshare.models import Reshare
+from reshare.models import Move, MovedKey, Reshare
 from reshare.services import move_keys
 from tests.keys.policies.test_ethereum import dynamic
 from tests.peers.made import new_keys, new_own_card, new_peer
@@ -110,6 +120,16 @@ def changed(key: KeyShare, **fields: Any) -> KeyShare:
     return KeyShare.objects.get(id=key.id)
 
 
+def _backups_destroyed(key: KeyShare) -> Decision:
+    ShareExport.objects.create(share=key, caller="admin", kind="backup")
+    made = move([key])
+    Decision.objects.update(state="void")
+    Move.objects.update(state="approved")
+    MovedKey.objects.update(keeps_exports=True)
+    ready_deletion(reshare(key, moved=MovedKey.objects.get()))
+    return asked("backups_destroyed", made.subject, "system")
+
+
 def _schedule(key: KeyShare) -> Decision:
     changed(key, policy=(limits := policy("Limits")))
     return asked("refresh_schedule", str(limits.id), refresh_every_days=30, confirms_refresh=True)
@@ -184,6 +204,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "reshare": lambda key: reshare_call(key, "abd"),
     "deletion": deletion,
     "move": lambda key: move([changed(key, policy=policy("Limits"))]),
+    "backups_destroyed": _backups_destroyed,
     "supersede": lambda key: asked("supersede", reshare(key).id),
     "carry": lambda key: asked("carry", reshare(key, state="committed").id),
     "agree": lambda key: asked("agree", reshare(key, conflicts=[[IDS["b"], "A", "B"]]).id),

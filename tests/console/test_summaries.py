@@ -43,6 +43,11 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
     "reshare": (f"{USER} reshare {KEY}: {CHANGE}.", "can't be taken back", [*QUORUMS, PUBLIC_KEY]),
     "deletion": (f"{USER} delete this vertex's old share of {KEY}: {CHANGE}.", "can't be brought back", QUORUMS),
     "move": (f"{USER} move 1 key: {CHANGE}.", "can't be undone", [*QUORUMS, f"Hot wallet {PUBLIC_KEY}", LIMIT]),
+    "backups_destroyed": (
+        f"This vertex asks to state that the old backups of {KEY} are destroyed.",
+        "can't be taken back",
+        [f"Hot wallet {PUBLIC_KEY} exported 1 time"],
+    ),
     "supersede": (
         f"{OPERATOR} let another reshare replace the hung reshare of {KEY}, in which {CHANGE}.",
         "discarded for good",
@@ -139,7 +144,7 @@ def test_page_and_lists_begin_with_the_sentence_and_ids_are_folded(key: KeyShare
     decision = MAKERS[kind](key)
     answer = page_of(decision)
     assert visible(answer, "h1") == sentence
-    until = decision.created_at + timedelta(days=1 if kind == "deletion" else 7)
+    until = decision.created_at + timedelta(days=1 if kind in ("deletion", "backups_destroyed") else 7)
     beginning = re.search(rf"{re.escape(sentence)} [^.]*{final}[^.]*\. Deadline: (\d+ \w+ \d+), ", visible(answer))
     assert beginning is not None
     assert beginning[1] == f"{until.day} {until:%b %Y}"

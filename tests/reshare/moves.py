@@ -40,8 +40,8 @@ def bind_all(parties: list[Party], **grants: list[str]) -> None:
     KeyShare.objects.filter(id__in=[party.key_id for party in parties]).update(policy=Policy.objects.get())
 
 
-def approve(move: Move) -> Move:
-    audit.decide(kind="move", subject=str(move.id), answer=OperatorAnswer("admin", acknowledged=True))
+def approve(move: Move, **answer: bool) -> Move:
+    audit.decide(kind="move", subject=str(move.id), answer=OperatorAnswer("admin", **answer))
     move.refresh_from_db()
     return move
 

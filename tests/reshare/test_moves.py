@@ -282,10 +282,8 @@ def test_two_operators_see_the_same_facts_and_what_is_unusual(vertex: Vertex, se
     statement = statement_of(move, list(move.keys.all()))
     assert list(statement)[:2] == ["keys_with_exported_copies", "keys_without_rules"]
     assert statement["vertices"].keys() == {settings.VERTEX_NAME}
-    with pytest.raises(ApiError, match="exported copy"):
-        decide("move", move.id, "operator:approver")
-    assert not decide("move", move.id, "operator:operator", acknowledged=True)
-    assert decide("move", move.id, "operator:approver", acknowledged=True)
+    assert not decide("move", move.id, "operator:operator")
+    assert decide("move", move.id, "operator:approver")
     move.refresh_from_db()
     assert (move.proposed_by, move.approved_by) == ("operator:operator", "operator:approver")
 

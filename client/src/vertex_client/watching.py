@@ -11,6 +11,7 @@ from typing import Generic, TypeVar
 from vertex_client import arguments, waiting
 from vertex_client.access import Access
 from vertex_client.answers import Move, Operation, PeerOutcome
+from vertex_client.answers.common import backups_step
 from vertex_client.errors import StillPending, VertexError
 from vertex_client.exchange import Exchange, Pause, exchange
 from vertex_client.routes.keys import KeyRoutes
@@ -48,7 +49,8 @@ class OperationProgress:
         """The missing steps, such as "the approval of the operators of b, d". Empty if no vertex is known to lag."""
         if self.operation.finished_at is not None:
             return ""
-        return missing_steps(self.moves, self.operation.peers, self.operation.decision_id)
+        operation = self.operation
+        return missing_steps(self.moves, operation.peers, None if operation.until else operation.decision_id)
 
 
 def is_over(move: Move) -> bool:
@@ -68,6 +70,10 @@ def missing_steps(moves: Sequence[Move], peers: Sequence[PeerOutcome] = (), deci
             steps.append(text.format(", ".join(names)))
     if decision_id is not None:
         steps.append(f"this vertex's decision {decision_id}")
+    own = {each.decision_id: each.until for move in going if (each := move.backups_decision) is not None}
+    steps += [backups_step("this vertex's", *each) for each in own.items()]
+    others = (each for each in vertices if each.decision_id not in own)
+    steps += [backups_step(f"{each.name}'s", each.decision_id, each.until) for each in others if each.until]
     stored = [key for move in going for key in move.keys if key.stage in ("stored", "committed")]
     if names := sorted({name for key in stored for name in key.waits_for}):
         steps.append(f"the deletion of old shares at {', '.join(names)}")

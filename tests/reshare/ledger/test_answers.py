@@ -65,9 +65,6 @@ def test_approvers_of_a_move_see_what_could_remain(operators, admin, worker):
     [warning] = admin.call(f"GET /decisions/{decision.id}").json()["ledger_warnings"]
     assert warning.endswith("2 old shares could remain, and signing takes 2: beta has a backup; gamma has a backup.")
     assert warning in visible(client_of("approver").get(f"/console/audit/decision/about/move/{decision.subject}/"))
-    approve = f"POST /decisions/{decision.id}/approve"
-    assert "send exports_destroyed" in admin.call(approve, {}).json()["err_msg"]
-    assert "exports_destroyed" not in admin.call(approve, {"exports_destroyed": True}).content.decode()
 
 
 @pytest.mark.check

@@ -90,7 +90,7 @@ class Reader:
         for vertex in self.cluster.vertices:
             for each in listed(vertex, "/decisions"):
                 if each["state"] == "proposed":
-                    body = {"reason": "recovery"} | ({"exports_destroyed": True} if each["kind"] == "move" else {})
+                    body = {"reason": "recovery", "exports_destroyed": each["kind"] == "backups_destroyed"}
                     try:
                         call(vertex, f"POST /decisions/{each['decision_id']}/approve", body)
                     except Refused as refused:  # its facts may just have changed

@@ -62,6 +62,7 @@ from vertex_client.answers.policies import (
     Verdict,
 )
 from vertex_client.answers.reshares import (
+    BackupsDecision,
     DecisionOption,
     Move,
     MovedKey,
@@ -84,6 +85,7 @@ __all__ = [
     "Agreed",
     "ApiKey",
     "Backup",
+    "BackupsDecision",
     "Begun",
     "Card",
     "Challenge",

@@ -1,6 +1,7 @@
 """Types that all answers share."""
 
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Generic, Literal, TypeVar
 
 T = TypeVar("T")
@@ -29,6 +30,13 @@ _OUTCOMES = {
 }
 
 
+def backups_step(whose: str, decision_id: str | None, until: datetime | str) -> str:
+    """Return the decision about the backups of a move's old shares, as a step that is missing."""
+    end = until if isinstance(until, datetime) else datetime.fromisoformat(until.replace("Z", "+00:00"))
+    when = f"{end.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+    return f"the statement that {whose} old backups are destroyed (decision {decision_id}, until {when})"
+
+
 @dataclass(frozen=True)
 class Page(Generic[T]):
     """A page of a list. `next` is the path of the next page, or None."""
@@ -43,15 +51,18 @@ class PeerOutcome:
 
     `outcome` is `ready`, `approval`, `refused`, `silent`, `failed`, `unreachable`, `clock`, `changing`, `suspended`,
     `not_asked` or `unknown`. For a new key or a move also `checked`, `paused`, `rejected`, `absent`, `cancelled` or
-    `withdrawn`.
+    `withdrawn`. With `until` (ISO 8601), the decision is about old backups, and that is its deadline.
     """
 
     name: str
     outcome: str
     err_type: str | None = None
     decision_id: str | None = None
+    until: str | None = None
 
     def __str__(self) -> str:
+        if self.until is not None:
+            return f"{self.name} waits for {backups_step('its', self.decision_id, self.until)}"
         detail = f"decision {self.decision_id}" if self.decision_id else self.err_type
         text = f"{self.name} {_OUTCOMES.get(self.outcome, f'has the outcome {self.outcome}')}"
         return f"{text} ({detail})" if detail else text

@@ -202,7 +202,8 @@ class Operation:
     """A call that runs a protocol. `state` is `pending`, `done` (with a `result`) or `failed` (with an `error`).
 
     A pending call without a room waits for its `peers`, and for this vertex's `decision_id`. `move_ids` are the moves
-    that it has begun. Lists have none of these three.
+    that it has begun. Lists have none of these three. With `until`, the decision is about a move's old backups, and
+    that is its deadline.
     """
 
     operation_id: str
@@ -218,3 +219,4 @@ class Operation:
     peers: tuple[PeerOutcome, ...] = ()
     move_ids: tuple[str, ...] = ()
     request_id: str | None = None
+    until: datetime | None = None

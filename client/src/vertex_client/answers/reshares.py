@@ -158,13 +158,25 @@ class Plan:
 
 
 @dataclass(frozen=True)
+class BackupsDecision:
+    """The decision in which operators state that the backups of a move's old shares are destroyed, and its deadline."""
+
+    decision_id: str
+    until: datetime
+
+
+@dataclass(frozen=True)
 class Move(MoveLine):
-    """A move with the progress of each key. `stages` counts the keys in each stage. A move with rooms has no `plan`."""
+    """A move with the progress of each key. `stages` counts the keys in each stage. A move with rooms has no `plan`.
+
+    `backups_decision` waits at this vertex. Approve it with `exports_destroyed`.
+    """
 
     stages: dict[str, int]
     keys: tuple[MovedKey, ...]
     party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
     plan: Plan | None = field(default=None, kw_only=True)
+    backups_decision: BackupsDecision | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True)

@@ -85,7 +85,7 @@ def approve(
         int | None, typer.Option(help="Also approve this many such new keys a day, in a standing approval")
     ] = None,
     exports_destroyed: Annotated[
-        bool, typer.Option("--exports-destroyed", help="State that all backups of the old shares are destroyed")
+        bool, typer.Option("--exports-destroyed", help="State that the old shares' backups are destroyed, when asked")
     ] = False,
     accept_kit_risk: Annotated[
         bool, typer.Option("--accept-kit-risk", help="Accept that a recovery kit needs less than the new quorum")

@@ -2,6 +2,7 @@
 
 import json
 import logging
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
@@ -29,6 +30,7 @@ ENDED = 3  # a reshare failed or was aborted
 TIMEOUT = 4
 REJECTED = 5  # operators have rejected or paused a move
 
+_FLAGS = re.compile(r"\b(exports_destroyed|accept_kit_risk)\b")  # the fields that are options of commands
 # What to do after each type of error.
 NEXT_STEPS = {
     UNREACHABLE: "start the vertex or correct its url, then repeat the command; nothing was changed",
@@ -82,6 +84,7 @@ def failure_data(error: VertexError) -> dict[str, object]:
 
 def _line(vertex: str | None, error: VertexError) -> str:
     text = f"{vertex}: {error}" if vertex else str(error)
+    text = _FLAGS.sub(lambda found: "--" + found[1].replace("_", "-"), text).replace("send --", "add --")
     return f"{text} (request id {printable(error.request_id)})" if error.request_id else text
 
 

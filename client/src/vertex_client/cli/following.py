@@ -214,12 +214,13 @@ def _operation_data(progress: OperationProgress) -> dict[str, Any]:
 
 def _move_data(move: Move) -> dict[str, Any]:
     own = move.decision_id if move.state in ("waiting", "paused") and not is_over(move) else None
+    backups = move.backups_decision
     return {
         "move_id": move.move_id,
         "state": move.state if move.plan is None else move.plan.state,
         "waits": missing_steps([move], decision_id=own),
         "peers": [without_none(**vars(each)) for each in move.plan.vertices] if move.plan is not None else [],
-        "decision_id": own,
+        "decision_id": own or (backups.decision_id if backups is not None else None),
         "stages": move.stages,
         "failures": _failures([move]),
     }

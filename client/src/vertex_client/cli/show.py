@@ -11,6 +11,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from vertex_client.answers.common import backups_step
 from vertex_client.arguments import printable
 from vertex_client.quorum import Key, MoveProgress, PartyProgress, Progress
 
@@ -117,7 +118,12 @@ def move_text(progress: MoveProgress) -> str:
     counts = ", ".join(f"{number} {stage}" for stage, number in sorted(progress.stages.items()))
     if progress.waits_for:
         counts += f"; waits for deletions at {', '.join(progress.waits_for)}"
-    return "\n".join([counts, *(f"{key}: {reason}" for key, reason in progress.failures.items())])
+    statements = [
+        "waits for " + backups_step(f"{name}'s", each.decision_id, each.until)
+        for name, decisions in progress.backups_decisions.items()
+        for each in decisions
+    ]
+    return "\n".join([counts, *statements, *(f"{key}: {reason}" for key, reason in progress.failures.items())])
 
 
 def follow_progress(

@@ -4,12 +4,12 @@ import asyncio
 import time
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, TypeVar
 
 from vertex_client import arguments
-from vertex_client.answers import Move, MovedKey, NewKey
+from vertex_client.answers import BackupsDecision, Move, MovedKey, NewKey
 from vertex_client.errors import NOT_WAITED_FOR, MoveRejected, QuorumError
 from vertex_client.quorum.changing import POLL, Changing
 from vertex_client.quorum.finding import held_by
@@ -34,12 +34,14 @@ class MoveProgress:
     * `stages`: the number of keys in each stage.
     * `waits_for`: for each vertex, the number of keys that wait for the deletion of its old share.
     * `failures`: the reasons why keys were refused or have failed, by public key.
+    * `backups_decisions`: by vertex, the decisions in which operators must state that old backups are destroyed.
     """
 
     undecided: Sequence[str]
     stages: Mapping[str, int]
     waits_for: Mapping[str, int]
     failures: Mapping[str, str]
+    backups_decisions: Mapping[str, Sequence[BackupsDecision]] = field(default_factory=dict)
 
     @property
     def ended(self) -> bool:
@@ -159,7 +161,7 @@ class Moving(Changing):
                 states = await self._latest(self.vertex(joining))
                 now = _progress(states, {key.public_key for key in keys}, failures, tried=tried)
                 if tried and "stored" in now.stages:
-                    now = replace(now, failures={**await self._left_out(keys, states, away), **now.failures})
+                    now = await self._with_old_vertices(now, keys, states, away)
                 if now != last:
                     yield now
                 last, ended = now, tried and now.ended
@@ -185,20 +187,30 @@ class Moving(Changing):
 
     async def _latest(self, vertex: AsyncVertex) -> list[MovedKey]:
         """Return the newest state of each key that a vertex was asked to move."""
-        moves = [move async for move in self._moves(vertex)]
-        return list({key.public_key: key for move in moves for key in move.keys}.values())
+        return _newest(await self._all_moves(vertex))
 
-    async def _left_out(self, keys: Sequence[Key], states: Sequence[MovedKey], away: Sequence[str]) -> dict[str, str]:
-        """Return the reasons why old vertices don't vote for keys whose new shares are stored, by public key."""
+    async def _all_moves(self, vertex: AsyncVertex) -> list[Move]:
+        return [move async for move in self._moves(vertex)]
+
+    async def _with_old_vertices(
+        self, progress: MoveProgress, keys: Sequence[Key], states: Sequence[MovedKey], away: Sequence[str]
+    ) -> MoveProgress:
+        """Add the reasons why old vertices don't vote for keys whose new shares are stored."""
         stored = {key.public_key for key in states if key.stage == "stored"} & {key.public_key for key in keys}
         old = [name for key in keys if key.public_key in stored for name in key.names if name not in away]
-        found = await self.call_each(old, lambda _, vertex: self._latest(vertex))
-        return {
+        found = await self.call_each(old, lambda _, vertex: self._all_moves(vertex))
+        left_out = {
             key.public_key: f"{name}: {key.reason}"
-            for name, latest in found.answers.items()
-            for key in latest
+            for name, moves in found.answers.items()
+            for key in _newest(moves)
             if key.stage == "refused" and key.public_key in stored
         }
+        decisions = defaultdict[str, list[BackupsDecision]](list)
+        for name, moves in found.answers.items():
+            for move in moves:
+                if move.backups_decision is not None and any(key.public_key in stored for key in move.keys):
+                    decisions[name].append(move.backups_decision)
+        return replace(progress, failures={**left_out, **progress.failures}, backups_decisions=dict(decisions))
 
     async def _moves(self, vertex: AsyncVertex, *, with_plans: bool = False) -> AsyncIterator[Move]:
         """Yield the moves that a vertex's operators have not rejected, the oldest first.
@@ -289,6 +301,11 @@ class Moving(Changing):
 
         first = sorted(plans, key=lambda plan: len(plan.key.names) > plan.key.threshold)
         await _few_at_once(reshare, first)
+
+
+def _newest(moves: Iterable[Move]) -> list[MovedKey]:
+    """Return each key as the last of these moves has it."""
+    return list({key.public_key: key for move in moves for key in move.keys}.values())
 
 
 def _cause(error: QuorumError) -> str:

@@ -1,0 +1,57 @@
+"""The decision that the backups of a move's old shares are destroyed."""
+
+from collections.abc import Mapping
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import DecisionKind, Question
+from keys.models import ApiUser
+from reshare.models import Move
+from reshare.orders import kept_backups, moves, queries
+from vertex.errors import ApiError
+
+
+class BackupsDestroyed(DecisionKind):
+    """The statement for all keys of a move whose new shares are stored.
+
+    The argument `reshares` limits it to these attempts, so that a key that is stored later cancels no answer.
+    """
+
+    name = kept_backups.KIND
+    title = "State that the old backups are destroyed"
+    meaning = (
+        "All new shares of these keys are stored, so destroy the backups of this vertex's old shares now. Think of "
+        "tapes, snapshots and mailboxes, and of the keystore from which a restored share came. This vertex then signs "
+        "that statement, and confirms the deletion of the old shares that it still has."
+    )
+    done = "Stated. Back up the new shares once the move is done."
+    reject_title = "Keep the backups"
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        move = moves.locked(subject)
+        named = set(arguments.get("reshares", ()))
+        keys = [key for key in kept_backups.replaced_keys(move.id) if not named or key.rid in named]
+        if not keys:
+            raise ApiError("deletion_not_ready", "no key of this move has both stored new shares and an old backup")
+        exports = [
+            {"key_id": str(key.share_id), "name": key.name, "public_key": key.public_key}
+            | {"rid": key.rid, "count": key.exports}
+            for key in keys
+        ]
+        owners = ApiUser.objects.filter(shares__moves__move=move).values_list("owner__username", flat=True).distinct()
+        involved = frozenset[str]().union(*map(audit.owner_actors, owners))
+        condition = "state that every exported copy of these shares is destroyed"
+        return Question({"exports": exports}, move.user_id, involved, condition)
+
+    def carry_out(self, decision: Decision) -> None:
+        move = Move.objects.get(id=UUID(decision.subject))
+        shown = {UUID(each["key_id"]): each["count"] for each in decision.statement["exports"]}
+        moves.record_statement(move, shown)
+        transaction.on_commit(lambda: moves.go_on(move.id))
+
+    def lock(self, subject: str) -> None:
+        queries.lock_move_later(UUID(subject))
