@@ -98,12 +98,6 @@ def old_quorums() -> QuerySet[Holding, dict[str, Any]]:
     return counted.filter(parties__gte=F("needed")).order_by("oldest")
 
 
-def lost_parties(key_id: UUID, gid: bytes) -> set[bytes]:
-    """Return the parties whose old share operators have recorded as lost with its vertex."""
-    rows = standing().filter(key_id=key_id, gid=gid, kind=Holding.Kind.SHARE).exclude(lost_at=None)
-    return set(map(bytes, rows.values_list("party", flat=True)))
-
-
 def keys_by_urgency() -> QuerySet[Holding, dict[str, Any]]:
     """Return the `key_id` of each key with holdings: first old quorums, then whole keys, then old generations."""
     rank = Case(

@@ -15,7 +15,7 @@ ERASING = (*Reshare.OPEN, Reshare.State.COMPLETE)  # the states in which an atte
 def erasures_of(key_ids: Collection[str]) -> dict[str, dict[str, Any]]:
     """Return the further fields of a refresh's answer, by the id of its new share. Make at most three queries."""
     rows = Reshare.objects.filter(new_share__in=list(map(UUID, key_ids))).only(
-        "new_share", "rid", "state", "old_parties"
+        "new_share", "rid", "state", "old_parties", "lost_at"
     )
     awaited = {row.attempt: set(row.old_parties) for row in rows if row.state in ERASING}
     erased = Deletion.objects.filter(attempt__in=list(awaited), state=Deletion.State.ERASED)
@@ -28,6 +28,7 @@ def erasures_of(key_ids: Collection[str]) -> dict[str, dict[str, Any]]:
             "rid": row.attempt,
             "reshare_state": row.state,
             "old_shares_erased": row.state == Reshare.State.CLEAN,
+            "old_shares_lost": row.state == Reshare.State.COMPLETE and row.lost_at is not None,
             "awaited": sorted({names[party] for party in awaited.get(row.attempt, ())}),
         }
         for row in rows

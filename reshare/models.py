@@ -139,6 +139,8 @@ class Reshare(models.Model):
     erased_at = models.DateTimeField(null=True)
     completed_at = models.DateTimeField(null=True)
     clean_at = models.DateTimeField(null=True)
+    # The time since which all old or parked shares that remain are recorded as lost (reshare.engine.losses).
+    lost_at = models.DateTimeField(null=True)
     # The time from which this party needs no more receipts about the attempt.
     ended_at = models.DateTimeField(null=True)
     poll_at = models.DateTimeField(null=True)  # when `sweep` next wakes a worker, if no session is running

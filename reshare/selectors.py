@@ -131,7 +131,7 @@ def reshare_line(row: Reshare) -> dict[str, Any]:
         "key_id": str(row.new_share_id) if row.new_share_id else None,
         "old_key_id": str(row.old_share_id) if row.old_share_id else None,
         "public_key": public_key_hex(row.scheme, row.public_key),
-        **fields_of(row, "state", "role", "scheme", "created_at", "completed_at", "alarms"),
+        **fields_of(row, "state", "role", "scheme", "created_at", "completed_at", "lost_at", "alarms"),
     }
 
 
@@ -139,6 +139,8 @@ def reshare_detail(row: Reshare) -> dict[str, Any]:
     """Return the data of one reshare for its own page: quorums, progress, decisions, and how long nobody could sign."""
     pause = pause_of(row)
     options = options_for(row)
+    steps = progress(row)
+    is_known = all(party["completed"] is not False for party in steps["parties"])
     error = row.session.error if row.session is not None else None
     return {
         **reshare_line(row),
@@ -147,11 +149,11 @@ def reshare_detail(row: Reshare) -> dict[str, Any]:
         "digest": bytes(row.digest).hex() if row.digest is not None else None,
         "old_quorum": {"threshold": row.old_threshold, "parties": _ids(row.old_parties)},
         "new_quorum": {"threshold": row.new_threshold, "parties": _ids(row.new_parties)},
-        **progress(row),
+        **steps,
         "party_names": verified_names(_ids(sorted({*row.old_parties, *row.new_parties}))),
         "complete": row.state in (State.COMPLETE, State.CLEAN),
         "clean": row.state == State.CLEAN,
-        "known_by_all": row.state == State.CLEAN and row.ended_at is not None,
+        "known_by_all": row.state == State.CLEAN and row.ended_at is not None and is_known,
         "ways_on": options.to_data() if options is not None else None,
         "decisions": decisions.describe_decisions(row),
         "pause_seconds": round(pause.total_seconds(), 3) if pause is not None else None,

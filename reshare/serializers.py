@@ -132,6 +132,10 @@ class ReshareLineAnswer(serializers.Serializer[Any]):
     public_key = Hex(32, 33, allow_null=True)
     created_at = serializers.DateTimeField()
     completed_at = serializers.DateTimeField(allow_null=True)
+    lost_at = serializers.DateTimeField(
+        allow_null=True,
+        help_text="Since when all old or parked shares that remain are recorded as lost. That is an end.",
+    )
     alarms = serializers.ListField(
         child=serializers.ChoiceField(choices=[str(alarm) for alarm in Alarm]),
         help_text="`hung`: no outcome in time. `deletions_overdue`: old shares remain too long. `two_faces`: a "
@@ -291,6 +295,9 @@ class MovedKeyAnswer(serializers.Serializer[Any]):
     rid = Hex(32, allow_null=True)
     waits_for = serializers.ListField(child=serializers.CharField(), help_text="Vertices with an old share.")
     waits_for_parties = serializers.ListField(child=KeygenId(), help_text="The parties of these old shares.")
+    lost = serializers.BooleanField(
+        help_text="Whether all these old shares are recorded as lost, so that none is awaited."
+    )
     reason = serializers.CharField(allow_null=True)
 
 

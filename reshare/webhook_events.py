@@ -21,6 +21,12 @@ def state_changed(row: Reshare, state: str) -> None:
     announce("reshare.state_changed", user_id=row.user_id, data=data)
 
 
+def loss_changed(row: Reshare, state: str, *, is_lost: bool) -> None:
+    """Send the webhook event that all shares that a reshare has left are recorded as lost, or no longer are."""
+    data = {**_about(row), "role": row.role, "state": str(state)}
+    announce("reshare.lost" if is_lost else "reshare.found", user_id=row.user_id, data=data)
+
+
 def deletion_changed(row: Reshare, deletion: Deletion, state: str) -> None:
     """Send the webhook event that a deletion is ready for a decision, confirmed or erased."""
     event = _EVENTS.get(Deletion.State(state))

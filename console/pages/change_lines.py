@@ -99,7 +99,8 @@ def _reshare(row: Reshare, names: Mapping[str, str]) -> _Words:
     else:
         heading = format_html("Reshare of the key {} to the quorum {}.", key, quorum)
     missing = _IN_ROOM if row.state == Reshare.State.WAITING else missing_in_reshare(row)
-    return heading, _PHASES.get(row.state, row.state), missing
+    is_lost = row.state == Reshare.State.COMPLETE and row.lost_at is not None
+    return heading, plan_words.LOST if is_lost else _PHASES.get(row.state, row.state), missing
 
 
 def _new_key(share: KeyShare, names: Mapping[str, str]) -> _Words:

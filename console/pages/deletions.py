@@ -177,7 +177,9 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     reshares = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)).select_related("identity")
     reshare = min(reshares, key=lambda row: row.old_share_id != deletion.key_id, default=None)
     parties, old, new = party_rows(deletion, reshare), statement.old, statement.new
-    has_ended = reshare.state in _ENDED if reshare is not None else deletion.state == Deletion.State.ABORTED
+    has_ended = (
+        reshare.state in _ENDED or bool(reshare.lost_at) if reshare else deletion.state == Deletion.State.ABORTED
+    )
     key = key_text(reading.case, reading.case.loaded["key_id"])
     holder = "this vertex" if deletion.own else vertex_label(names.get(deletion.keygen_id))
     change = deletion_change(statement, names)

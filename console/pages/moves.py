@@ -148,7 +148,8 @@ def summary_of(move: Move, state: PlanState | None) -> tuple[Text, str, Text]:
     if phase == plan_words.SKIPPED and move.keys.filter(share__sealed_share__isnull=False).exists():
         return heading, phase, plan_words.missing_text(["the deletion of old shares at this vertex"])
     if phase == "done":
-        phase = plan_words.UNERASED if live["unerased"] else "done" if stages == {"moved"} else "partly done"
+        done = plan_words.LOST if live["lost"] else "done"
+        phase = plan_words.UNERASED if live["unerased"] else done if stages == {"moved"} else "partly done"
     elif move.state == Move.State.PAUSED and phase in ("deciding", "running"):
         phase = "paused"
     return heading, phase, live["missing"]
@@ -176,7 +177,8 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         "move": move,
         "stages": ", ".join(stages),
         "numbers": detail["stages"],
-        "unerased": any(key["stage"] == "moved" and key["waits_for"] for key in keys),
+        "unerased": any(key["stage"] == "moved" and key["waits_for"] and not key["lost"] for key in keys),
+        "lost": any(key["lost"] for key in keys),
         "keys": shown.lines(),
         "more": max(0, len(keys) - _SHOWN),
         "is_clean": all(key["stage"] == "moved" and not key["waits_for"] for key in keys),

@@ -58,7 +58,7 @@ PARTS = {
 }
 ALARMS = {
     "hung": "has had no result for too long",
-    "deletions_overdue": "old shares should be gone by now",
+    "deletions_overdue": "old shares should be gone by now: have their vertices started, or record them as lost here",
     "two_faces": "a party signed statements that contradict each other",
     "restored": "this vertex's keystore was restored from an older copy",
 }
@@ -204,7 +204,7 @@ def _late() -> list[Item]:
 def _running() -> list[dict[str, Any]]:
     """Return the reshares that have no result yet, with their progress."""
     rows = Reshare.objects.filter(state__in=[*Reshare.OPEN, Reshare.State.WAITING, Reshare.State.COMPLETE])
-    rows = rows.select_related("identity").order_by("-created_at")[:_SHOWN]
+    rows = rows.filter(lost_at=None).select_related("identity").order_by("-created_at")[:_SHOWN]
     names = names_of(str(row.pk) for row in rows)
     return [{"row": row, "name": names[str(row.pk)], **progress(row)} for row in rows]
 

@@ -6,7 +6,7 @@ from typing import Any
 from django.contrib import admin, messages
 from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import PermissionDenied
-from django.db.models import Exists, OuterRef, QuerySet, Subquery
+from django.db.models import Case, Exists, F, OuterRef, Q, QuerySet, Subquery, Value, When
 from django.db.models.functions import Coalesce
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
@@ -181,12 +181,14 @@ class PlanAdmin(GrowingAdmin):
 
 
 def with_outcomes(plans: QuerySet[Plan]) -> QuerySet[Plan]:
-    """Return plans with `is_done`, and with the `reshare_state` of a refresh."""
+    """Return plans with `is_done`, and with the `reshare_state` of a refresh. That can also be `LOST`."""
     done = PlannedKey.objects.filter(plan=OuterRef("pk"), done=True)
     attempts = Reshare.objects.filter(old_share=OuterRef("share"), session__room=OuterRef("room"))
     # An attempt's session is deleted some time after its end. The share's last attempt then stands for it.
     last = Reshare.objects.filter(old_share=OuterRef("share")).exclude(rid=None).order_by("-created_at")
-    states = Coalesce(*(Subquery(each.values("state")[:1]) for each in (attempts, last)))
+    is_lost = Q(state=Reshare.State.COMPLETE, lost_at__isnull=False)
+    shown = Case(When(is_lost, then=Value(plan_words.LOST)), default=F("state"))
+    states = Coalesce(*(Subquery(each.values(shown=shown)[:1]) for each in (attempts, last)))
     outcome = Subquery(done.annotate(outcome=states).values("outcome")[:1])
     return plans.defer("rules").annotate(is_done=Exists(done), reshare_state=outcome)
 
@@ -207,6 +209,8 @@ def _after_refresh(plan: Any) -> str:
         return ""
     if plan.reshare_state == Reshare.State.CLEAN:
         return "done"
+    if plan.reshare_state == plan_words.LOST:
+        return plan_words.LOST
     return plan_words.UNERASED if plan.reshare_state in (*ERASING, None) else "aborted"
 
 

@@ -30,6 +30,7 @@ from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Ring, ring
 from console.toolkit.labels import Fact, Text, badge, facts, plain_name, quoted
 from console.toolkit.parties import change_of, keygen_ids, party_ids, quorum_text
+from console.toolkit.plan_words import LOST, phase_badge
 from console.toolkit.progress import PartyRow, missing_parties
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
 from reshare import selectors
@@ -153,7 +154,7 @@ class ReshareAdmin(GrowingAdmin):
 
     @display(description="state")
     def state_badge(self, row: Reshare) -> SafeString:
-        return badge(row.state, _TONES[row.state])
+        return _state_badge(row)
 
     @display(description="alarms")
     def alarm_badges(self, row: Reshare) -> SafeString | str:
@@ -191,17 +192,18 @@ class ReshareAdmin(GrowingAdmin):
         detail = selectors.reshare_detail(row)
         signed = signed_names(Reshare.objects.filter(id=row.id)).get(row.attempt, {}) if row.moved_id else {}
         names = with_signed(names_of(party["keygen_id"] for party in detail["parties"]), signed)
-        parties = [_party_row(party, deletion) for party in detail["parties"]]
-        runs = row.state in (*Reshare.OPEN, Reshare.State.COMPLETE)
+        is_lost = row.lost_at is not None and row.state == Reshare.State.COMPLETE
+        parties = [_party_row(party, deletion, is_lost=is_lost) for party in detail["parties"]]
+        runs = row.state in (*Reshare.OPEN, Reshare.State.COMPLETE) and row.lost_at is None
         return {
             **_headings(row, detail, names),
             "parties": parties,
             "waits_for": missing_parties(parties, row.deletions_required or 0, names) if runs else "",
             "row": row,
             "remains": row.state not in Reshare.OPEN and remain_of([row.identity_id]),
-            "over": row.state in Reshare.OVER,
+            "over": row.state in Reshare.OVER or row.lost_at is not None,
             "suspended": suspended(row),
-            "state": badge(row.state, _TONES[row.state]),
+            "state": _state_badge(row),
             "detail": detail,
             "names": names,
             "old_ring": _ring(detail, names, "old"),
@@ -234,6 +236,12 @@ class ReshareAdmin(GrowingAdmin):
         return TemplateResponse(request, "console/reshare.html", context)
 
 
+def _state_badge(row: Reshare) -> SafeString:
+    if row.lost_at is None:
+        return badge(row.state, _TONES[row.state])
+    return phase_badge(LOST) if row.completed_at else badge("aborted, parked share lost", "gone")
+
+
 def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> dict[str, Text]:
     """Return the sentence about who leaves and who joins, and the quorums as far as they are known."""
     old, new = detail["old_quorum"], detail["new_quorum"]
@@ -245,11 +253,12 @@ def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> di
     return {"heading": format_html("{}: {}.", title, change), "quorums": format_html("{} → {}", *texts)}
 
 
-def _party_row(party: dict[str, Any], own: Deletion | None) -> PartyRow:
+def _party_row(party: dict[str, Any], own: Deletion | None, *, is_lost: bool) -> PartyRow:
     """Return the row for a party of `selectors.progress`. This vertex's ledger has its vote before a receipt has."""
     new = "" if party["stored"] is None else "failed" if party["failed"] else "stored" if party["stored"] else "waiting"
     undecided = own.state if own is not None and own.keygen_id == party["keygen_id"] else "pending"
-    old = "" if party["deleted"] is None else "erased" if party["deleted"] else party["vote"] or undecided
+    unerased = "lost" if is_lost else party["vote"] or undecided
+    old = "" if party["deleted"] is None else "erased" if party["deleted"] else unerased
     return PartyRow(party["keygen_id"], party["here"], new, old)
 
 

@@ -40,6 +40,7 @@ SKIPPED = "moved without this vertex"
 # The causes of an end that is no failure.
 _ENDS = {"cancelled": "cancelled", "went_on": SKIPPED, "finished": "reported as done"}
 UNERASED = "old shares remain"
+LOST = "old share lost"
 _PHASES = {
     "checking": "busy",
     "deciding": "warn",
@@ -48,6 +49,7 @@ _PHASES = {
     "failed": "bad",
     SKIPPED: "warn",
     UNERASED: "warn",
+    LOST: "gone",
     "aborted": "bad",
     "paused": "warn",
     "partly done": "warn",

@@ -13,7 +13,7 @@ from console.toolkit.parties import parties_text
 class PartyRow:
     """A row of the table of parties. The state of a share that the party doesn't have is empty.
 
-    `new_share` is waiting, stored or failed. `old_share` is a state of `Deletion`.
+    `new_share` is waiting, stored or failed. `old_share` is a state of `Deletion`, or lost.
     """
 
     keygen_id: str

@@ -18,7 +18,8 @@ from reshare import selectors
 from reshare.models import Move, Reshare
 
 _TONES = {"moved": "good", "refused": "bad", "moving": "busy", "stored": "busy", "committed": "busy"}
-_LEDGER = (Deletion.State.ERASED, Deletion.State.CONFIRMED, Deletion.State.PENDING, Deletion.State.ABORTED)
+_LOST = "lost"
+_LEDGER = (Deletion.State.ERASED, Deletion.State.CONFIRMED, Deletion.State.PENDING, Deletion.State.ABORTED, _LOST)
 _LOOKED_INTO = 10  # open reshares whose receipts a page reads
 
 
@@ -32,7 +33,7 @@ def _unstored(row: Reshare) -> list[str]:
 
 def missing_in_reshare(row: Reshare) -> Text:
     """Return a sentence about whose new share or deletion one reshare waits for, or empty text."""
-    if row.state not in (*Reshare.OPEN, Reshare.State.COMPLETE):
+    if row.state not in (*Reshare.OPEN, Reshare.State.COMPLETE) or row.lost_at is not None:
         return ""
     left = Deletion.objects.filter(attempt=row.attempt).exclude(state=Deletion.State.ERASED)
     what, parties = "the new share of", _unstored(row)
@@ -75,8 +76,9 @@ class MovedKeys:
         share = row.new_share_id if row is not None and key["stage"] == "moved" else None
         share = share or (key["key_id"] if key["facts"]["gid"] else None)  # a joining vertex has no share before
         states = dict.fromkeys(key["waits_for_parties"], Deletion.State.PENDING.value) | self._ledger[key["rid"]]
+        states |= dict.fromkeys(key["waits_for_parties"] if key["lost"] else (), _LOST)
         groups = [(state, [party for party in states if states[party] == state]) for state in _LEDGER]
-        ledger = ((badge(state.value), self._text(parties)) for state, parties in groups if parties)
+        ledger = ((badge(str(state)), self._text(parties)) for state, parties in groups if parties)
         return {
             "name": key["facts"]["name"],
             "url": reverse("admin:keys_keyshare_change", args=[share]) if share else "",
@@ -95,7 +97,7 @@ class MovedKeys:
         undeleted = {
             party
             for key in self._keys
-            if key["stage"] in ("stored", "committed", "moved") and not unstored.get(key["rid"])
+            if key["stage"] in ("stored", "committed", "moved") and not unstored.get(key["rid"]) and not key["lost"]
             for party in key["waits_for_parties"]
             if self.name(party) not in away
         }

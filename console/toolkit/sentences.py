@@ -32,6 +32,8 @@ _RESHARE = {
     "complete": "{subject} is complete: the new shares sign",
     "clean": "{subject} is clean: each old party has erased the share in its vertex",
     "superseded": "{subject} was superseded by another reshare",
+    "lost": "{subject} has ended: the shares that remain are recorded as lost",
+    "found": "{subject} no longer counts a share as lost",
     # Receipts that this vertex has signed
     "stored": "This vertex has stored its new share, in {subject}",
     "failed": "This vertex took part in {subject} without success",

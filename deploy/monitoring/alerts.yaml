@@ -215,7 +215,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Old shares still exist after a committed reshare of {{ $labels.vertex }}."
-          description: The page Old shares names them. Have their vertices started, or record the shares as lost.
+          description: The page Old shares names them. Have their vertices started, or record them as lost. Each company records that for itself.
       - alert: VertexOldQuorum
         expr: max by (vertex) (vertex_old_quorums) > 0
         for: 5m

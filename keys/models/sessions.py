@@ -117,6 +117,7 @@ class ProtocolSession(models.Model):
     # The number of receipts that the key needs before it can change. Not stored; 0 until a worker has counted them.
     awaited = 0
     awaits_operator = False  # whether the key's next step may be a decision at this vertex. Not stored either.
+    has_losses = False  # whether a party is recorded as lost, so that the room may never settle. Not stored either.
 
     class Meta:
         constraints = [

@@ -242,7 +242,8 @@ def finish_settling(session: ProtocolSession, handler: SessionHandler, lease: Le
         if _exchange(session, handler, lease, settled=True):
             return False
         # `posted` lacks `SETTLED` if the relay had lost the room. This party must then post that message again.
-        if SETTLED not in session.posted or len(session.settled) + 1 < (session.room_size or 0):
+        awaits_others = len(session.settled) + 1 < (session.room_size or 0) and not session.has_losses
+        if SETTLED not in session.posted or awaits_others:
             raise Parked
     session.params.pop("last_round", None)
     lease.update(state=State.DONE, finished_at=timezone.now(), lease_until=None, params=session.params)

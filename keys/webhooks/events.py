@@ -27,6 +27,8 @@ log = structlog.get_logger()
 EVENTS = (
     "operation.finished",
     "reshare.state_changed",
+    "reshare.lost",
+    "reshare.found",
     "deletion.pending",
     "deletion.confirmed",
     "deletion.erased",

@@ -32,9 +32,11 @@ def calls() -> Iterator[Metric]:
 
 
 def reshares() -> Iterator[Metric]:
-    """Yield the gauges of open reshares, and of this vertex's old shares that are due for deletion."""
-    states = _count(Reshare.objects.filter(state__in=_UNENDED), "state", _UNENDED)
+    """Yield the gauges of open and lost reshares, and of this vertex's old shares that are due for deletion."""
+    states = _count(Reshare.objects.filter(state__in=_UNENDED, lost_at=None), "state", _UNENDED)
     yield gauges("vertex_open_reshares", "Reshares that have not ended", "state", states)
+    lost = Reshare.objects.filter(state__in=(Reshare.State.COMPLETE, Reshare.State.ABORTED)).exclude(lost_at=None)
+    yield gauge("vertex_lost_reshares", "Reshares whose remaining old or parked shares are all lost", lost.count())
     due = Q(state=Deletion.State.CONFIRMED) | Q(state=Deletion.State.PENDING, ready_at__isnull=False)
     unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)  # the condition of an index
     found = unerased.filter(due).aggregate(count=Count("pk"), oldest=Min(Coalesce("ready_at", "confirmed_at")))

@@ -20,7 +20,10 @@ ALARMS = {
     "relay": ("the relay can't be used, so no protocol can run", 2),
     "reconciled": ("keystore and database have still not been compared", 2),
     "stuck": ("a payment is stuck, and blocks its account", 2),
-    "deletions_overdue": ("old shares still exist after a quorum change", 0),
+    "deletions_overdue": (
+        "old shares still exist after a quorum change. Have their vertices started, or record them as lost",
+        0,
+    ),
     "two_faces": ("a party has signed contradictory receipts", 0),
     "restored": ("the keystore was restored from a copy", 0),
     "old_quorum": ("old or parked shares of a key could still sign", 5),

@@ -264,6 +264,9 @@ class RefreshedAnswer(KeyIdAnswer):
     rid = Hex(32, required=False)
     reshare_state = serializers.ChoiceField(choices=Reshare.State.choices, required=False)
     old_shares_erased = serializers.BooleanField(required=False, help_text="Whether every party has erased its own.")
+    old_shares_lost = serializers.BooleanField(
+        required=False, help_text="Whether all that remain are recorded as lost."
+    )
     awaited = serializers.ListField(
         child=serializers.CharField(),
         required=False,

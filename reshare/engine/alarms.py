@@ -11,11 +11,10 @@ from django.conf import settings
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
-from audit.holdings import lost_parties
 from keys.models import KeyShare
 from reshare.models import Reshare
-from reshare.rule.facts import conflicts, counts_for
-from reshare.rule.types import Attempt, Deadline, Kind
+from reshare.rule.facts import conflicts
+from reshare.rule.types import Attempt, Deadline
 from reshare.rule.view import View
 
 State = Reshare.State
@@ -30,8 +29,10 @@ class Alarm(StrEnum):
     RESTORED = "restored"  # the keystore was restored from an older copy, which lacks receipts of this vertex
 
 
-def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, view: View, now: datetime) -> list[str]:
-    """Return the current alarms of one reshare attempt, sorted by name."""
+def alarms_of(
+    row: Reshare, attempt: Attempt, state: Reshare.State, view: View, now: datetime, *, is_lost: bool = False
+) -> list[str]:
+    """Return the current alarms of one reshare attempt, sorted by name. `is_lost`: all shares that remain are lost."""
     found = set()
     late = {deadline for deadline, rid in view.overdue if rid == attempt.rid}
     unstored = Deadline.STORE_BY in late and attempt.rid not in view.facts.stored
@@ -39,24 +40,14 @@ def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, view: View, 
         found.add(Alarm.HUNG)
     if state == State.COMMITTED and _passed(row.committed_at, settings.VERTEX_COMPLETE_BY, now):
         found |= {Alarm.HUNG, Alarm.DELETIONS_OVERDUE}
-    if (
-        state == State.COMPLETE
-        and _passed(row.completed_at, settings.VERTEX_CLEAN_BY, now)
-        and _awaits_share(row, attempt, view)
-    ):
+    if state == State.COMPLETE and not is_lost and _passed(row.completed_at, settings.VERTEX_CLEAN_BY, now):
         found.add(Alarm.DELETIONS_OVERDUE)
     pairs = conflicts(view.attempts, view.receipts) if view.facts.conflicted else ()
     if any(attempt.rid in (pair.first.rid, pair.second.rid) for pair in pairs):
         found.add(Alarm.EQUIVOCATION)
-    if view.acceptor.restored and state not in (State.CLEAN, State.ABORTED, State.SUPERSEDED):
+    if view.acceptor.restored and not is_lost and state not in (State.CLEAN, State.ABORTED, State.SUPERSEDED):
         found.add(Alarm.RESTORED)
     return sorted(str(alarm) for alarm in found)
-
-
-def _awaits_share(row: Reshare, attempt: Attempt, view: View) -> bool:
-    """Return whether an old share is neither erased nor recorded as lost with its vertex."""
-    deleted = {each.party for each in view.receipts if each.kind == Kind.DELETED and counts_for(each, attempt)}
-    return bool(set(attempt.old) - deleted - lost_parties(row.identity_id, attempt.gid))
 
 
 def _passed(since: datetime | None, seconds: int, now: datetime) -> bool:

@@ -31,6 +31,7 @@ class FoundAttempt(NamedTuple):
     deletion_state: str | None  # state of this party's row in the deletion ledger, if it has one
     now: datetime  # time of the database server
     has_orders: bool  # whether this party has a `SharingOrder` about the attempt's generation
+    has_losses: bool  # whether operators have recorded a holding of its old or new generation as lost
 
 
 def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAttempt]]:
@@ -38,7 +39,9 @@ def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAt
     query = """
         SELECT {attempt:-hellos}, {identity}, {old}, {new}, deletion.state, clock_timestamp(),
                EXISTS (SELECT FROM reshare_sharingorder AS given
-                        WHERE given.identity_id = identity.id AND given.gid = attempt.gid)
+                        WHERE given.identity_id = identity.id AND given.gid = attempt.gid),
+               EXISTS (SELECT FROM audit_holding AS held WHERE origin IN (attempt.gid, attempt.new_gid)
+                          AND held.lost_at IS NOT NULL AND held.ended_at IS NULL)
           FROM reshare_reshare AS attempt
           JOIN keys_partyidentity AS identity ON identity.id = attempt.identity_id
           LEFT JOIN keys_keyshare AS old ON old.id = old_share_id

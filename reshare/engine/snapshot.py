@@ -40,6 +40,7 @@ class Snapshot:
     old_share: KeyShare | None
     now: datetime  # time of the database server when the snapshot was taken
     signed: Sequence[receipts.Receipt] = ()  # the receipts of `view` with their bodies, and some that don't count
+    has_losses: bool = False  # whether a party of an attempt is recorded as lost
 
 
 def take_snapshots(shares: Sequence[tuple[bytes, bytes]]) -> list[Snapshot]:
@@ -85,9 +86,8 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
     # Search for session keys only while they matter, which is when this party would sign DELETED without them.
     attests = record.accepted is not None and any(guards.attest(view, each, record.accepted) for each in view.attempts)
     keys_left = attests and old_share is not None and session_keys_left(old_share)
-    return Snapshot(
-        replace(view, orders=_orders(view, rows, has_orders), session_keys_left=keys_left), rows, old_share, now, signed
-    )
+    view = replace(view, orders=_orders(view, rows, has_orders), session_keys_left=keys_left)
+    return Snapshot(view, rows, old_share, now, signed, any(each.has_losses for each in found))
 
 
 def _attempts(found: list[queries.FoundAttempt]) -> tuple[dict[bytes, Reshare], dict[bytes, Ledger], datetime, bool]:

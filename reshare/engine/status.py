@@ -11,6 +11,7 @@ from reshare import webhook_events
 from reshare.engine import deletion_ledger, queries
 from reshare.engine.alarms import alarms_of
 from reshare.engine.holdings import update_holdings
+from reshare.engine.losses import Losses, losses_of, report_change
 from reshare.engine.snapshot import Snapshot
 from reshare.engine.suspension import update_suspension
 from reshare.models import Reshare
@@ -71,17 +72,17 @@ def deleted_by(attempt: Attempt, view: View) -> set[bytes]:
     }
 
 
-def known_by_all(attempt: Attempt, view: View) -> bool:
-    """Return whether every party of the new quorum has signed COMPLETED for this attempt."""
-    signers = {r.party for r in view.receipts if r.kind == Kind.COMPLETED and r.rid == attempt.rid}
-    return signers >= set(attempt.new)
+def _is_over(state: Reshare.State, attempt: Attempt, view: View, losses: Losses) -> bool:
+    """Return whether this attempt is over, so that this party needs no further receipt about it.
 
-
-def _is_over(state: Reshare.State, attempt: Attempt, view: View) -> bool:
-    """Return whether this attempt is over, so that this party needs no further receipt about it."""
-    if state == State.CLEAN:
-        return known_by_all(attempt, view)
-    return state == State.SUPERSEDED or (state == State.ABORTED and bool(view.facts.completed))
+    A complete one is over only when each new party has signed COMPLETED, or is lost.
+    """
+    if state == State.ABORTED:
+        return losses.is_final or bool(view.facts.completed)
+    if state == State.CLEAN or losses.is_final:
+        signers = {r.party for r in view.receipts if r.kind == Kind.COMPLETED and r.rid == attempt.rid}
+        return signers | losses.parties >= set(attempt.new)
+    return state == State.SUPERSEDED
 
 
 def missing_receipts(attempt: Attempt, view: View) -> int:
@@ -125,16 +126,20 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
         has_ended = row.state in Reshare.OPEN and state not in Reshare.OPEN
         now = snapshot.now
         changes: dict[str, Any] = {} if state == row.state else {"state": state}
+        losses = losses_of(row, state, set(attempt.old) - deleted_by(attempt, snapshot.view), snapshot)
         reached = {
             "committed_at": attempt.rid in snapshot.view.facts.committed,
             "completed_at": attempt.rid in snapshot.view.facts.completed,
             "clean_at": state == State.CLEAN,
-            "ended_at": _is_over(state, attempt, snapshot.view),
+            "lost_at": losses.is_final,
+            "ended_at": _is_over(state, attempt, snapshot.view, losses),
         }
         changes |= {field: now for field, holds in reached.items() if holds and getattr(row, field) is None}
+        if row.lost_at is not None and not losses.is_final:
+            changes |= {field: None for field in ("lost_at", "ended_at") if not reached[field]}
         if row.erased_at is None and row.old_share is not None and row.old_share.erased_at is not None:
             changes["erased_at"] = row.old_share.erased_at
-        alarms = alarms_of(row, attempt, state, snapshot.view, now)
+        alarms = alarms_of(row, attempt, state, snapshot.view, now, is_lost=losses.is_final)
         if alarms != row.alarms:
             changes["alarms"] = alarms
         with transaction.atomic(savepoint=False), audit.recorded_last():
@@ -147,6 +152,8 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
                 webhook_events.state_changed(row, state)
                 data: dict[str, Any] = {"rid": row.attempt, "gid": snapshot.view.gid.hex()}
                 audit.record(action=f"reshare.{state}", actor="system", subject=str(row.id), data=data)
+            if "lost_at" in changes:
+                report_change(row, state, is_lost=losses.is_final)
             if "alarms" in changes:
                 log.error("alarms", reshare=str(row.id), standing=alarms, before=row.alarms)
                 data = {"rid": row.attempt, "standing": alarms, "before": row.alarms}

@@ -29,6 +29,7 @@ from mpc.shares import chain_code_hash
 from mpc.statements import ReshareStatement
 from reshare.engine import holdings
 from reshare.engine.executor import advance
+from reshare.engine.losses import wake_lost
 from reshare.evidence import preimages
 from reshare.ledger.entries import Account, Entry, accounts_of
 from reshare.ledger.kits import checked_drill, take_drills, take_kits
@@ -153,6 +154,8 @@ def _store(verified: _Verified, actor: str) -> int:
             for encoded, declared in verified.declared.items():
                 if (generation := _generation_of(declared, account)) is not None and not _ends_own_copy(declared):
                     new += store_declaration(generation, encoded, declared)
+    if new and verified.declared:
+        wake_lost(entry.gid)
     return new
 
 

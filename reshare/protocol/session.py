@@ -267,6 +267,7 @@ class ReshareHandler(SessionHandler):
         if known is not None:
             session.awaited = missing_receipts(attempt_of(known), snapshot.view)
             session.awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
+        session.has_losses = snapshot.has_losses
         return known is not None and known.ended_at is not None
 
 

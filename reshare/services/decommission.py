@@ -77,7 +77,7 @@ def _is_over(identity: PartyIdentity, gid: bytes) -> bool:
     For a party that was only to join, it is enough that its attempt has ended.
     """
     ended = Reshare.objects.filter(identity=identity, gid=gid, ended_at__isnull=False)
-    return ended.filter(Q(state=Reshare.State.CLEAN) | Q(role=Reshare.Role.JOINING)).exists()
+    return ended.filter(Q(completed_at__isnull=False) | Q(role=Reshare.Role.JOINING)).exists()
 
 
 def decommission(*, key_id: UUID, actor: str, abandon: bool = False) -> bool:

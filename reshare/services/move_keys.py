@@ -287,7 +287,13 @@ def _progress(move: Move) -> list[dict[str, Any]]:
 
 
 def _key_progress(
-    lapsed: str, row: MovedKey, state: str | None, rid: str | None, error: dict[str, str] | None, left: list[str]
+    lapsed: str,
+    row: MovedKey,
+    state: str | None,
+    rid: str | None,
+    error: dict[str, str] | None,
+    left: list[str],
+    is_lost: bool,
 ) -> dict[str, Any]:
     """Return a key's progress, given its last attempt. `left` are the parties that have not erased their shares."""
     old = row.facts["old"]["parties"]
@@ -306,5 +312,6 @@ def _key_progress(
         "rid": rid,
         "waits_for": sorted({old[party] for party in left if party in old}),
         "waits_for_parties": sorted(party for party in left if party in old),
+        "lost": is_lost,
         "reason": refused or (error["err_msg"] if error and stage == "failed" else None),
     }

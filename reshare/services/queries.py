@@ -22,17 +22,18 @@ def insert_attempt_later(row: Reshare) -> None:
 
 def keys_with_last_attempt(
     move_id: UUID,
-) -> list[tuple[MovedKey, str | None, str | None, dict[str, str] | None, list[str]]]:
+) -> list[tuple[MovedKey, str | None, str | None, dict[str, str] | None, list[str], bool]]:
     """Return each key of a move, with the state, the `rid` (hex) and the session's error of its last attempt.
 
-    The last value has the keygen ids of that attempt's old parties that have not erased their shares.
+    Then follow the keygen ids of its old parties that have not erased their shares, and whether all these are lost.
     """
     query = """
         SELECT {key}, attempt.state, encode(rid, 'hex'), session.error,
                ARRAY(SELECT keygen_id::text FROM audit_deletion AS deletion
-                      WHERE deletion.attempt = encode(rid, 'hex') AND deletion.state <> 'erased')
+                      WHERE deletion.attempt = encode(rid, 'hex') AND deletion.state <> 'erased'),
+               coalesce(attempt.state = 'complete' AND lost_at IS NOT NULL, false)
           FROM reshare_movedkey AS key
-          LEFT JOIN LATERAL (SELECT state, rid, session_id FROM reshare_reshare WHERE moved_id = key.id
+          LEFT JOIN LATERAL (SELECT state, rid, session_id, lost_at FROM reshare_reshare WHERE moved_id = key.id
                               ORDER BY created_at DESC LIMIT 1) AS attempt ON true
           LEFT JOIN keys_protocolsession AS session ON session.id = session_id
          WHERE move_id = %s ORDER BY key.id

@@ -17,6 +17,7 @@ from peers.models import Plan
 from peers.plans import facts
 from reshare.engine.deletion_ledger import open_row
 from reshare.models import Move, MovedKey, Reshare
+from reshare.services.move_keys import move_detail
 from tests.audit.console import client_of
 from tests.console.at_a import decision_page, operator, progress_text
 from tests.console.pages import visible
@@ -135,6 +136,12 @@ def test_move_shows_the_ledger_of_each_key(operator: Client, scene: Scene) -> No
     assert text.index("wallet 2 committed") < text.index("wallet 1 moved")
     assert "Old shares: erased at a (this vertex); confirmed at b; pending at c" in text
     assert "Old shares: erased at a (this vertex), b and c" in text
+    Deletion.objects.filter(state="confirmed").update(state="erased", erased_at=timezone.now())
+    Reshare.objects.filter(moved=second).update(state="complete", lost_at=timezone.now())
+    text = progress_text(operator, plan)
+    assert "Old shares: erased at a (this vertex) and b; lost at c" in text
+    assert "the deletion of old shares" not in text
+    assert [key["lost"] for key in move_detail(plan.move)["keys"]] == [False, True]
 
 
 def test_new_keys_and_refreshes_are_listed_with_a_fixed_number_of_queries(operator: Client, scene: Scene) -> None:

@@ -147,7 +147,10 @@ def asked_to_wait(client: Client) -> bool:
 def refresh(clients: list[Client]) -> list[Client]:
     name = create_room(clients[0], len(clients))
     answers = parallel_map(clients, lambda client: client.post("refresh", {"key_id": client.key_id, "room_uuid": name}))
-    assert all(set(each) == {"key_id", "rid", "reshare_state", "old_shares_erased", "awaited"} for each in answers)
+    assert all(
+        set(each) == {"key_id", "rid", "reshare_state", "old_shares_erased", "old_shares_lost", "awaited"}
+        for each in answers
+    )
     return renewed(clients, [{"key_id": each["key_id"]} for each in answers])
 
 

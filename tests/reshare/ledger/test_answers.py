@@ -5,12 +5,10 @@ import pytest
 from audit.models import Holding
 from keys.models import ShareExport
 from node.gauges.ledger import holdings
-from reshare.models import Reshare
 from tests.api import error_of
 from tests.audit.console import client_of
 from tests.console.cases import GID, holding, learn_peers, move, new_key
 from tests.console.pages import visible
-from tests.reshare.console import submit_decision
 
 OLD, OLDER = b"\x33" * 32, b"\x44" * 32
 TOO_LITTLE, QUORUM = "too little to sign", "An old quorum could still sign"
@@ -65,22 +63,3 @@ def test_approvers_of_a_move_see_what_could_remain(operators, admin, worker):
     [warning] = admin.call(f"GET /decisions/{decision.id}").json()["ledger_warnings"]
     assert warning.endswith("2 old shares could remain, and signing takes 2: beta has a backup; gamma has a backup.")
     assert warning in visible(client_of("approver").get(f"/console/audit/decision/about/move/{decision.subject}/"))
-
-
-@pytest.mark.check
-def test_lost_share_ends_the_overdue_alarm_but_counts_until_its_vertex_returns(sites, settings):
-    sites.generate("abc")
-    sites.down = {"c"}
-    sites.reshare("ab", confirming="ab")
-    sites.write_letters(1)
-    settings.VERTEX_TWO_PERSON, settings.VERTEX_CLEAN_BY = True, 0
-    for group, alarms in (("operator", ["deletions_overdue"]), ("approver", [])):
-        submit_decision(
-            sites.console("a", group), "/console/audit/decision/about/vertex_lost/holder:c/", acknowledged="on"
-        )
-        sites.run()
-        assert (sites.ledgers("a"), Reshare.objects.get().alarms) == (["c share"], alarms)
-    assert (Reshare.objects.get().state, samples("vertex_holdings")["c", "share", "lost"]) == ("complete", 1)
-    sites.down = set()
-    sites.write_letters()
-    assert sites.ledgers("abc") == []

@@ -4,10 +4,16 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision, Holding
-from keys.models import KeyShare
+from keys import clock
+from keys.models import KeyShare, ProtocolSession, WebhookDelivery, WebhookEndpoint
+from node.gauges import work
 from peers.models import Activity
+from reshare import selectors
+from reshare.erasure_progress import erasures_of
 from reshare.ledger.selectors import ledgers_of_keys
 from reshare.ledger.survival import survival_of
+from reshare.models import Reshare
+from reshare.orders.queries import due_attempts
 from tests.api import error_of
 from tests.audit.console import client_of
 from tests.console.cases import GID, IDS, PARTIES, hexes, holding, learn_peers, move, new_key
@@ -125,3 +131,48 @@ def test_survival_is_true_at_each_step_of_a_recovery(sites):
     assert survival_at(sites, "a") == (0, 1, "works")
     lost = sites.holding("a", "c", "share")
     assert (lost.is_old, lost.lost_at is not None) == (True, True)
+    assert ending_at(sites, "a") == ("complete", "lost", [])
+
+
+def ending_at(sites, name):
+    """Return the state of a vertex's reshare, whether it is lost or polled, and its alarms. All sources must agree."""
+    sites.become(name)
+    row = Reshare.objects.get()
+    shown, is_lost = selectors.reshare_detail(row), row.lost_at is not None
+    gauges = {(x.name, *x.labels.values()): x.value for each in work.reshares() for x in each.samples}
+    assert (gauges["vertex_lost_reshares",], shown["lost_at"] is not None) == (is_lost, is_lost)
+    assert gauges["vertex_open_reshares", "complete"] == (row.state == "complete" and not is_lost)
+    for refreshed in erasures_of([str(row.new_share_id)]).values():
+        assert refreshed["old_shares_lost"] == (row.state == "complete" and is_lost)
+    is_polled = ProtocolSession.objects.filter(finished_at=None).exists() or bool(due_attempts(clock.now()))
+    return shown["state"], " ".join(["lost"] * is_lost + ["polled"] * is_polled), shown["alarms"]
+
+
+@pytest.mark.check
+def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings):
+    sites.generate("abc")
+    sites.down = {"c"}
+    sites.reshare("ab", confirming="ab")
+    sites.write_letters(1)
+    settings.VERTEX_CLEAN_BY, settings.VERTEX_WEBHOOK_HOSTS, overdue = 0, ["localhost"], ["deletions_overdue"]
+    viewer = sites.console("a", "viewer")
+    WebhookEndpoint.objects.create(url="https://localhost/", events=["reshare.lost", "reshare.found"])
+    page = f"/console/reshare/reshare/{Reshare.objects.get().id}/change/"
+    for kind, is_lost in (("vertex_lost", True), ("vertex_found", False), ("vertex_lost", True)):
+        record(sites, "a", "c", kind)
+        assert ending_at(sites, "b") == ("complete", "polled", overdue)
+        assert ending_at(sites, "a") == (("complete", "lost", []) if is_lost else ("complete", "polled", overdue))
+        assert ("Reshares under way" in visible(viewer.get("/console/"))) != is_lost
+        text = visible(viewer.get(page))
+        assert ("old share lost" in text, "Missing" in text, "record its share" in text) == (
+            is_lost,
+            *[not is_lost] * 2,
+        )
+    assert "old share lost" in visible(viewer.get("/console/changes/"))
+    assert (sites.ledgers("a"), samples("vertex_holdings")["c", "share", "lost"]) == (["c share"], 1)
+    sites.down = set()
+    sites.write_letters()
+    sites.run()
+    assert (sites.ledgers("abc"), ending_at(sites, "a")) == ([], ("clean", "", []))
+    events = WebhookDelivery.objects.order_by("created_at").values_list("event", flat=True)
+    assert list(events) == ["reshare.lost", "reshare.found"] * 2

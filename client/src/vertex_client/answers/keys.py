@@ -34,6 +34,7 @@ class KeyId:
     reshare_state: str | None = field(default=None, compare=False)
     old_shares_erased: bool | None = field(default=None, compare=False)
     awaited: tuple[str, ...] | None = field(default=None, compare=False)
+    old_shares_lost: bool | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)

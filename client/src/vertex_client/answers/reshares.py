@@ -33,7 +33,11 @@ class QuorumView:
 
 @dataclass(frozen=True)
 class ReshareLine:
-    """A reshare in a list. `rid` is its id at all vertices, and None until all parties have joined."""
+    """A reshare in a list. `rid` is its id at all vertices, and None until all parties have joined.
+
+    With `lost_at`, it has ended because operators have recorded all old or parked shares that remain as lost. Its
+    `state` then stays `complete` or `aborted`.
+    """
 
     reshare_id: str
     rid: str | None
@@ -46,6 +50,7 @@ class ReshareLine:
     created_at: datetime
     completed_at: datetime | None
     alarms: tuple[str, ...]
+    lost_at: datetime | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True)
@@ -118,7 +123,7 @@ class MoveLine:
 class MovedKey:
     """One key of a move. `keygen_ids` are those of the new quorum, and `facts` what operators were shown.
 
-    * `waits_for`: vertices whose old share still exists.
+    * `waits_for`: vertices whose old share still exists. `lost` is True if all of these are recorded as lost.
     * `reason`: the reason why the key was refused, or why its last reshare failed.
     """
 
@@ -130,6 +135,7 @@ class MovedKey:
     rid: str | None
     waits_for: tuple[str, ...]
     reason: str | None
+    lost: bool = field(default=False, kw_only=True)
 
 
 @dataclass(frozen=True)

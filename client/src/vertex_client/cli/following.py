@@ -103,6 +103,7 @@ class Follower:
                 self.session.line(printable(line))
         if "old_shares_erased" in fields and not self.session.json:
             remain = f"old shares remain at {', '.join(fields['awaited']) or 'some vertices'}"
+            remain += ", and are recorded as lost" if fields.get("old_shares_lost") else ""
             self._say("all old shares are erased" if fields["old_shares_erased"] else remain)
         for name in fields.get("without_grant", ()) if not self.session.json else ():
             warning = f"{name} won't sign if you ask, until its operators name this vertex in the key's callers"

@@ -59,6 +59,7 @@ def progress_data(progress: Progress) -> dict[str, Any]:
         "state": progress.state,
         "complete": progress.complete,
         "clean": progress.clean,
+        "lost": progress.lost,
         "deletions_required": progress.deletions_required,
         "confirmed": progress.confirmed,
         "deleted": progress.deleted,
@@ -95,7 +96,9 @@ def _count(done: int, needed: int | None) -> str:
 def _more(progress: Progress, refresh: bool) -> Iterator[Text]:
     for name, error in progress.failures.items():
         yield Text(f"{name}: {error}", style="red")
-    if refresh and progress.state == "voting" and progress.waiting_for:
+    if progress.lost:
+        yield Text("has ended: the shares that remain are recorded as lost", style="yellow")
+    elif refresh and progress.state == "voting" and progress.waiting_for:
         yield Text("waits for the vertices, which confirm a refresh themselves unless the key's policy forbids it")
     elif progress.waiting_for:
         yield Text(f"waits for {progress.waiting_for}", style="yellow")

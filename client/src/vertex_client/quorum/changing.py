@@ -173,14 +173,15 @@ class Changing(Members):
 
         lines = [line for listed in (await self.call_each(None, call)).all("reshares").values() for line in listed]
         lines.sort(key=lambda line: line.created_at)
-        return list(dict.fromkeys(line.rid for line in lines if line.rid and line.state not in FINISHED))
+        return list(dict.fromkeys(x.rid for x in lines if x.rid and x.state not in FINISHED and x.lost_at is None))
 
     async def watch(
         self, rid: str, *, timeout: float | None = None, poll: float = POLL, clean: bool = False
     ) -> AsyncIterator[Progress]:
         """Yield the progress of a reshare, and again at each change, until it is complete or has failed.
 
-        If `clean` is True, continue until every old share is erased. Raises TimeoutError after `timeout` seconds.
+        If `clean` is True, continue until every old share is erased, even if the progress is `lost`. Raises
+        TimeoutError after `timeout` seconds.
         """
         deadline = None if timeout is None else time.monotonic() + arguments.wait("timeout", timeout)
         poll, clean = arguments.wait("poll", poll), arguments.switch("clean", clean)
@@ -197,7 +198,8 @@ class Changing(Members):
             if now.ended or (done and (now.clean or not clean)):
                 return
             if deadline is not None and time.monotonic() > deadline:
-                raise TimeoutError(f"after {timeout} s the reshare still waits for {now.waiting_for}")
+                awaited = now.waiting_for or "a share that is recorded as lost"
+                raise TimeoutError(f"after {timeout} s the reshare still waits for {awaited}")
             await asyncio.sleep(poll)
 
     async def copy_receipts(self, rid: str) -> Answers[Received]:

@@ -110,6 +110,11 @@ class Progress:
         return any(view.clean for view in self.views.values())
 
     @property
+    def lost(self) -> bool:
+        """True if each vertex that answered has recorded all old or parked shares that remain as lost."""
+        return all(view.lost_at is not None for view in self.views.values())
+
+    @property
     def ended(self) -> bool:
         """True if every vertex that answered reports that the reshare failed, was aborted or was superseded."""
         return all(view.state in ENDED for view in self.views.values())
@@ -121,7 +126,7 @@ class Progress:
     @property
     def waiting_for(self) -> str:
         """The missing step and its parties, such as "a to erase the old share". Empty if none is missing."""
-        if self.ended or (self.complete and self.clean):
+        if self.ended or (self.complete and (self.clean or self.lost)):
             return ""
         if self.state == "running":
             return next((view.waiting for view in self.views.values() if view.waiting), "the protocol to end")
