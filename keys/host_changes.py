@@ -2,7 +2,7 @@
 
 The keystore's journal holds a mark: the last event whose loss would undo a protection (`keys.lost_events`). If the
 database lacks this event, it was restored, and revoked API keys or used approvals may be valid again. Then the vertex
-stops itself.
+stops itself. `keys.lost_periods` records each restore, also one that needs no stop.
 """
 
 import time
@@ -16,27 +16,28 @@ from django.db import connections, transaction
 
 from audit import services as audit
 from audit.models import Event
-from audit.selectors import log_contains
-from keys import queries, stopping
+from audit.selectors import chain_head, log_contains
+from keys import lost_periods, queries, stopping
 from keys.lost_events import STOPPING
+from keys.models import LostPeriod
 from keys.receipts.audit_heads import own_log_was_cut
 from keystore import JournalChanged, keystore
 from vertex.liveness import set_reconciled
 
 log = structlog.get_logger()
-RECORD = "audit/rules"
+RECORD = lost_periods.RULES
 SETTINGS = ("VERTEX_TWO_PERSON", "VERTEX_EXPORT", "VERTEX_BACKUP")
 
 
 class MarkKeeper:
-    """The part of each worker that keeps the journal's mark up to date. It needs neither `listen` nor Redis."""
+    """The part of each worker that keeps the journal's marks up to date. It needs neither `listen` nor Redis."""
 
     def __init__(self) -> None:
         self._marked: tuple[int, bytes] | None = None
 
     def update(self) -> None:
-        """Run `check_rules` unless the database's last stopping event is marked. Only then use the keystore."""
-        last = queries.last_event_of(STOPPING)
+        """Run `check_rules` unless the database's last event is marked. Only then use the keystore."""
+        last = chain_head()
         if last != self._marked and check_rules():
             self._marked = last
 
@@ -60,18 +61,21 @@ class MarkKeeper:
 
 @shared_task(name="keys.check_rules")  # `listen` of earlier releases queues this task
 def check_rules() -> bool:
-    """Stop the vertex if the database lacks the marked event. Then mark the last stopping event.
+    """Stop the vertex if the database lacks the marked event. Then mark the last event and the last stopping one.
 
-    Return False if another worker has changed the mark meanwhile, perhaps to an earlier event.
+    Return False if a mark may be behind, for example because another worker has changed it meanwhile.
     """
     journal = keystore().journal
     before = journal.read(RECORD)
     last = queries.last_event_of(STOPPING)  # before the comparison, so that a failover in between can't hide a loss
+    is_marked = lost_periods.check_log()
     if before is not None:
         seq, digest = msgspec.msgpack.decode(before, type=tuple[int, bytes])
         if not log_contains(seq, digest):
             log.error("rules_restored", lost_event=seq)
-            stopping.stop(actor="system", reason="the database was restored: it may have older rules and decisions")
+            reason = "the database was restored: it may have older rules and decisions"
+            period = LostPeriod.objects.last()
+            stopping.stop(actor="system", reason=f"{reason}. It lacks {period}" if period else reason)
             last = queries.last_event_of(STOPPING)
     if last is not None and (now := msgspec.msgpack.encode(last)) != before:
         try:
@@ -79,7 +83,7 @@ def check_rules() -> bool:
         except JournalChanged:
             log.info("rules_kept_by_another_worker")
             return False
-    return True
+    return is_marked
 
 
 def check_restore() -> None:

@@ -58,8 +58,8 @@ HARMLESS = _by_kind(
             identity.destroyed keystore.rotated node.created share.quarantined""",
         "The share waits again, and doesn't sign before it has the other parties' receipts.": "share.active",
         "The vertex finds the cause again in its keystore, its settings or the time.": """
-            audit.cut key.expired settings.changed siem.removed share.key_missing share.not_restored
-            share.row_restored share.suspended share.suspension_lifted""",
+            audit.cut database.restored key.expired settings.changed siem.removed share.key_missing
+            share.not_restored share.row_restored share.suspended share.suspension_lifted""",
         "The events are in the database again, and their file stays.": "audit.sealed",
         "It concerns an alarm or a notification, on which no permission depends.": """
             audit.head_conflict audit.log_replaced peer.unfinished webhook.created webhook.disabled webhook.retried""",

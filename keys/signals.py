@@ -4,6 +4,7 @@
   locked row) and `decision`.
 * `generation_changed`: a share of the `Key` with the id `key_id` was superseded, or its successor has become active.
 * `callers_changed`: other peers may now be allowed to ask for signatures with `shares`, a QuerySet.
+* `database_restored`: a restore of the database was found, and its open decisions are marked as revived.
 """
 
 from django.dispatch import Signal
@@ -11,3 +12,4 @@ from django.dispatch import Signal
 restored_share_agreed = Signal()
 generation_changed = Signal()
 callers_changed = Signal()
+database_restored = Signal()

@@ -48,6 +48,11 @@ def read_offsets() -> dict[str, float]:
     return offsets
 
 
+def has_unread_clocks() -> bool:
+    """Return whether `read_offsets` leaves out a server."""
+    return not _clocks().keys() <= read_offsets().keys()
+
+
 def wrong_clocks(offsets: Mapping[str, float]) -> dict[str, str]:
     """Return the clocks that differ from the majority, each with a sentence that states the difference."""
     groups = [[name for name in offsets if abs(offsets[name] - each) <= TOLERANCE] for each in offsets.values()]

@@ -2,6 +2,7 @@
 
 import ssl
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from itertools import starmap
@@ -12,17 +13,19 @@ import redis
 from cryptography import x509
 from django.conf import settings
 from django.core.management import CommandError, call_command
-from django.db import OperationalError, connection
+from django.db import DatabaseError, OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 from django.http.request import validate_host
 
-from keys.models import Operator
+from audit import siem
+from keys import lost_periods
+from keys.models import Operator, Recipient, Stop
 from keystore import KeystoreError, keystore
 from keystore.vault import VaultKeystore
 from node import message_check, multiplication_check, queries, relay_check, server_checks
-from node.certificate_check import refused_certificates
+from node.certificate_check import has_servers, refused_certificates
 from node.chain_check import wrong_nodes
-from node.clock_check import read_offsets, wrong_clocks
+from node.clock_check import has_unread_clocks, read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
 from node.siem_check import siem_faults
 from peers.alarms import UNFINISHED, alarming_peers
@@ -47,17 +50,21 @@ class Fault:
 
 
 def faults() -> Iterator[tuple[str, Fault | None]]:
-    """Run every check. Yield the check's name with each fault that it finds, or with None if all is well.
-
-    The keystore is checked only in workers, because only they have its master key.
-    """
-    checks = CHECKS | ({"keystore": _keystore} if settings.VERTEX_MASTER_KEY else {})
-    for name, check in checks.items():
+    """Run every check. Yield the check's name with each fault that it finds, or with None if it finds none."""
+    for name, check in CHECKS.items():
         try:
             found: list[Fault | None] = list(check())
         except Exception as error:  # a server that does not answer must not stop the other checks
             found = [_failed(name, error)]
         yield from ((name, fault) for fault in found or [None])
+
+
+def notes() -> Iterator[str]:
+    """Yield the recent restores and the stop. They are no faults, because only operators can judge them."""
+    with suppress(DatabaseError, psycopg.Error):  # the check `database` reports it
+        yield from (f"{each.sentence} Repeat what was lost: docs/backup.md" for each in lost_periods.recent())
+        if Stop.objects.exists():
+            yield "This vertex is stopped, so it signs nothing until two operators start it."
 
 
 def _failed(check: str, error: Exception) -> Fault:
@@ -114,11 +121,6 @@ def _backup() -> Iterator[Fault]:
         yield Fault(what, mend)
 
 
-def _backup_advice() -> str:
-    unused = "no copy was checked, because the service `backup` is not in use: check your own backups"
-    return unused if queries.report_of_copies() is None else ""
-
-
 def _redis() -> Iterator[Fault]:
     yield from starmap(Fault, server_checks.redis_faults())
 
@@ -151,9 +153,14 @@ def _processes() -> Iterator[Fault]:
         )
 
 
+def _is_local() -> bool:
+    """Return whether the public URL names localhost. In a container, that is not the host that callers reach."""
+    return httpx.URL(settings.VERTEX_PUBLIC_URL).host == "localhost"
+
+
 def _address() -> Iterator[Fault]:
     url = httpx.URL(settings.VERTEX_PUBLIC_URL)
-    if url.host == "localhost":  # in a container, localhost is not the host that callers reach
+    if _is_local():
         return
     # API clients verify the certificate themselves. So this only checks that the address reaches this vertex, and that
     # the certificate does not expire soon.
@@ -210,10 +217,16 @@ def _multiplication() -> Iterator[Fault]:
     yield from starmap(Fault, multiplication_check.refused_signers())
 
 
+def _is_quick() -> bool:
+    """Return whether to leave out the keystore's records, because reading them all can take minutes in Vault."""
+    return settings.VERTEX_KEYSTORE_KIND == "vault" and not settings.VERTEX_MASTER_KEY_OTHER
+
+
 def _keystore() -> Iterator[Fault]:
-    in_vault = settings.VERTEX_KEYSTORE_KIND == "vault"  # there, reading every record can take minutes
+    if not settings.VERTEX_MASTER_KEY:
+        return
     try:
-        call_command("keystore_check", quick=in_vault and not settings.VERTEX_MASTER_KEY_OTHER)
+        call_command("keystore_check", quick=_is_quick())
     except CommandError as error:
         yield Fault(str(error), "see docs/keystore.md")
         return
@@ -222,6 +235,11 @@ def _keystore() -> Iterator[Fault]:
             "VERTEX_VAULT_URL leads to a standby, which may answer with old data",
             "use an address that always leads to the active node: docs/keystore.md",
         )
+
+
+def _keystore_advice() -> str:
+    is_partial = settings.VERTEX_MASTER_KEY and _is_quick()
+    return "Its records were not checked: `vertex keystore_check` reads them all." if is_partial else ""
 
 
 CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
@@ -240,11 +258,27 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "people": _people,
     "peers": _peers,
     "multiplication": _multiplication,
+    "keystore": _keystore,
+}
+# The condition under which a check finds no fault only because it can't look, and the reason that is then shown.
+UNCHECKED: dict[str, tuple[Callable[[], bool], str]] = {
+    "backup": (
+        lambda: queries.report_of_copies() is None,
+        "The service `backup` is not in use: check your own backups",
+    ),
+    "clocks": (has_unread_clocks, "A server doesn't show its time. The other clocks agree"),
+    "address": (_is_local, "VERTEX_PUBLIC_URL names localhost"),
+    "certificates": (lambda: not has_servers(), "No webhook, rule server or OpenID provider is in use"),
+    "chains": (lambda: not settings.VERTEX_ETHEREUM_NODES, "VERTEX_ETHEREUM_NODES names no node"),
+    "siem": (lambda: siem.backlog() is None, "No SIEM is in use"),
+    "messages": (lambda: not Recipient.objects.exists(), "No mail address or chat channel is in use"),
+    "people": (lambda: not settings.VERTEX_TWO_PERSON, "VERTEX_TWO_PERSON is off"),
+    "keystore": (lambda: not settings.VERTEX_MASTER_KEY, "Run this command in a worker, which has the master key"),
 }
 # Further advice of checks that have found no fault.
 ADVICE: dict[str, Callable[[], str]] = {
-    "backup": _backup_advice,
     "messages": message_check.advice,
     "peers": _peers_advice,
     "multiplication": multiplication_check.advice,
+    "keystore": _keystore_advice,
 }

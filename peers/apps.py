@@ -12,8 +12,8 @@ class PeersConfig(AppConfig):
         from keys.policies import callers
         from keys.services import users
         from keys.sessions import handler
-        from keys.signals import callers_changed, generation_changed
-        from peers import as_callers, generations, signals, sweep
+        from keys.signals import callers_changed, database_restored, generation_changed
+        from peers import as_callers, generations, revived, signals, sweep
         from peers.alarms import PeerAlarmCollector
         from peers.kits import custodians
         from peers.kits.decision import MakeKit
@@ -36,6 +36,7 @@ class PeersConfig(AppConfig):
         signals.peer_barred.connect(sweep.peer_barred)
         generation_changed.connect(generations.on_generation_changed)
         callers_changed.connect(statements.on_callers_changed)
+        database_restored.connect(revived.on_database_restored)
         users.register_promise(standing.gets_keys)
         callers.register(as_callers.lock_named)
         names.register(subject_names)

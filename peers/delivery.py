@@ -5,7 +5,7 @@ from typing import Any
 from celery.signals import worker_ready, worker_shutting_down
 
 from keys.sessions import signature_queue
-from peers import ledger
+from peers import ledger, revived
 from peers.letters.arrivals import Readers
 from peers.letters.kinds import Accounts, Answer, Decided, Invitation, Parties, Reply, Settled, WhichParties
 from peers.letters.opening import Received, open_letter
@@ -33,11 +33,14 @@ def _handle(received: Received) -> None:
             handle_invitation(received, content)
         case Answer():
             replies.record_answer(peer.name, content)
+        case Decided() if content.revived or content.requests:
+            revived.answer(received, content)
         case Decided():
             replies.record_decided(peer.name, content.decisions)
             received.answer(Settled(content.decisions, is_receipt=True))
         case Settled():
             awaited.settle(peer, content.decisions, is_receipt=content.is_receipt)
+            revived.record_answer(received, content)
         case WhichParties():
             parties.answer_question(received, content)
             ledger.compare(received, content.ledger)

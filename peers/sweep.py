@@ -3,7 +3,7 @@
 from typing import Any
 
 from keys.policies.changes import keys_under
-from peers import ledger
+from peers import ledger, revived
 from peers.letters.letterboxes import request_letterboxes
 from peers.letters.refusals import store_refusals
 from peers.models import Peer
@@ -27,6 +27,7 @@ def sweep() -> None:
         request_letterboxes()
     if letterboxes:
         awaited.sweep()
+        revived.sweep()
         parties.sweep()
         ledger.sweep()
         unfinished.forgive()

@@ -5,6 +5,7 @@ import uuid
 from django.contrib.postgres.indexes import GinIndex
 from django.db import models
 from django.db.models import Func, Q
+from django.utils import timezone
 
 from audit.searching import words_of
 
@@ -58,6 +59,9 @@ class Decision(models.Model):
     # An operator has approved without the optional statement that exports are destroyed. Earlier releases required it.
     keeps_exports = models.BooleanField(default=False, db_default=False)
     created_at = models.DateTimeField(auto_now_add=True)
+    # When a restored database has brought it back, and the end of its hold: see `audit.services.revived`.
+    revived_at = models.DateTimeField(null=True)
+    held_until = models.DateTimeField(null=True)
 
     class Meta:
         default_permissions = ("view",)
@@ -65,6 +69,7 @@ class Decision(models.Model):
             models.Index(fields=["kind", "subject"]),
             models.Index(fields=["created_at"], name="decision_by_age"),
             models.Index(fields=["created_at"], name="decision_open", condition=Q(state="proposed")),
+            models.Index(fields=["revived_at"], name="decision_revived", condition=Q(revived_at__isnull=False)),
             *(
                 models.Index(fields=[each, "created_at"], name=f"decision_{each}")
                 for each in ("state", "kind", "user_id", "asked_by", "proposed_by", "decided_by")
@@ -86,3 +91,15 @@ class Decision(models.Model):
 
     def __str__(self) -> str:
         return str(self.id)
+
+    @property
+    def restore_warning(self) -> str:
+        """The sentences that operators must read before they answer a revived decision. Otherwise empty."""
+        if self.revived_at is None or self.state != self.State.PROPOSED:
+            return ""
+        revived, check = "A restored database has brought this back.", "Check that it did not end in the lost period."
+        if self.held_until is None:
+            return f"{revived} {check}"
+        if self.held_until > timezone.now():
+            return f"{revived} This vertex is asking its peers whether it has ended, and has no answer yet."
+        return f"{revived} No peer has confirmed that it still waits. {check}"

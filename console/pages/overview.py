@@ -16,7 +16,7 @@ from django.utils.text import capfirst
 
 from audit.models import Decision, Deletion
 from audit.names import names_of
-from audit.services import DeleteShare
+from audit.services import DeleteShare, revived
 from audit.services.decisions import DECISION_KINDS
 from audit.services.people import PROPOSE
 from console.pages import ledger
@@ -32,6 +32,7 @@ from console.toolkit.missing import missing, next_step
 from console.toolkit.sentences import actor_name
 from console.toolkit.summaries import Case, readings_of
 from console.toolkit.trouble import Health, Trouble, siem_health
+from keys import lost_periods
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers
@@ -93,6 +94,8 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "requests": lines_of(Plan.objects.filter(ended_at=None).order_by("created_at")[:_SHOWN]),
         "reshares": _running(),
         "stopped": stop,
+        "lost_periods": (periods := lost_periods.recent()),
+        "held": revived.held().count() if periods else 0,
         "trouble": trouble,
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
         "payments": Counter(each.state for each in unmined()),
@@ -114,7 +117,8 @@ def _own_health() -> list[Health]:
 
 def _decisions(request: HttpRequest) -> Iterator[Item]:
     """Yield what operators can decide now."""
-    proposals = Decision.objects.filter(state=Decision.State.PROPOSED).order_by("created_at")[:_SHOWN]
+    proposals = Decision.objects.filter(state=Decision.State.PROPOSED).exclude(id__in=revived.held().values("id"))
+    proposals = proposals.order_by("created_at")[:_SHOWN]
     yield from _proposals(proposals, request)
     may_propose = request.user.has_perm(PROPOSE)
     yield from _old_shares({each.subject for each in proposals}, may_propose)
@@ -141,7 +145,7 @@ def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[
             url=url,
             mine=step is not None,
             stakes=reading.stakes,
-            warnings=reading.warnings,
+            warnings=[*filter(None, [each.restore_warning]), *reading.warnings],
             missing=missing(agreement, actor_of(request)) if question else f"It can only be rejected: {closed}.",
         )
 

@@ -12,13 +12,13 @@ from django.http.response import HttpResponseBase
 from django.template.response import TemplateResponse
 from django.views.decorators.http import require_safe
 
-from audit.models import Event
 from audit.names import names_of
 from console.toolkit.csv_export import csv_response
 from console.toolkit.labels import Text, joined, named
 from console.toolkit.phrases import html
 from console.toolkit.search_terms import terms_of
 from console.toolkit.sentences import actor_name
+from keys import lost_periods
 from keys.chains.phrases import plain
 from transactions.chains import CHAINS, chain_name
 from vertex.errors import ApiError
@@ -33,6 +33,7 @@ from wallets.models.history import ON_CHAIN, OUTCOMES
 
 PAGE = 50
 MAY_VIEW = ("keys.view_keyshare", "audit.view_event")
+_AFTER_RESTORE = "Payments of that period are missing, or look unsigned. Check the chain before you repeat one."
 _COLUMNS = (
     *("id", "time", "key", "public_key", "user", "caller", "chain", "sender", "effects"),
     *("recipients", "assets", "amounts", "max_fee", "signers", "approvers", "outcome", "is_final", "reason"),
@@ -104,7 +105,7 @@ def payments_page(request: HttpRequest, *, as_csv: bool = False) -> HttpResponse
         found = selectors.page(filters, PAGE + 1)
         older = urlencode(typed | {"after": position_of(found[PAGE - 1])}) if found[PAGE:] else ""
         context |= {"lines": lines_of(found[:PAGE]), "older": older, "filters": filters, "is_behind": is_behind()}
-        context["cut"] = Event.objects.filter(action="audit.cut").order_by("-seq").first()
+        context |= {"lost_periods": lost_periods.after(filters.since), "advice": _AFTER_RESTORE}
         context["has_failed_notes"] = has_failed_notes()
     status = 400 if "error" in context else 200
     return TemplateResponse(request, "console/payments.html", admin.site.each_context(request) | context, status=status)
@@ -122,7 +123,13 @@ def _filters(request: HttpRequest) -> Filters:
 
 
 def _rows(filters: Filters) -> Iterator[Sequence[object]]:
-    """Yield the values of `_COLUMNS`. Each transfer has a line in three cells, with its amount in smallest units."""
+    """Yield the values of `_COLUMNS`. Each transfer has a line in three cells, with its amount in smallest units.
+
+    A row for each lost period comes first, because the file would otherwise look complete.
+    """
+    for period in lost_periods.after(filters.since):
+        cells = {"id": period.id, "time": period.since, "reason": f"{period.sentence} {_AFTER_RESTORE}"}
+        yield [(cells | {"outcome": "lost_period"}).get(name) for name in _COLUMNS]
     for page in selectors.pages(filters):
         for row in described(page):
             record, effects = row.record, row.wording.effects

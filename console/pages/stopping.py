@@ -11,7 +11,7 @@ from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.toolkit.admins import ReadOnlyAdmin
 from console.toolkit.decision_form import actor_of
-from keys import stopping
+from keys import lost_periods, stopping
 from keys.models import Stop
 
 
@@ -37,6 +37,7 @@ class StopAdmin(ReadOnlyAdmin):
             "opts": self.opts,
             "media": self.media,
             "stopped": Stop.objects.first(),
+            "lost_periods": lost_periods.recent(),
             "may_stop": request.user.has_perm(PROPOSE),
             "start_url": decision_url(stopping.Start.name, stopping.SUBJECT),
         }

@@ -111,6 +111,7 @@ SENTENCES: dict[str, str] = {
     "approval.denied": "{actor} rejected a call ({action}) with {subject}",
     "approval.used": "{actor} made the approved call ({action}) with {subject}",
     "audit.cut": "The event log lacks events that this vertex has shared with others: the database was restored or cut",
+    "database.restored": "The database was restored, and lacks the changes of a period",
     "audit.head_conflict": "The event log of {subject} contradicts what that party signed before",
     "audit.log_replaced": "{subject} states that it was restored at another vertex, and has another event log now",
     "audit.sealed": "{actor} moved the events {first} to {last} of this log to a file",

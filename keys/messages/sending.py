@@ -3,11 +3,11 @@
 If a sender dies, the next one sends its messages again.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import timedelta
 from threading import BoundedSemaphore
 from typing import Any
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import msgspec
 import structlog
@@ -33,6 +33,17 @@ LONGEST_PAUSE = timedelta(minutes=5)  # a decision can't wait for a day, as a we
 BURST = 10_000  # maximum number of messages that are sent as one
 _IN_WORDS = {"ConnectError": "the chat server can't be reached: check the URL's scheme, host and port"}
 _senders = {name: BoundedSemaphore(2) for name in Recipient.Format.values}  # a silent server holds only its format's
+
+
+def recall(decisions: Iterable[UUID]) -> None:
+    """Delete the unsent messages about these decisions, so that new ones are written if the decisions still wait."""
+    pages = {f"audit/decision/{each}/change/": f"decision:{each}:" for each in decisions}
+    unsent = Message.objects.filter(sent_at=None, page__in=pages)
+    for recipient in Recipient.objects.filter(id__in=unsent.values("recipient")).order_by("id").select_for_update():
+        recalled = tuple(pages[page] for page in unsent.filter(recipient=recipient).values_list("page", flat=True))
+        recipient.topics = [each for each in recipient.topics if not each.startswith(recalled)]
+        recipient.save(update_fields=["topics"])
+    unsent.delete()
 
 
 def waiting() -> QuerySet[Recipient]:

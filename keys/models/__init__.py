@@ -4,7 +4,7 @@ from keys.models.addresses import NamedAddress
 from keys.models.boxes import BoxKey
 from keys.models.heads import PeerHead
 from keys.models.messages import Message, Recipient
-from keys.models.node import Inbox, Node, PartyName, PartyOffer, Stop
+from keys.models.node import Inbox, LostPeriod, Node, PartyName, PartyOffer, Stop
 from keys.models.own_addresses import KeyAddress
 from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passkey
 from keys.models.policies import CountedRequest, Policy, Rule, RuleCount, RuleRequest
@@ -23,6 +23,7 @@ __all__ = [
     "Key",
     "KeyAddress",
     "KeyShare",
+    "LostPeriod",
     "Message",
     "NamedAddress",
     "Node",

@@ -1,6 +1,8 @@
-"""The vertex's identity, its inbox and its emergency stop (tables with at most one row), and facts about parties."""
+"""The vertex's identity, inbox and emergency stop (at most one row each), its lost periods, and facts about parties."""
 
 import secrets
+import uuid
+from datetime import UTC
 
 from django.db import models
 from django.db.models import Q
@@ -56,6 +58,35 @@ class Stop(models.Model):
         verbose_name = verbose_name_plural = "emergency stop"
         default_permissions = ("view",)
         constraints = [models.CheckConstraint(name="one_stop", condition=Q(id=1))]
+
+
+class LostPeriod(models.Model):
+    """A period whose changes a restore of the database has lost.
+
+    `since` is the time of the last event that was kept, and `until` that of the last one known to be lost. Nothing is
+    known about the time from then to `found_at`. `marks` has the hashes (hex) of the lost events that prove the period.
+    """
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    since = models.DateTimeField()
+    until = models.DateTimeField()
+    found_at = models.DateTimeField()
+    marks = models.JSONField()
+
+    class Meta:
+        default_permissions = ()
+        ordering = ["found_at"]
+
+    def __str__(self) -> str:
+        since, until, found_at = (
+            f"{x.astimezone(UTC):%Y-%m-%d %H:%M:%S}" for x in (self.since, self.until, self.found_at)
+        )
+        later = f", and perhaps later ones up to {found_at} UTC" if found_at != until else ""
+        return f"the changes from {since} to {until} UTC{later}"
+
+    @property
+    def sentence(self) -> str:
+        return f"The database was restored, and lacks {self}."
 
 
 class PartyName(models.Model):

@@ -24,7 +24,7 @@ from django.db.models import QuerySet
 from audit import heads
 from audit import services as audit
 from audit.selectors import chain_head, log_contains
-from keys import vertex_identity
+from keys import lost_periods, vertex_identity
 from keys.models import PartyIdentity, PeerHead
 from keys.receipts import queries
 from keystore import JournalChanged, keystore
@@ -36,7 +36,7 @@ from vertex.locks import database_lock
 log = structlog.get_logger()
 FIELD, RESTORED_FIELD = "audit_head", "restored_audit_head"
 LOG_BYTES = 8  # length of the id of a restored party's log
-RECORD = "audit/head"
+RECORD = lost_periods.HEAD
 _LOCK = 0x68656164  # number of the lock under which a worker reports a cut: "head" in ASCII
 _publishing = RLock()  # spares the threads of a worker failed attempts to publish a head
 _MAX = 2**63 - 1  # the largest value of `seq` and `number` that the database can store
@@ -223,6 +223,7 @@ def _report_cut(last: PublishedHead) -> list[Any] | None:
         if _last_published() != last:
             return None
         seq, digest = chain_head()
+        lost_periods.check_log()
         shared = {"seq": last.seq, "hash": last.hash.hex(), "number": last.number}
         found = {"seq": seq, "hash": digest.hex()}
         log.error("audit_log_cut", shared=shared, found=found)

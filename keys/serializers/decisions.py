@@ -36,6 +36,7 @@ class DecisionDetailAnswer(Described):
     ledger_warnings = serializers.ListField(
         child=serializers.CharField(), required=False, help_text="The old shares that could remain after this change."
     )
+    restore_warning = serializers.CharField(required=False, help_text="If it may have ended in a lost period.")
     state = serializers.ChoiceField(choices=Decision.State.choices)
     asked_by = serializers.CharField()
     proposed_by = serializers.CharField(allow_null=True)
@@ -61,8 +62,17 @@ class DecisionListAnswer(serializers.Serializer[Any]):
     )
 
 
+class LostPeriodAnswer(serializers.Serializer[Any]):
+    """A period whose changes a restore of the database has lost."""
+
+    since = serializers.DateTimeField(help_text="The time of the last event that was kept.")
+    until = serializers.DateTimeField(help_text="The time of the last event that is known to be lost.")
+    found_at = serializers.DateTimeField(help_text="Changes up to this time may be lost too.")
+
+
 class StopAnswer(serializers.Serializer[Any]):
     stopped = serializers.BooleanField()
     stopped_by = serializers.CharField(allow_null=True)
     stopped_at = serializers.DateTimeField(allow_null=True)
     reason = serializers.CharField(allow_null=True)
+    lost_periods = LostPeriodAnswer(many=True, required=False, help_text="Those of recent restores, if there are any.")

@@ -12,7 +12,7 @@ from audit import services as audit
 from audit.models import Decision, Deletion
 from audit.peer_names import keygen_ids_in
 from audit.prospects import warnings_about
-from keys import stopping
+from keys import lost_periods, stopping
 from keys.address_book.vocabulary import vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_to_sign
@@ -69,6 +69,7 @@ def _without_names(decision: Decision) -> dict[str, Any]:
         "statement_hash": bytes(decision.statement_hash).hex(),
         **fields_of(decision, "kind", "subject", "statement", "state", "asked_by", "proposed_by"),
         **fields_of(decision, "decided_by", "decided_at", "created_at"),
+        **({"restore_warning": decision.restore_warning} if decision.restore_warning else {}),
     }
 
 
@@ -174,7 +175,8 @@ class Reject(OperatorDecision):
 
 def _state(row: Stop | None) -> Response:
     names = ("stopped_by", "stopped_at", "reason")
-    return Response({"stopped": row is not None} | {name: getattr(row, name, None) for name in names})
+    state = {"stopped": row is not None} | {name: getattr(row, name, None) for name in names}
+    return Response(state | lost_periods.to_data(lost_periods.recent()))
 
 
 class StopVertex(ReaderView):

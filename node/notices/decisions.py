@@ -11,7 +11,7 @@ from django.db import transaction
 
 from audit.models import Decision, Deletion
 from audit.names import names_of
-from audit.services import DeleteShare
+from audit.services import DeleteShare, revived
 from audit.services.agreement import Agreement
 from audit.services.decisions import DECISION_KINDS, LIFE, statement_hash
 from audit.services.people import APPROVE, OPERATOR, PROPOSE
@@ -56,7 +56,8 @@ class DecisionNotice(Notice):
     def text(self) -> str:
         name = names_of([self.subject]).get(self.subject)
         about = f" ({move_in_words(self.subject) or quoted(name)})" if name else ""
-        return f"{self.sentence}: {DECISION_KINDS[self.decision_kind].title}{about}{self._effects()}."
+        warning = proposal.restore_warning if (proposal := self._proposal()) else ""
+        return f"{self.sentence}: {DECISION_KINDS[self.decision_kind].title}{about}{self._effects()}. {warning}".strip()
 
     def _effects(self) -> str:
         proposal = self._proposal() if settings.VERTEX_MESSAGE_DETAILS else None
@@ -85,7 +86,7 @@ def _may_decide(operator: Operator, agreement: Agreement) -> bool:
 
 def waiting_decisions(now: datetime) -> Iterator[Notice]:
     """Yield the notices of all open proposals, and of the old shares whose deletion waits for a first answer."""
-    deletions = _deletions()
+    deletions, held = _deletions(), set(revived.held().values_list("id", flat=True))
     rows = Decision.objects.filter(state=Decision.State.PROPOSED, created_at__gt=now - LIFE, kind__in=[*DECISION_KINDS])
     columns = rows.order_by("created_at").values_list("id", "kind", "subject", "proposed_by", "created_at", *_DEADLINES)
     for pk, kind, subject, proposer, since, *stated in columns:
@@ -95,7 +96,8 @@ def waiting_decisions(now: datetime) -> Iterator[Notice]:
         notice = _notice(kind, subject, pk, proposer)
         if kind == kept_backups.KIND and (waiting := kept_backups.waiting_decision(UUID(subject))) is not None:
             ends, notice = [waiting.until], replace(notice, sentence=f"{notice.sentence} until {_time(waiting.until)}")
-        yield from _with_reminder(notice, since, ends, now)
+        for each in _with_reminder(notice, since, ends, now):
+            yield replace(each, is_due=False) if pk in held else each
     for subject, (since, ends) in deletions.items():
         if since <= now:
             yield from _with_reminder(_notice(DeleteShare.name, subject, None, None), since, ends, now)

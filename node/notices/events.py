@@ -1,7 +1,8 @@
-"""Notices of events: the end of a quorum change, a changed chat channel, and a sign-in with the emergency account."""
+"""Notices of events: the end of a quorum change, a changed chat channel, a restore, and an emergency sign-in."""
 
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import datetime
 
 from audit.models import Event
 from audit.names import uuids_in
@@ -63,6 +64,12 @@ def _emergency_login(event: Event) -> Notice:
     return Notice(topic=f"event:{event.seq}", kind=Message.Kind.ALARM, sentence=sentence, page=page)
 
 
+def _database_restored(event: Event) -> Notice:
+    since, until = (f"{datetime.fromisoformat(event.data[name]):%Y-%m-%d %H:%M:%S}" for name in ("since", "until"))
+    sentence = f"Alarm: the database was restored, and lacks the changes from {since} to {until} UTC"
+    return Notice(topic=f"event:{event.seq}", kind=Message.Kind.ALARM, sentence=sentence, page="keys/stop/")
+
+
 def _channel_changed(event: Event) -> Notice | None:
     if "format" not in event.data:  # a webhook for programs
         return None
@@ -74,6 +81,7 @@ def _channel_changed(event: Event) -> Notice | None:
 _READERS: dict[str, Callable[[Event], Notice | None]] = {
     "webhook.created": _channel_changed,
     "webhook.deleted": _channel_changed,
+    "database.restored": _database_restored,
     "plan.ended": _move_ended,
     "operator.emergency_login": _emergency_login,
     **{f"reshare.{state}": _reshare_ended for state in _OUTCOMES},

@@ -68,19 +68,28 @@ class Answer(Letter, frozen=True, tag="answer"):
 
 
 class Decided(Letter, frozen=True, tag="decided"):
-    """The news that these decisions of the sender's operators no longer wait. It is repeated until `Settled` comes."""
+    """The news that these decisions of the sender's operators no longer wait. It is repeated until `Settled` comes.
+
+    After a restore, the sender asks whether the recipient still waits for the decisions `revived`, and whether it has
+    signed the sender's `requests`. Release 0.3.0 ignores both fields.
+    """
 
     decisions: Decisions
+    revived: Decisions = []
+    requests: Decisions = []
 
 
 class Settled(Letter, frozen=True, tag="settled"):
     """The news that the sender no longer waits for these decisions of the recipient's operators.
 
     If it `is_receipt` for `Decided`, the request goes on. Otherwise unused approvals of payments end too.
+    The answer to a restored vertex also has the decisions that are still `awaited`, and the requests that are `signed`.
     """
 
     decisions: Decisions
     is_receipt: bool = False
+    awaited: Decisions = []
+    signed: Decisions = []
 
 
 class Stated(Struct, frozen=True):

@@ -1,7 +1,7 @@
 """The handling of letters about plans. Nothing in them is trusted, except that their sender has written them."""
 
 from collections.abc import Collection
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 import msgspec
@@ -10,6 +10,7 @@ from django.db import IntegrityError, transaction
 from django.db.models import Q
 
 from audit import services as audit
+from audit.services import revived
 from peers.letters.opening import MAX_SKEW, Received
 from peers.letters.plan_kinds import Ask, Cause, End, Position, Start
 from peers.models import Peer, Plan
@@ -186,6 +187,7 @@ def _on_question(received: Received, sender: str, letter: Ask, state: PlanState)
     state.answers = sender, follows and letter.wants_seats
     if not follows or state.plan.ended_at is not None:
         return
+    _confirm_decision(state, as_of=state.now)
     for vertex, stage in letter.stages.items():
         if vertex in state.heard:
             state.heard[vertex].stage, state.heard[vertex].decision = stage, None
@@ -230,6 +232,13 @@ def _on_position(received: Received, sender: str, letter: Position, state: PlanS
             plan.turn = max(plan.turn, letter.turn)  # this vertex's database may have been restored
         relay_choice.record_answer(state, sender, received.relay)
         driving.record(state, sender, letter)
+        _confirm_decision(state, as_of=datetime.fromtimestamp(min(state.heard[each].at for each in state.others), UTC))
+
+
+def _confirm_decision(state: PlanState, *, as_of: datetime) -> None:
+    """Record that the plan was open at the other vertices at this time, in case a restore has revived its decision."""
+    if state.plan.decision is not None and state.plan.stop is None and not own_part.is_approved(state):
+        revived.confirm([state.plan.decision], as_of=as_of)
 
 
 def _on_start(received: Received, sender: str, letter: Start, state: PlanState) -> None:

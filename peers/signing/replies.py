@@ -11,10 +11,12 @@ from keys.models import KeyShare
 from keys.services.signature_counts import SIGNER_REFUSED, SIGNER_WAITS
 from keys.sessions import relays
 from keys.sessions.rooms import group_of
+from keys.sessions.signing_requests import may_be_signed
 from peers.letters.kinds import Answer, Reply
 from peers.signing import queries, requests
 from peers.signing.counting import outcome_of_peer
 from peers.signing.history import Conduct, Step, is_change
+from peers.signing.holders import Holders
 from peers.signing.planning import plan, plan_share
 from peers.signing.requests import Changes, Request
 from relay.client import NOBODY, RelayRefused, RelayUnavailable
@@ -143,6 +145,17 @@ def record_decided(peer: str, decisions: Collection[UUID] | None = None) -> None
         changes.keep(request)
 
     _change_each(queries.requests_that_await(peer, decisions), wake)
+
+
+def record_signed(peer: str, found: Iterable[tuple[UUID, UUID]]) -> None:
+    """End these requests, which a peer has signed in a lost period. Only a holder of their key can know that."""
+
+    def end(request: Request, changes: Changes) -> None:
+        if not request.is_in_session and peer in Holders.of(queries.key_with_id(request.row.share_id)).parties:
+            cause = f"{peer} has signed it, and a restore of this vertex's database has lost the signature"
+            changes.end(request, may_be_signed([request.row.item["digest"]], cause))
+
+    _change_each(found, end)
 
 
 def sweep() -> None:

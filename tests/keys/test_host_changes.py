@@ -107,11 +107,10 @@ def test_mark_is_tried_again_until_it_is_written(monkeypatch: pytest.MonkeyPatch
     assert Stop.objects.exists()
 
 
-def test_harmless_events_cause_no_call_to_the_keystore() -> None:
+def test_idle_vertex_makes_no_call_to_the_keystore() -> None:
     keeper = host_changes.MarkKeeper()
     revoke()
     keeper.update()
-    record(action="sign.done", actor="system", subject="k", data={})
     with patch.object(host_changes, "keystore") as opened:
         keeper.update()
     opened.assert_not_called()

@@ -154,7 +154,7 @@ def test_readiness_and_doctor_show_an_outage_and_the_pin_stays_allowed(configure
 
 @pytest.mark.django_db
 def test_doctor_shows_a_full_token(configured, monkeypatch):
-    monkeypatch.setattr(doctor, "CHECKS", {})
+    monkeypatch.setattr(doctor, "CHECKS", {"keystore": doctor.CHECKS["keystore"]})
     configured.room = 0
     [(_, fault)] = doctor.faults()
     assert "it is full: delete keys" in fault.what

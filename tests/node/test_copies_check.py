@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 from django.core.management import call_command
 
-from node import doctor
+from node import clock_check, doctor
 from node.copies_check import wrong_copies
 
 NOW = datetime(2026, 12, 17, 12, tzinfo=UTC)
@@ -36,10 +36,12 @@ def test_missing_copies_are_a_fault_with_a_remedy(report, what, mend):
 
 
 @pytest.mark.django_db
-def test_doctor_says_that_it_has_checked_no_copy_without_the_service(settings, monkeypatch, capsys):
-    settings.VERTEX_MASTER_KEY = ""
-    monkeypatch.setattr(doctor, "CHECKS", {name: doctor.CHECKS[name] for name in ("backup", "messages")})
+def test_doctor_calls_nothing_ok_that_it_has_not_checked(settings, monkeypatch, capsys):
+    settings.VERTEX_MASTER_KEY, settings.VERTEX_PUBLIC_URL, settings.VERTEX_OIDC_URL = "", "https://localhost", ""
+    settings.VERTEX_ETHEREUM_NODES, settings.VERTEX_TWO_PERSON = {}, False
+    monkeypatch.setattr(clock_check, "_relay_time", lambda url: None)
+    monkeypatch.setattr(doctor, "CHECKS", {name: doctor.CHECKS[name] for name in (*doctor.UNCHECKED, "peers")})
     call_command("doctor")
-    _, advice, *others = capsys.readouterr().out.splitlines()
-    assert "no copy was checked" in advice
-    assert others == ["messages: ok", "nothing is wrong"]
+    lines = [line.partition(".")[0] for line in capsys.readouterr().out.splitlines()]
+    assert lines == [*(f"{name}: not checked" for name in doctor.UNCHECKED), "peers: ok", "nothing is wrong"]
+    assert "backup: not checked" in lines

@@ -177,7 +177,6 @@ def test_doctor_names_the_peers_that_a_relay_does_not_reach(use, db, monkeypatch
     ways = {new_peer(name, keys).name: channel_between(keys, own) for name, keys in peers.items()}
     monkeypatch.setattr("peers.letters.sending.own_keys", lambda: own)
     monkeypatch.setattr(doctor, "CHECKS", {"peers": doctor.CHECKS["peers"]})
-    monkeypatch.setattr(doctor, "_keystore", lambda: ())
     complete, partial, older, _ = use({}, {}, {}, None)
     derived = [address_at(f"http://{complete.name}", way.inbound_secret) for way in ways.values()]
     for server, known in ((complete, derived), (partial, [ways["b"].inbound])):

@@ -9,6 +9,7 @@ import pytest
 from django.db import connection
 
 from audit.siem import SEAL_LOCK
+from keys import lost_periods
 from keys.receipts import audit_heads
 from node.listen import LISTEN_LOCK
 from reshare.engine.lock import exclusively, those_free
@@ -40,6 +41,7 @@ def held() -> dict[int, int]:
         pytest.param(reconcile_lock, 1_919_247_215, True, id="reconcile"),
         pytest.param(partial(database_lock, SEAL_LOCK), 1_936_023_916, False, id="seal"),
         pytest.param(partial(database_lock, audit_heads._LOCK), 1_751_474_532, False, id="head"),
+        pytest.param(partial(database_lock, lost_periods._LOCK), 1_819_243_380, False, id="lost period"),
     ],
 )
 def test_lock_keeps_its_number_and_its_connection(

@@ -12,10 +12,9 @@ from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision
-from audit.services import record
 from keys.chains.bitcoin import bitcoin_wallet
 from keys.effects import effects_for_log
-from keys.models import KeyShare, NamedAddress
+from keys.models import KeyShare, LostPeriod, NamedAddress
 from keys.policies.check import Permit
 from keys.policies.request import GuardedCall
 from keys.services.signing import check_request, signed_data
@@ -301,12 +300,20 @@ def test_search_finds_what_a_row_shows(key, alice, admin):
 
 
 @pytest.mark.check
-def test_page_warns_after_a_restore(key, operators):
-    client = client_of("viewer")
-    assert b"was restored" not in client.get(PAGE).content
-    with transaction.atomic():
-        record(action="audit.cut", actor="system", subject="alpha", data={})
-    assert b"was restored" in client.get(PAGE).content
+def test_list_file_and_api_name_a_lost_period(key, alice, operators):
+    def warnings(query=""):
+        rows = csv.DictReader(client.get(f"{PAGE}csv/?{query}").getvalue().decode("utf-8-sig").splitlines())
+        return [
+            "was restored" in visible(client.get(f"{PAGE}?{query}")),
+            any(row["outcome"] == "lost_period" and "was restored" in row["reason"] for row in rows),
+            "lost_periods" in alice.call(f"GET /payments?{query}").json(),
+        ]
+
+    client, long_ago = client_of("viewer"), timezone.now() - timedelta(days=400)
+    assert warnings() == [False] * 3
+    LostPeriod.objects.create(since=long_ago, until=long_ago, found_at=long_ago + timedelta(days=2), marks=[])
+    assert warnings() == warnings(f"since={long_ago + timedelta(days=1):%Y-%m-%d}") == [True] * 3
+    assert warnings(f"since={long_ago + timedelta(days=4):%Y-%m-%d}") == [False] * 3
 
 
 @pytest.mark.check

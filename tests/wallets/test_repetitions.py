@@ -1,11 +1,16 @@
 """Repetitions that approvals, an Idempotency-Key or a named nonce tie to an earlier request."""
 
 from datetime import timedelta
+from unittest.mock import Mock
+from uuid import uuid4
 
 import pytest
 from django.db.models.functions import Now
 
 from audit.models import Decision
+from peers import revived
+from peers.letters.kinds import Decided, Settled
+from peers.models import Peer
 from peers.signing import requests
 from tests.keys.policed import decide_waiting_call
 from tests.wallets.cases import (
@@ -77,6 +82,19 @@ def test_unused_approvals_of_peers_are_withdrawn(scene: Scene, monkeypatch: pyte
     assert (scene.pay(), sent) == (REFUSED, [])
     scene.pay()
     assert sent == [("peers.settle", ["beta", [decision]])]
+
+
+def test_restored_peer_learns_whether_a_payment_still_waits_for_its_decision(scene: Scene) -> None:
+    def answer() -> Settled:
+        received = Mock(peer=Peer(name="beta"))
+        revived.answer(received, Decided([], revived=[decision]))
+        return received.answer.call_args.args[0]
+
+    decision, scene.mines = uuid4(), False
+    waiting = [{"name": "beta", "outcome": "approval", "decision_id": str(decision)}]
+    scene.mishaps = [ApiError(REFUSED, "operators must approve", peers=waiting)]
+    assert (scene.pay(), answer()) == (REFUSED, Settled([], awaited=[decision]))
+    assert (scene.pay(), answer()) == (scene.pool[0].hash, Settled([decision]))
 
 
 def test_idempotency_key_names_one_payment_for_ever(scene: Scene) -> None:

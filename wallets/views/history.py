@@ -8,8 +8,10 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from keys import lost_periods
 from keys.request_fields import Paged, StrictCharField
 from keys.selectors import READERS, fields_of
+from keys.serializers.decisions import LostPeriodAnswer
 from keys.serializers.effects import EffectAnswer
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, valid
@@ -60,6 +62,7 @@ class PaymentRecordAnswer(serializers.Serializer[Any]):
 class PaymentRecordsAnswer(serializers.Serializer[Any]):
     results = PaymentRecordAnswer(many=True)
     next = serializers.CharField(allow_null=True)
+    lost_periods = LostPeriodAnswer(many=True, required=False, help_text="Their payments are missing or look unsigned.")
 
 
 class PaymentRecords(ApiView):
@@ -74,7 +77,8 @@ class PaymentRecords(ApiView):
         following = None
         if found[limit:]:
             following = f"{request.path_info}?{urlencode(query | {'after': position_of(found[limit - 1])})}"
-        return Response({"results": list(map(_to_data, described(found[:limit]))), "next": following})
+        page = {"results": list(map(_to_data, described(found[:limit]))), "next": following}
+        return Response(page | lost_periods.to_data(lost_periods.after(filters.since)))
 
 
 def _to_data(row: Described) -> dict[str, Any]:

@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
-from node.doctor import ADVICE, faults
+from node.doctor import ADVICE, UNCHECKED, faults, notes
 
 
 class Command(BaseCommand):
@@ -14,13 +14,16 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         wrong = 0
         for name, fault in faults():
-            if fault is None:
-                self.stdout.write(f"{name}: ok")
-                for line in ADVICE[name]().splitlines() if name in ADVICE else ():
-                    self.stdout.write(f"    {line}")
+            if fault is not None:
+                wrong += 1
+                self.stdout.write(f"{name}: WRONG. {fault.what}\n    To mend it: {fault.mend}")
                 continue
-            wrong += 1
-            self.stdout.write(f"{name}: WRONG. {fault.what}\n    To mend it: {fault.mend}")
+            is_unchecked, why = UNCHECKED.get(name, (lambda: False, ""))
+            self.stdout.write(f"{name}: not checked. {why}" if is_unchecked() else f"{name}: ok")
+            for line in ADVICE[name]().splitlines() if name in ADVICE else ():
+                self.stdout.write(f"    {line}")
+        for note in notes():
+            self.stdout.write(f"note: {note}")
         if wrong:
             raise CommandError(f"{wrong} faults found: mend them as shown above")
         self.stdout.write("nothing is wrong")

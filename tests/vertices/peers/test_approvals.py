@@ -5,7 +5,9 @@ from uuid import uuid4
 
 import pytest
 
-from tests.vertices.outside import Caller
+from keys.lost_periods import LAST
+from tests.faults.evidence import Vault
+from tests.vertices.outside import Caller, until
 from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.conftest import Wallets
 from tests.vertices.peers.wallets import OpenCall, Wallet, outcomes
@@ -176,3 +178,31 @@ def test_each_caller_has_at_most_100_open_decisions(cluster: Companies, wallet: 
     assert "decision_id" in wallet.refusal(wallet.body(), at="b")
     query = "SELECT asked_by, count(*) FROM audit_decision WHERE state = 'proposed' GROUP BY asked_by"
     assert dict(cluster.sql("b", query)) == {"peer:a": 100, "peer:c": 1, f"user:{wallet['b'].user_id}": 1}
+
+
+def test_restored_peer_closes_the_call_that_others_have_signed_and_keeps_the_one_that_waits(
+    cluster: Companies, wallet: Wallet
+) -> None:
+    wallet.set_rule("bc", "operator_approval")
+    signed, waiting = wallet.body(), wallet.body(signers=["b"])
+    calls, admin = [wallet.begin(signed), wallet.begin(waiting)], cluster.admins["b"]
+    for call, peers in zip(calls, ("bc", "b"), strict=True):
+        cluster.until_waiting(call, peers)
+    with cluster.killed("b"):
+        copy = cluster.databases.copy("b", "waiting")
+    cluster.decide("c", signed)
+    assert calls[0].end() is None
+    admin.ok("POST /admin/policies/create-policy", {"name": f"lost-{uuid4()}"})
+    [(last,)] = cluster.sql("b", "SELECT hash FROM audit_event ORDER BY seq DESC LIMIT 1")
+    vertex = cluster.vertex("b")
+    until(lambda: last in (Vault.at("b", vertex.keystore, vertex.master_key).journal.read(LAST) or b""), True)
+    with cluster.killed("b"):
+        cluster.databases.put_back("b", copy)
+        cluster.use_moved_clock("b")
+    cluster.until_decision_is("b", signed, "void")
+    decision = cluster.until_decision_is("b", waiting, "proposed")
+    until(lambda: "restore_warning" in admin.ok(f"GET /decisions/{decision}"), False)
+    stop = admin.ok("GET /admin/stop")
+    assert (stop["stopped"], len(stop["lost_periods"])) == (False, 1)
+    cluster.decide("b", waiting)
+    assert calls[1].end() is None

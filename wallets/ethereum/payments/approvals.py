@@ -1,8 +1,11 @@
 """The approvals of a payment. They bind its id and its highest fee, and no nonce."""
 
+from collections.abc import Collection
 from dataclasses import replace
+from uuid import UUID
 
 from django.db import transaction
+from django.db.models import Q
 
 from peers.signing.requests import withdraw_decisions
 from vertex.errors import ApiError
@@ -25,6 +28,13 @@ def record_decisions(payment: Payment, error: ApiError) -> None:
         rows = Payment.objects.filter(id=payment.id)
         for known in rows.select_for_update().values_list("decisions", flat=True):
             rows.update(decisions=with_decisions(known, error))
+
+
+def still_awaited(peer: str, decisions: Collection[UUID]) -> set[UUID]:
+    """Return those decisions of a peer for which a payment without a signature waits."""
+    unsigned = Payment.objects.filter(Q(message=None, due_at=None) | Q(due_at__isnull=False, signed=None))
+    known = unsigned.filter(decisions__has_key=peer).values_list("decisions", flat=True)
+    return {UUID(each) for by_peer in known for each in by_peer[peer]}.intersection(decisions)
 
 
 def withdraw(payment: Payment) -> None:

@@ -20,7 +20,7 @@ from vertex_client.answers.admin import (
     UserKeys,
     Version,
 )
-from vertex_client.answers.common import SCHEMES, Page, PeerOutcome, Problem, Scheme
+from vertex_client.answers.common import SCHEMES, LostPeriod, Page, PeerOutcome, Problem, Scheme
 from vertex_client.answers.custodians import Challenge, Custodian, Custodians, Enrolment, KitFile, MadeKits
 from vertex_client.answers.keys import (
     Account,
@@ -115,6 +115,7 @@ __all__ = [
     "KitFile",
     "LedgerCustodian",
     "LedgerKit",
+    "LostPeriod",
     "MadeKits",
     "Move",
     "MoveLine",

@@ -1,6 +1,6 @@
 """Types that all answers share."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Generic, Literal, TypeVar
 
@@ -38,11 +38,21 @@ def backups_step(whose: str, decision_id: str | None, until: datetime | str) -> 
 
 
 @dataclass(frozen=True)
+class LostPeriod:
+    """A period whose changes a restore of the vertex's database has lost. Those up to `found_at` may be lost too."""
+
+    since: datetime
+    until: datetime
+    found_at: datetime
+
+
+@dataclass(frozen=True)
 class Page(Generic[T]):
-    """A page of a list. `next` is the path of the next page, or None."""
+    """A page of a list. `next` is the path of the next page, or None. Only the list of payments has `lost_periods`."""
 
     results: tuple[T, ...]
     next: str | None
+    lost_periods: tuple[LostPeriod, ...] = field(default=(), kw_only=True)
 
 
 @dataclass(frozen=True)

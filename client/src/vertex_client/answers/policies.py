@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
+from vertex_client.answers.common import LostPeriod
 from vertex_client.compat.answers import AlsoDecisionOption, JsonDict
 
 
@@ -115,6 +116,7 @@ class Decision(metaclass=AlsoDecisionOption):
     sentence: str | None = field(default=None, kw_only=True)
     warnings: tuple[str, ...] | None = field(default=None, kw_only=True)
     ledger_warnings: tuple[str, ...] = field(default=(), kw_only=True)  # the old shares that could remain
+    restore_warning: str | None = field(default=None, kw_only=True)  # if it may have ended in a lost period
 
 
 @dataclass(frozen=True)
@@ -125,3 +127,4 @@ class StopState:
     stopped_by: str | None
     stopped_at: datetime | None
     reason: str | None
+    lost_periods: tuple[LostPeriod, ...] = field(default=(), kw_only=True)  # of recent restores, also without a stop

@@ -189,7 +189,8 @@ def _statement_text(decision: Decision) -> str:
     """Return all facts of a decision, one a line. The name of a party's vertex follows its keygen id."""
     lines = [f"decision {decision.decision_id} ({decision.kind}) is {decision.state}; {decision.asked_by} has asked"]
     lines += [f"  in words: {decision.sentence}"] if decision.sentence else []
-    lines += [f"  warning: {each}" for each in (*decision.ledger_warnings, *(decision.warnings or ()))]
+    warnings = (decision.restore_warning, *decision.ledger_warnings, *(decision.warnings or ()))
+    lines += [f"  warning: {each}" for each in warnings if each]
     for name, fact in decision.statement.items():
         text = fact if isinstance(fact, str) else json.dumps(fact, ensure_ascii=False)
         named = re.sub(r"\w+", lambda word: _with_vertex(decision, word[0]), text)

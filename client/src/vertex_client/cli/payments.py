@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from itertools import chain as chained
 from itertools import islice
 from typing import Annotated
 
@@ -84,7 +85,12 @@ def history(
         call = Vertex.payment_history(
             q=search, key=key, chain=chain, outcome=outcome, caller=caller, since=since, until=until, limit=size
         )
-        found = list(islice(vertex.each(replace(call, as_admin=True)), limit))
+        first = vertex.send(call := replace(call, as_admin=True))
+        others = vertex.each(replace(call, path=first.next, query={})) if first.next else ()
+        found = list(islice(chained(first.results, others), limit))
+        for period in first.lost_periods:
+            lost = f"{utc(period.since)} to {utc(period.found_at)} UTC"
+            typer.echo(f"warning: the database was restored, so payments from {lost} may be missing", err=True)
         lines = (printable(line) for each in found for line in _record_lines(each))
         session.line(as_json(found) if session.json else "\n".join(lines) or "no payments")
 
