@@ -10,10 +10,12 @@ from django.db.models import Q, QuerySet
 
 from audit.models import Decision
 from audit.services import DecisionKind, Question, owner_actors
-from keys.models import ApiUser, KeyShare, Policy
+from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies.admission import check_default_policy, check_policy_of_key
 from keys.policies.callers import waiver_sentence
 from keys.policies.changes import (
+    Authority,
+    actor_of,
     change_or_propose,
     count_keys,
     lock_key,
@@ -23,6 +25,7 @@ from keys.policies.changes import (
     record_change,
 )
 from keys.policies.content import content_of
+from keys.policies.schedules import shortest
 from keys.policies.spent import take_over_counts
 from keys.policies.waiting import end_refused_sessions
 from keys.selectors import public_key_hex
@@ -49,9 +52,10 @@ def key_policy_set(
             raise ApiError("policy_not_found", "this key has no policy")
         if key.policy_id == policy_id and not key.received_policies:
             return None
-        if _only_protects(key.policy_id, policy) and not key.received_policies:
+        keys = with_other_attempts(key)
+        if key.policy_id is None and not key.received_policies and not _loosens(keys, policy):
             check_policy_of_key(key, policy)
-            attach_to_keys(with_other_attempts(key), policy, actor)
+            attach_to_keys(keys, policy, actor)
             return None
     _check_waiver_confirmed(policy, _ONE_KEY, confirmed=callers_sign_anything)
     return change_or_propose(PolicyOfKey.name, str(key_id), actor, acknowledged=True, policy_id=policy_id)
@@ -68,7 +72,7 @@ def user_policy_set(
     with transaction.atomic():
         user, policy = lock_user(user_id), lock_policy(policy_id) if policy_id is not None else None
         _check_has_waiver(policy, confirmed=callers_sign_anything)
-        if _only_protects(user.default_policy_id, policy) or user.default_policy_id == policy_id:
+        if not _loosens_default(user, policy):
             if user.default_policy_id != policy_id:
                 check_default_policy(user, policy)
             _set_default(user, policy, actor)
@@ -99,7 +103,7 @@ class PolicyOfKey(DecisionKind):
 
     def carry_out(self, decision: Decision) -> None:
         key, policy = self._locked(decision.subject, decision.arguments)
-        attach_to_keys(with_other_attempts(key), policy, decision.decided_by or "")
+        attach_to_keys(with_other_attempts(key), policy, decision)
 
     @staticmethod
     def _locked(subject: str, arguments: Mapping[str, Any]) -> tuple[KeyShare, Policy | None]:
@@ -124,7 +128,7 @@ class PolicyOfUser(DecisionKind):
         return _question(statement, user, waiver_sentence(policy, _ALL_KEYS))
 
     def carry_out(self, decision: Decision) -> None:
-        _set_default(lock_user(UUID(decision.subject)), _named(decision.arguments), decision.decided_by or "")
+        _set_default(lock_user(UUID(decision.subject)), _named(decision.arguments), decision)
 
 
 def _key_to_change(share_id: UUID, *, detaches: bool) -> KeyShare:
@@ -163,8 +167,19 @@ def _check_waiver_confirmed(policy: Policy | None, keys: str, *, confirmed: bool
         raise ApiError("bad_request_params", text)
 
 
-def _only_protects(before: UUID | None, policy: Policy | None) -> bool:
-    return before is None and policy is not None and not policy.has_grants
+def _loosens(keys: Sequence[KeyShare], policy: Policy | None) -> bool:
+    """Return whether a policy has grants, or lacks a rule or the schedule of one that these keys' shares have."""
+    if policy is None or policy.has_grants:
+        return True
+    shares = KeyShare.objects.filter(identity__in=[key.identity_id for key in keys]).exclude(state__in=KeyShare.ENDED)
+    before = Policy.objects.filter(id__in=shares.values("policy"))
+    days = shortest(policy.refresh_every_days, *before.values_list("refresh_every_days", flat=True))
+    lost = Rule.objects.filter(policies__in=before).exclude(policies=policy)
+    return days != policy.refresh_every_days or lost.exists()
+
+
+def _loosens_default(user: ApiUser, policy: Policy | None) -> bool:
+    return policy != user.default_policy and (user.default_policy is not None or policy is None or policy.has_grants)
 
 
 def with_other_attempts(key: KeyShare) -> list[KeyShare]:
@@ -176,8 +191,9 @@ def with_other_attempts(key: KeyShare) -> list[KeyShare]:
     return [key, *KeyShare.objects.filter(other_lines(key), waiting, policy=key.policy_id, received_policies=[])]
 
 
-def attach_to_keys(keys: Sequence[KeyShare], policy: Policy | None, actor: str) -> None:
-    """Give locked keys a policy, or detach their policies. The caller must check whether two people must decide."""
+def attach_to_keys(keys: Sequence[KeyShare], policy: Policy | None, by: Authority) -> None:
+    """Give locked keys a policy, or detach their policies. Raise ApiError if that needs a decision, and has none."""
+    actor = actor_of(by, loosens=_loosens(keys, policy))
     # Update all shares of each party, because a reshare may just have made a new one with the old policy.
     shares = KeyShare.objects.filter(identity_id__in=[key.identity_id for key in keys])
     shares.update(policy=policy, received_policies=[])
@@ -189,6 +205,12 @@ def attach_to_keys(keys: Sequence[KeyShare], policy: Policy | None, actor: str) 
             record_change("policy.detached", actor, str(key.id), before=key.policy_id)
 
 
+def discard_received_rules(shares: QuerySet[KeyShare], by: Authority) -> None:
+    """Let shares sign without the rules that their old quorum has sent."""
+    actor_of(by, loosens=True)
+    shares.update(received_policies=[])
+
+
 def _apply(policy: Policy | None, shares: QuerySet[KeyShare]) -> None:
     """Do what follows for shares that have just got this policy, or have lost theirs."""
     take_over_counts(policy.rules.all() if policy is not None else (), shares)
@@ -196,8 +218,8 @@ def _apply(policy: Policy | None, shares: QuerySet[KeyShare]) -> None:
     end_refused_sessions(shares)
 
 
-def _set_default(user: ApiUser, policy: Policy | None, actor: str) -> None:
-    before = user.default_policy_id
+def _set_default(user: ApiUser, policy: Policy | None, by: Authority) -> None:
+    before, actor = user.default_policy_id, actor_of(by, loosens=_loosens_default(user, policy))
     user.default_policy = policy
     user.save(update_fields=["default_policy"])
     _apply(policy, KeyShare.objects.filter(user=user))

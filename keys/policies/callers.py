@@ -12,7 +12,7 @@ from django.db import transaction
 from keys.models import KeyShare, Policy, Rule
 from keys.policies import queries
 from keys.policies.builtin import KINDS
-from keys.policies.changes import keys_under, record_change
+from keys.policies.changes import Authority, actor_of, keys_under, record_change
 from keys.signals import callers_changed
 from vertex.errors import ApiError
 
@@ -104,8 +104,9 @@ def remove_caller(*, name: str, actor: str) -> None:
         record_change("policy.caller_removed", actor, str(policy.id), name=name, **left)
 
 
-def replace_callers(policy: Policy, *, remove: Collection[str], add: Collection[str], actor: str) -> None:
-    """Change the callers of a locked policy. Two operators must have decided that, and `add` must be locked peers."""
+def replace_callers(policy: Policy, *, remove: Collection[str], add: Collection[str], by: Authority) -> None:
+    """Change the callers of a locked policy. `add` must be locked peers."""
+    actor = actor_of(by, loosens=bool(add))
     callers = sorted({*policy.callers, *add} - {*remove})
     if callers != sorted(policy.callers):
         before, policy.callers = policy.callers, callers

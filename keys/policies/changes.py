@@ -16,6 +16,17 @@ from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.shares.generations import other_lines, share_standing_for
 from vertex.errors import ApiError, get_or_refuse
 
+Authority = Decision | str  # a taken decision, or the one actor who makes a change
+
+
+def actor_of(by: Authority, *, loosens: bool) -> str:
+    """Return the actor of a change. Raise ApiError if the change loosens a policy, and no taken decision covers it."""
+    if isinstance(by, Decision) and by.state == Decision.State.TAKEN:
+        return by.decided_by or ""
+    if isinstance(by, Decision) or loosens:
+        raise ApiError("policy_validation_failed", "this change loosens a policy: two operators must decide about it")
+    return by
+
 
 def change_or_propose(
     kind: str, subject: str, actor: str, *, acknowledged: bool = False, **arguments: UUID | None

@@ -14,6 +14,8 @@ from keys.policies.admission import check_added_rule, check_new_policy
 from keys.policies.builtin import KINDS
 from keys.policies.callers import check_removable, lock_callers
 from keys.policies.changes import (
+    Authority,
+    actor_of,
     change_or_propose,
     count_keys,
     is_used,
@@ -193,7 +195,7 @@ class RemoveRule(DecisionKind):
         return Question(statement | {"keys": keys, "policy": content_of(policy)})
 
     def carry_out(self, decision: Decision) -> None:
-        _remove(*self._named(decision.subject), decision.decided_by or "")
+        _remove(*self._named(decision.subject), decision)
 
     @staticmethod
     def _named(subject: str) -> tuple[Policy, Rule]:
@@ -201,7 +203,8 @@ class RemoveRule(DecisionKind):
         return lock_policy(UUID(policy_id)), lock_rule(UUID(rule_id))
 
 
-def _remove(policy: Policy, rule: Rule, actor: str) -> None:
+def _remove(policy: Policy, rule: Rule, by: Authority) -> None:
+    actor = actor_of(by, loosens=is_used(policy))
     policy.rules.remove(rule)
     record_change("policy.rule_removed", actor, str(policy.id), rule=str(rule.id))
 

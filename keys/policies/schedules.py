@@ -9,7 +9,7 @@ from django.db import transaction
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question, decide
 from keys.models import KeyShare, Policy
-from keys.policies.changes import count_keys, is_used, keys_under, lock_policy, record_change
+from keys.policies.changes import Authority, actor_of, count_keys, is_used, keys_under, lock_policy, record_change
 from keys.policies.content import content_of
 from vertex.errors import ApiError
 
@@ -36,8 +36,7 @@ def schedule_set(
         policy = lock_policy(policy_id)
         confirms = policy.confirms_refresh if confirms_refresh is None else confirms_refresh
         wanted = {"refresh_every_days": refresh_every_days, "confirms_refresh": confirms}
-        is_rarer = shortest(policy.refresh_every_days, refresh_every_days) != refresh_every_days
-        if not ((is_rarer or confirms > policy.confirms_refresh) and is_used(policy)):
+        if not _loosens(policy, wanted):
             _store(policy, wanted, actor)
             return None
     decision = decide(kind=ChangeSchedule.name, subject=str(policy_id), answer=OperatorAnswer(actor), arguments=wanted)
@@ -61,10 +60,16 @@ class ChangeSchedule(DecisionKind):
         )
 
     def carry_out(self, decision: Decision) -> None:
-        _store(lock_policy(UUID(decision.subject)), decision.arguments, decision.decided_by or "")
+        _store(lock_policy(UUID(decision.subject)), decision.arguments, decision)
 
 
-def _store(policy: Policy, fields: Mapping[str, Any], actor: str) -> None:
+def _loosens(policy: Policy, fields: Mapping[str, Any]) -> bool:
+    is_rarer = shortest(policy.refresh_every_days, fields["refresh_every_days"]) != fields["refresh_every_days"]
+    return (is_rarer or fields["confirms_refresh"] > policy.confirms_refresh) and is_used(policy)
+
+
+def _store(policy: Policy, fields: Mapping[str, Any], by: Authority) -> None:
+    actor = actor_of(by, loosens=_loosens(policy, fields))
     if any(getattr(policy, name) != value for name, value in fields.items()):
         Policy.objects.filter(id=policy.id).update(**fields)
         record_change("policy.schedule_set", actor, str(policy.id), **fields)

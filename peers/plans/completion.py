@@ -3,9 +3,13 @@
 from collections.abc import Sequence
 from uuid import UUID
 
+from audit.models import Decision
 from keys.models import KeyShare
+from keys.policies.attaching import discard_received_rules
+from keys.policies.changes import Authority
 from peers.plans import facts, succession
 from peers.plans.state import KeyState, PlanState
+from reshare.orders.move_decision import MoveKeys
 
 
 def complete(state: PlanState, keys: Sequence[KeyState]) -> None:
@@ -19,8 +23,14 @@ def complete(state: PlanState, keys: Sequence[KeyState]) -> None:
             _drop_declined_rules(state, key, share_id)
         elif any((change := key.moved.values_list("facts__callers", flat=True).get()).values()):
             changes[share_id] = change
-    if changes and (move := state.plan.move) is not None:
-        succession.hand_over(state, changes, actor=move.approved_by or "system")
+    if changes:
+        succession.hand_over(state, changes, by=_approval(state))
+
+
+def _approval(state: PlanState) -> Authority:
+    """Return the decision about the plan's move. Without one, the vertex itself may make only changes that protect."""
+    taken = Decision.objects.filter(kind=MoveKeys.name, subject=str(state.plan.move_id), state=Decision.State.TAKEN)
+    return taken.order_by("decided_at").last() or "system"
 
 
 def _drop_declined_rules(state: PlanState, key: KeyState, share_id: UUID) -> None:
@@ -31,4 +41,4 @@ def _drop_declined_rules(state: PlanState, key: KeyState, share_id: UUID) -> Non
         effects = [(rule["kind"], rule["parameters"]) for policy in read for rule in policy["rules"]]
         rules = [(rule["kind"], rule["parameters"]) for policy in waiting for rule in policy["rules"]]
         if all(policy["rules"] for policy in waiting) and all(each in effects for each in rules):
-            shares.update(received_policies=[])
+            discard_received_rules(shares, _approval(state))

@@ -10,7 +10,7 @@ from keys.models import ApiUser, KeyShare, Policy
 from keys.name_forms import has_name, shortened
 from keys.policies.attaching import attach_to_keys
 from keys.policies.callers import effective_callers, judges_content, replace_callers
-from keys.policies.changes import lock_keys, lock_rules
+from keys.policies.changes import Authority, actor_of, lock_keys, lock_rules
 from keys.policies.content import schedule_of
 from keys.policies.editing import policy_store
 from mpc.hashing import TH
@@ -55,7 +55,7 @@ def _judges(policy: Policy) -> bool:
     return any(map(judges_content, policy.rules.all()))
 
 
-def hand_over(state: PlanState, changes: Mapping[UUID, Mapping[str, Any]], *, actor: str) -> None:
+def hand_over(state: PlanState, changes: Mapping[UUID, Mapping[str, Any]], *, by: Authority) -> None:
     """Change the callers of new shares, by their ids, as operators have read it from `Successions.of`."""
     shares = lock_keys(changes)
     active = lock_named([peer.name for vertex, peer in state.members.peers.items() if vertex in state.content.joining])
@@ -68,7 +68,7 @@ def hand_over(state: PlanState, changes: Mapping[UUID, Mapping[str, Any]], *, ac
         has_new_waiver = any(each.callers_sign_anything for each in policies) and not change["sign_anything"]
         joining = [name for name in change["joining"] if name in active and not has_new_waiver]
         if granting is not None:
-            _replace(state, share, granting, change["leaving"], joining, actor)
+            _replace(state, share, granting, change["leaving"], joining, by)
 
 
 def _policies_of(share: KeyShare, locked: Mapping[UUID, Policy]) -> list[Policy]:
@@ -84,7 +84,7 @@ def _granting(state: PlanState, share: KeyShare, locked: Mapping[UUID, Policy], 
 
 
 def _replace(
-    state: PlanState, share: KeyShare, granting: Policy, leaving: list[str], joining: list[str], actor: str
+    state: PlanState, share: KeyShare, granting: Policy, leaving: list[str], joining: list[str], by: Authority
 ) -> None:
     """Replace the callers of one key.
 
@@ -94,9 +94,10 @@ def _replace(
     if granting.id == share.policy_id and _only_serves(state, granting):
         moved = state.plan.keys.filter(done=True).values("share__identity")
         waiting = _keys_with(granting).exclude(identity__in=moved).exists()
-        replace_callers(granting, remove=() if waiting else leaving, add=joining, actor=actor)
+        replace_callers(granting, remove=() if waiting else leaving, add=joining, by=by)
     elif joining:  # otherwise a copy would only remove peers that can't ask without a share
-        attach_to_keys([share], _copy(state, share.policy, granting, leaving, joining, actor), actor)
+        copy = _copy(state, share.policy, granting, leaving, joining, actor_of(by, loosens=True))
+        attach_to_keys([share], copy, by)
 
 
 def _keys_with(policy: Policy) -> QuerySet[KeyShare]:

@@ -1,4 +1,4 @@
-"""The fixtures that fail a test during which a transaction has broken the order of locks."""
+"""The fixtures that fail a test in which a statement has broken the order of locks, or has gone around a guard."""
 
 from pathlib import Path
 
@@ -24,4 +24,4 @@ def lock_faults(tmp_path_factory):
 def locks_are_in_order(lock_faults):
     yield
     faults = "".join(sorted(set(lock_faults.readlines())))
-    assert not faults, f"These transactions can deadlock, or tests/locks/order.py lacks their tables:\n{faults}"
+    assert not faults, f"These statements break order.py or protected.py in tests/locks:\n{faults}"

@@ -1,4 +1,4 @@
-"""The hooks that pass each statement of this process to `order`, and append the faults to a file."""
+"""The hooks that pass each statement of this process to `order` and `protected`, and append the faults to a file."""
 
 import inspect
 import threading
@@ -6,6 +6,7 @@ import traceback
 from pathlib import Path
 
 from tests.locks.order import Transaction, locks_of
+from tests.locks.protected import facts_in
 
 CHECKOUT = f"{Path(__file__).resolve().parents[2]}/"
 VARIABLE = "LOCK_ORDER_FAULTS"  # the file's path, for the processes of real vertices
@@ -30,8 +31,16 @@ def watch(faults):
         functions = {frame.f_code.co_name for frame, _ in traceback.walk_stack(inspect.currentframe())}
         for held, table in thread.blocks[-1].run(sql, parameters, rows, functions):
             if place := _place():
-                with Path(faults).open("a") as file:
-                    file.write(f"{table} is locked after {held}: {place}\n")
+                report(f"{table} is locked after {held}: {place}")
+
+    def report(fault):
+        with Path(faults).open("a") as file:
+            file.write(f"{fault}\n")
+
+    def check_facts(sql):
+        for name, fact in facts_in(sql) if isinstance(sql, str) else ():
+            if (callers := _callers()) and {fact.function, *fact.others}.isdisjoint(callers):
+                report(f"{name} is touched outside {fact.function}: {_place()}")
 
     def locks(sql):
         return thread.blocks and isinstance(sql, str) and locks_of(sql)
@@ -56,6 +65,7 @@ def watch(faults):
 
     @_around(CursorWrapper, "_execute")
     def execute(original, cursor, sql, parameters, *rest):
+        check_facts(sql)
         result = original(cursor, sql, parameters, *rest)
         if locks(sql) and cursor.rowcount > 0:
             found = cursor.pgresult
@@ -65,12 +75,14 @@ def watch(faults):
 
     @_around(Connection, "run")
     def run(original, connection, sql, parameters=()):
+        check_facts(sql)
         count, rows = original(connection, sql, parameters)
         if count and locks(sql):
             record(sql, parameters, rows)
         return count, rows
 
     def unseen(original, connection, sql, parameters=(), *rest, **options):
+        check_facts(sql)
         if locks(sql):
             record(sql, parameters)
         return original(connection, sql, parameters, *rest, **options)
@@ -82,6 +94,19 @@ def watch(faults):
 def _around(owner, name):
     original = getattr(owner, name)
     return lambda hook: setattr(owner, name, lambda *args, **options: hook(original, *args, **options))
+
+
+def _callers():
+    """Return the product's functions on the stack, or none for a statement of a test, a demo or a migration."""
+    found = []
+    for frame, _ in traceback.walk_stack(inspect.currentframe()):
+        file = frame.f_code.co_filename.removeprefix(CHECKOUT)
+        is_of_test = not found and file.startswith(("tests/", "cluster/")) and frame.f_globals is not globals()
+        if is_of_test or "/migrations/" in file:
+            return []
+        if not file.startswith(("/", "<", ".", "tests/", "vertex/")):
+            found.append(f"{frame.f_globals['__name__']}:{frame.f_code.co_qualname}")
+    return found
 
 
 def _place():

@@ -24,6 +24,8 @@ from keys.webhooks import endpoints, sending
 from tests.reshare.attempts import new_share
 from tests.reshare.full_disk import Act, new_operator, new_user
 
+TAKEN = Decision(state="taken", decided_by="admin")
+
 
 def webhook(user: ApiUser | None = None) -> WebhookEndpoint:
     url = "https://hooks.example/vertex"
@@ -110,7 +112,7 @@ def policy_attached() -> Act:
 
 def policy_detached() -> Act:
     share = share_with_rule(new_rule())
-    return transaction.atomic(lambda: attaching.attach_to_keys([share], None, "admin"))
+    return transaction.atomic(lambda: attaching.attach_to_keys([share], None, TAKEN))
 
 
 def policy_of_user() -> Act:
@@ -165,7 +167,7 @@ def caller_removed() -> Act:
 
 def callers_replaced() -> Act:
     policy = Policy.objects.create(name="p", callers=["c"])
-    return transaction.atomic(lambda: callers.replace_callers(policy, remove=["c"], add=["d"], actor="admin"))
+    return transaction.atomic(lambda: callers.replace_callers(policy, remove=["c"], add=["d"], by=TAKEN))
 
 
 POLICY_CALLS: dict[str, Callable[[], Act]] = {

@@ -1,0 +1,123 @@
+"""The protected facts, each with the one function that may loosen or read it. This needs no Django.
+
+`watching` fails any test in which a statement touches a fact without that function among its callers.
+`tests/protected` tries to loosen the facts through every route.
+"""
+
+import re
+from functools import lru_cache
+from typing import NamedTuple
+
+
+class Fact(NamedTuple):
+    """`sql` matches the statements that touch a fact. `function` has an argument of the type `authority`.
+
+    `others` has the functions whose statements look the same but loosen nothing, each with the reason.
+    """
+
+    sql: str
+    function: str
+    authority: str
+    others: dict[str, str] = {}
+
+
+def sets(table, columns):
+    """Return the pattern of an UPDATE, also within an INSERT, that sets one of these columns."""
+    return rf"\b(UPDATE {table}|INTO {table} .* DO UPDATE)\b((?! WHERE ).)*[ ,]({columns}) = "
+
+
+def deletes(table):
+    return rf"\bDELETE FROM {table}\b"
+
+
+_POLICIES = "keys.policies."
+_HOLDINGS = "audit.services.holdings:"
+_ABOUT_HOLDINGS = "reshare.ledger.decisions:HoldingDecision.carry_out"
+_REMOVE_GRANTS = {f"{_POLICIES}editing:grants_remove": "it only takes grants away"}
+
+FACTS = {
+    "a share's suspension": Fact(
+        sets("keys_keyshare", "suspended"),
+        "reshare.engine.suspension:_lift",
+        "SharingOrder",
+        {
+            "reshare.engine.suspension:_suspend": "it only suspends",
+            "keys.shares.storage:share_row_from_journal": "it suspends a share from a backup",
+        },
+    ),
+    "the agreement that lifts a suspension": Fact(
+        rf"INSERT INTO reshare_sharingorder\b|{sets('reshare_sharingorder', 'about')}",
+        "reshare.orders.sharing_orders:agree",
+        "Decision",
+        {
+            "reshare.orders.sharing_orders:withdraw_restore_agreement": "it only withdraws",
+            "reshare.orders.sharing_orders:order_deletion": "its order is of another kind",
+        },
+    ),
+    "a key's policy": Fact(sets("keys_keyshare", "policy_id"), f"{_POLICIES}attaching:attach_to_keys", "Authority"),
+    "the rules of a key's old quorum": Fact(
+        sets("keys_keyshare", "received_policies"),
+        f"{_POLICIES}attaching:discard_received_rules",
+        "Authority",
+        {
+            f"{_POLICIES}attaching:attach_to_keys": "a policy replaces them",
+            "keys.shares.storage:share_row_from_journal": "it stores them with the share",
+        },
+    ),
+    "a user's default policy": Fact(
+        sets("keys_apiuser", "default_policy_id"), f"{_POLICIES}attaching:_set_default", "Authority"
+    ),
+    "a policy's rules": Fact(
+        rf"{deletes('keys_policy_rules')}|{sets('keys_rule', 'kind|parameters')}",
+        f"{_POLICIES}editing:_remove",
+        "Authority",
+        {
+            f"{_POLICIES}editing:policy_delete": "no key and no user has the policy",
+            f"{_POLICIES}editing:rule_delete": "no policy has the rule",
+        },
+    ),
+    "a policy's grants": Fact(
+        sets("keys_policy", "confirms_deletion|allows|callers|callers_sign_anything"),
+        f"{_POLICIES}callers:replace_callers",
+        "Authority",
+        _REMOVE_GRANTS | {f"{_POLICIES}callers:remove_caller": "it only takes a caller away"},
+    ),
+    "a policy's refreshes": Fact(
+        sets("keys_policy", "refresh_every_days|confirms_refresh"),
+        f"{_POLICIES}schedules:_store",
+        "Authority",
+        _REMOVE_GRANTS,
+    ),
+    "the loss of a holding": Fact(
+        r"^UPDATE audit_holding SET\b((?! WHERE ).)* lost_at = ", _ABOUT_HOLDINGS, "Decision"
+    ),
+    "a ban": Fact(
+        rf"{sets('keys_pairstate', 'banned_at|lifted_at')}|{deletes('keys_pairstate')}",
+        "keys.shares.bans:LiftBans.carry_out",
+        "Decision",
+        {
+            "keys.shares.bans:ban": "it only bans",
+            "keys.shares.storage:share_row_from_journal": "it stores the new secrets of a new share",
+        },
+    ),
+    "the stop": Fact(deletes("keys_stop"), "keys.stopping:Start.carry_out", "Decision"),
+    "a peer's suspension": Fact(
+        sets("peers_peer", "suspended_at"),
+        "peers.services.suspending:ResumePeer.carry_out",
+        "Decision",
+        {"peers.services.suspending:peer_suspend": "it only suspends"},
+    ),
+    "a key's kits": Fact(
+        r"^(?=.*\b(FROM|JOIN) audit_kit\b)(?=.*(\bcertificate\b|SELECT \*))",
+        "keys.shares.kits:read_kits",
+        "ApiUser | None",
+        {"keys.shares.kits:_store": "its caller has the certificate"},
+    ),
+}
+
+
+@lru_cache(maxsize=4096)
+def facts_in(sql):
+    """Return the name and the row of each fact that a statement touches."""
+    sql = " ".join(sql.replace('"', "").split())
+    return [(name, fact) for name, fact in FACTS.items() if re.search(fact.sql, sql)]
