@@ -17,6 +17,7 @@ TAG = "declaration"
 FIELD = "declarations"  # the field of a DELETED receipt with its signer's declarations about the erased share
 MAX_BYTES = 1_024
 MAX_CARRIED = 40
+MAX_COUNT = (1 << 31) - 1
 WHOLE_KEY = ("export", "import")
 SHARE_COPIES = ("backup", "restored")  # they are not due for destruction while their generation is the present one
 
@@ -37,16 +38,19 @@ class Declaration(msgspec.Struct, frozen=True, kw_only=True):
 
     The party signs it, or a `witness` that took part in an export or import. A witness can't state a destruction, and
     has serial 0, so each declaration of the party itself replaces that of a witness.
+
+    With `disputes`, the party's vertex has seen a destruction in that party's name which it has never signed.
     """
 
     party: _Id
     gid: _Id
     kind: Kind
-    count: Annotated[int, Meta(ge=1, lt=1 << 31)] = 1
+    count: Annotated[int, Meta(ge=1, le=MAX_COUNT)] = 1
     since: _Seconds
     destroyed_at: _Seconds | None = None
     serial: Annotated[int, Meta(ge=0, lt=1 << 62)]
     witness: _Id | None = None
+    disputes: bool = False
 
     @property
     def signer(self) -> bytes:
@@ -93,4 +97,4 @@ def undeclared_copies(body: Mapping[str, Any]) -> int:
     exports = body.get("exports")
     if not isinstance(exports, int) or exports < 1 or body.get("exports_destroyed") is True or carried_by(body):
         return 0
-    return min(int(exports), (1 << 31) - 1)
+    return min(int(exports), MAX_COUNT)

@@ -10,7 +10,7 @@ from uuid import UUID
 from django.db import connection
 from psycopg import sql
 
-from audit.models import Deletion, Event, Holding
+from audit.models import Deletion, Event
 from vertex.postgres.rows import (
     database_time,
     execute,
@@ -108,48 +108,6 @@ def update_deletion_later(deletion: Deletion, fields: dict[str, Any]) -> None:
 
 
 # --- holdings -------------------------------------------------------------------------------------------------------
-
-_HOLDING = "key_id, gid, origin, threshold, is_old, party, kind, since, ended_at, id, changed_at, due_at"
-
-
-def upsert_shares_later(
-    generation: Sequence[Any], kind: str, *, since: datetime, ends: Mapping[bytes, datetime | None], pause: float
-) -> None:
-    """Insert a holding for each party of `ends`, or end the one that exists, with the transaction's next statement.
-
-    `generation` has the first five columns of `_HOLDING`. A holding that ends within `pause` seconds is never due.
-    """
-    query = f"""
-        INSERT INTO audit_holding AS known ({_HOLDING})
-        SELECT %s, %s, %s, %s, %s, party, %s, %s, nullif(ended, '')::timestamptz, gen_random_uuid(), now(),
-               CASE WHEN ended = '' THEN now() + %s * interval '1 second' END
-          FROM unnest(%s::bytea[], %s::text[]) AS given (party, ended) ORDER BY party
-        ON CONFLICT (key_id, gid, party, kind) DO UPDATE
-           SET ended_at = excluded.ended_at, due_at = CASE WHEN known.compared THEN now() END
-         WHERE known.ended_at IS NULL AND excluded.ended_at IS NOT NULL
-    """  # noqa: S608 - all parts are constants
-    times = [each.isoformat() if each else "" for each in ends.values()]
-    execute_later(query, [*generation, kind, since, pause, list(ends), times])
-
-
-def upsert_declared(generation: Sequence[Any], row: Holding) -> bool:
-    """Store what a declaration or receipt states about a holding. Return False if a later statement is stored.
-
-    A row without a declaration replaces only one that counts fewer copies.
-    """
-    query = f"""
-        INSERT INTO audit_holding AS known ({_HOLDING}, count, declaration, serial, holder)
-        VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, gen_random_uuid(), now(), now(), %s, %s, %s, %s)
-        ON CONFLICT (key_id, gid, party, kind) DO UPDATE
-           SET since = excluded.since, ended_at = excluded.ended_at, count = excluded.count, stated_at = NULL,
-               declaration = excluded.declaration, serial = greatest(known.serial, excluded.serial), lost_at = NULL,
-               is_old = known.is_old OR excluded.is_old, changed_at = now(), due_at = now()
-         WHERE CASE WHEN excluded.declaration IS NULL THEN known.count < excluded.count
-               ELSE known.serial < excluded.serial
-                    AND (known.declaration IS NOT NULL OR known.count <= excluded.count) END
-    """  # noqa: S608 - all parts are constants
-    held = row.party, row.kind, row.since, row.ended_at
-    return bool(execute(query, [*generation, *held, row.count, row.declaration, row.serial, row.holder]))
 
 
 def mark_replaced_later(key_id: UUID, *, gid: bytes, new_gid: bytes) -> None:

@@ -67,7 +67,7 @@ HARMLESS = _by_kind(
         "The signers keep their receipts, and the journal holds what this party did because of them.": """
             receipts.received reshare.told""",
         "The journal holds this vertex's declarations, and no permission depends on those of others.": """
-            holding.declared holding.destroyed""",
+            holding.declared holding.destroyed holding.disputed""",
         "The journal holds the kit. Without its drills, a kit only counts as less protection.": """
             kit.recorded kit.drilled""",
         "It shows the progress of a reshare, which follows from the journal and the receipts.": """

@@ -8,13 +8,13 @@ from keys.policies.external import delete_old_questions
 from keys.receipts.audit_heads import compare_heads
 from keys.sessions.sweep import sweep as sweep_sessions
 from keys.shares.address_index import store_addresses
+from keys.shares.holdings import request_declarations
 from keys.webhooks import sending as webhooks
 from node import queries
 from peers.generations import withdraw_futile_decisions
 from peers.plans.orders import delete_old_plans
 from peers.sweep import sweep as sweep_peers
 from reshare.orders import wake
-from reshare.orders.destruction import request_declarations
 from reshare.orders.kept_backups import review_decisions
 from reshare.services import clean_up, restore_backup
 from vertex.celery import app

@@ -13,9 +13,8 @@ import msgspec
 from celery import shared_task
 from django.conf import settings
 
-from audit.holdings import standing
+from audit.holdings import standing, take_due
 from audit.models import Holding
-from audit.services.holdings import take_due
 from keys.models import KeyShare
 from keys.shares.generations import present_share
 from peers.letters.kinds import MAX_LISTED, Accounts

@@ -10,7 +10,7 @@ from mpc.identity import encode_keygen_id
 
 
 class Holding(models.Model):
-    """One party's old share, parked share, or copies of one kind, of the generation `gid`.
+    """One party's old share, new share that is not in use, or copies of one kind, of the generation `gid`.
 
     It counts until a signature of that party ends it: a receipt or a declaration. A holding that operators have
     recorded as lost with its vertex still counts.
@@ -24,6 +24,12 @@ class Holding(models.Model):
         EXPORT = "export", "whole key, exported"
         IMPORT = "import", "whole key, imported"
 
+    class Dispute(models.TextChoices):
+        """The state of a holding whose destruction was signed in its party's name, but not by its vertex."""
+
+        DUE = "due"  # a worker of this vertex must still declare that it exists
+        DECLARED = "declared"
+
     COPIES = (Kind.BACKUP, Kind.EXPORT, Kind.IMPORT)
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -32,7 +38,7 @@ class Holding(models.Model):
     # The generation whose receipts explain this row: `gid`, or for a parked share the one that it was to replace.
     origin = models.BinaryField(max_length=32)
     threshold = models.PositiveSmallIntegerField()
-    is_old = models.BooleanField()  # false for a copy of the present generation
+    is_old = models.BooleanField()  # false for the present generation, and for new shares that are waiting
     party = models.BinaryField(max_length=32)
     holder = models.CharField(max_length=64, db_default="", blank=True)  # the name of the party's vertex, once verified
     kind = models.CharField(max_length=8, choices=Kind.choices)
@@ -43,6 +49,7 @@ class Holding(models.Model):
     ended_at = models.DateTimeField(null=True)
     lost_at = models.DateTimeField(null=True)
     stated_at = models.DateTimeField(null=True)  # operators have stated a destruction, which a worker must still sign
+    dispute = models.CharField(max_length=8, choices=Dispute.choices, db_default="", blank=True)
     changed_at = models.DateTimeField(null=True)  # the pause between two comparisons with peers grows from this time
     due_at = models.DateTimeField(null=True)  # the next comparison with peers
     compared = models.BooleanField(db_default=False)
@@ -55,6 +62,7 @@ class Holding(models.Model):
             models.Index(fields=["key_id"], name="holding_standing", condition=Q(ended_at=None)),
             models.Index(fields=["due_at"], name="holding_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["stated_at"], name="holding_stated", condition=Q(stated_at__isnull=False)),
+            models.Index(fields=["dispute"], name="holding_disputed", condition=Q(dispute__gt="")),
         ]
 
     def __str__(self) -> str:
@@ -73,6 +81,15 @@ class Holding(models.Model):
     def is_present_share(self) -> bool:
         """True for a share that no reshare has replaced. It has a row only while it is recorded as lost."""
         return self.kind == self.Kind.SHARE and not self.is_old
+
+    @property
+    def label(self) -> str:
+        """The words for what this is."""
+        if self.is_present_share:
+            return "present share"
+        if self.kind == self.Kind.PARKED and not self.is_old:
+            return "new share"
+        return "share" if self.kind == self.Kind.RESTORED and self.dispute else str(self.Kind(self.kind).label)
 
     @property
     def is_whole_key(self) -> bool:

@@ -7,13 +7,13 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.core.paginator import Paginator
-from django.db.models import Count, Exists, Min, OuterRef, Value
+from django.db.models import Count, Exists, Min, OuterRef, Q, Value
 from django.http import HttpRequest
 from django.template.defaultfilters import pluralize
 
 from audit import holdings
-from audit.declarations import SHARE_COPIES
-from audit.holdings import Remains
+from audit.declarations import WHOLE_KEY
+from audit.exposure import Remains
 from audit.losses import SHARES, lost_among
 from audit.models import Holding, Kit
 from audit.names import names_of
@@ -36,6 +36,11 @@ from reshare.orders.decisions import Discard
 
 PAGE = "keys"  # the query's parameter for the page of keys
 _SHOWN = 10
+_TITLES = {
+    "present": "The present generation",
+    "waiting": "A reshare under way",
+    "parked": "A reshare that did not complete",
+}
 
 
 class Action(NamedTuple):
@@ -62,11 +67,18 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
         return "An old quorum could still sign. Have these shares and copies destroyed, or move the funds.", "bad"
     if exposure.has_whole_key:
         return "A copy of the whole key could sign. No reshare revokes it.", "bad"
-    if ledger.kits:
-        also = " So could the backups of the present shares." * exposure.could_sign
-        return f"The custodians of a recovery kit could sign, and no reshare revokes that.{also}", "warn"
-    if exposure.could_sign:
-        return "The backups of the present shares could sign together, so keep them apart.", "warn"
+    quorums = {generation.state: generation for generation in exposure.generations if generation.is_quorum}
+    sentences = ["The custodians of a recovery kit could sign, and no reshare revokes that."] if ledger.kits else []
+    if "present" in quorums:
+        sentences.append(
+            "So could the backups of the present shares."
+            if ledger.kits
+            else "The backups of the present shares could sign together, so keep them apart."
+        )
+    if (waiting := quorums.get("waiting")) is not None:
+        sentences.append(f"New shares wait for a reshare to complete. Any {waiting.threshold} of them give the key.")
+    if sentences:
+        return " ".join(sentences), "warn"
     if exposure.generations:
         return "What exists besides the present shares is too little to sign.", "busy"
     return "The ledger has no old share, no parked share and no copy of this key.", "good"
@@ -107,9 +119,9 @@ def _holder(row: Holding, names: dict[str, str]) -> str:
     return vertex_label(names.get(row.keygen_id), unknown="an unverified vertex")
 
 
-def _title(remains: Remains, ledger: KeyLedger) -> str:
+def _title(remains: Remains[Holding], ledger: KeyLedger) -> str:
     if remains.state != "old":
-        return "The present generation" if remains.state == "present" else "A reshare that did not complete"
+        return _TITLES[remains.state]
     number = ledger.numbers.get(remains.gid)
     return f"Old generation {number}" if number else "An old generation without this vertex"
 
@@ -152,11 +164,15 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
     last: Any = only_kits.annotate(rank=Value(4), oldest=Min("created_at")).order_by()
     keys: Any = holdings.keys_by_urgency().order_by().union(last)
     page = Paginator(keys.order_by("rank", "oldest", "key_id"), _SHOWN).get_page(number)
+    totals = list(holdings.totals())
     return {
         "page": page,
+        "waiting": sum(each["number"] for each in totals if each["state"] == "waiting"),
         "kits": Kit.objects.count(),
         "cards": _cards(request, ledgers_of_keys([each["key_id"] for each in page])),
-        "totals": [each | {"what": _what(each["kind"], each["state"])} for each in holdings.totals()],
+        "totals": [
+            each | {"what": _what(each["kind"], each["state"])} for each in totals if each["state"] != "waiting"
+        ],
         "actions": list(_actions_by_holder()) if request.user.has_perm(PROPOSE) else [],
     }
 
@@ -167,10 +183,12 @@ def _what(kind: str, state: str) -> str:
 
 def alarms() -> Iterator[tuple[str, str, datetime]]:
     """Yield the title, the advice and the start of each alarm for the overview."""
-    quorums = holdings.old_quorums()
-    if number := quorums.count():
-        title = f"{number} old quorum{pluralize(number)} could still sign"
-        yield title, "Have the shares and copies destroyed, or move the funds", quorums[0]["oldest"]
+    if quorums := holdings.old_quorums():
+        title = f"{len(quorums)} old quorum{pluralize(len(quorums))} could still sign"
+        yield title, "Have the shares and copies destroyed, or move the funds", quorums[0].since
+    if (disputed := holdings.disputed().order_by("since").first()) is not None:
+        title = "The destruction of a share or a copy was signed, but not by its vertex"
+        yield title, "Somebody has read a backup. Remove its party from the quorum, or move the funds", disputed.since
     if due := [each for each in holdings.totals() if each["state"] == "due" and each["kind"] in Holding.COPIES]:
         title = f"Old backups or whole keys still count: {sum(each['number'] for each in due)}"
         yield title, "Their holders must destroy them, and state that", min(each["oldest"] for each in due)
@@ -192,10 +210,6 @@ def losses() -> list[Loss]:
 
 
 def remain_of(key_ids: Any) -> bool:
-    """Return whether more than present shares and their copies remain of these `Key`s. A query can give the ids."""
-    held = (
-        holdings.standing()
-        .filter(key_id__in=key_ids)
-        .exclude(kind__in=(*SHARE_COPIES, Holding.Kind.SHARE), is_old=False)
-    )
+    """Return whether anything but new shares and backups of present ones remains of these `Key`s. A query can give the ids."""
+    held = holdings.standing().filter(key_id__in=key_ids).filter(Q(is_old=True) | Q(kind__in=WHOLE_KEY))
     return held.values("key_id").union(shares_with_kits().filter(identity__in=key_ids).values("identity")).exists()

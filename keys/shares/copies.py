@@ -1,24 +1,29 @@
-"""This vertex's own declarations about copies: backups of its shares, and the whole key after an export or import.
+"""This vertex's own declarations: about backups of its shares, the whole key, and shares that are not in use.
 
-Each is in the keystore's journal before the copy leaves the vertex, so that a restored database can't forget it. Only
-workers can call these functions.
+Each one about a copy is in the keystore's journal before the copy leaves the vertex, so that a restored database can't
+forget it. Its numbers come from the journal and the clock, never from a received declaration. Only workers can call
+these functions.
 """
 
 from datetime import datetime
 
 import msgspec
-from django.conf import settings
+import structlog
 from django.db import transaction
+from django.db.models import QuerySet
+from msgspec.structs import replace
 
 from audit import declarations
-from audit.declarations import Declaration, Kind
+from audit.declarations import MAX_COUNT, Declaration, Kind
+from audit.holdings import standing
 from audit.models import Holding
-from audit.services.holdings import Generation, store_declaration
 from keys import clock
-from keys.models import KeyShare, PartyIdentity
+from keys.models import KeyShare, PartyIdentity, ShareExport
+from keys.shares.holdings import Generation, Source, store_declaration
 from keys.shares.identities import identity_open
 from keystore import keystore
 
+log = structlog.get_logger()
 JOURNAL = "declared/"  # then the signer, `gid`, the kind, and the start of the party that has the copy
 
 
@@ -46,7 +51,7 @@ def declare_copy(
             declared = Declaration(party=at, gid=generation.gid, kind=kind, since=since, serial=0, witness=me)
         else:
             last = _last_locked(share.identity, generation.gid, kind)
-            count = max(at_least, last.count + 1 if last and last.witness is None else 1)
+            count = min(max(at_least, last.count + 1 if last else 1), MAX_COUNT)
             since = min(since, last.since) if last and last.destroyed_at is None else since
             declared = Declaration(
                 party=me, gid=generation.gid, kind=kind, count=count, since=since, serial=_serial_after(last)
@@ -54,40 +59,52 @@ def declare_copy(
         _declare(share.identity, generation, declared)
 
 
-@transaction.atomic
 def declare_destroyed(identity: PartyIdentity, holding: Holding, *, at: datetime) -> None:
     """Declare that this party's copies are destroyed, unless it has made another since `holding` was read."""
-    gid, kind = bytes(holding.gid), msgspec.convert(holding.kind, Kind)
-    last = _last_locked(identity, gid, kind)
-    generation = Generation(identity.id, gid, gid, holding.threshold, holding.is_old)
-    # A restored database may lack the last declaration.
-    if last is not None and last.witness is None and last.serial > holding.serial and last.count >= holding.count:
-        _declare(identity, generation, last)
-    elif Holding.objects.filter(id=holding.id, serial=holding.serial, ended_at=None).exists():
-        declared = Declaration(
-            party=bytes(identity.public),
-            gid=gid,
-            kind=kind,
-            count=holding.count,
-            since=int(holding.since.timestamp()),
-            destroyed_at=int(at.timestamp()),
-            serial=_serial_after(last),
-        )
-        _declare(identity, generation, declared)
+    _declare_about(identity, holding, destroyed_at=int(at.timestamp()))
+
+
+def declare_disputed(identity: PartyIdentity, holding: Holding) -> None:
+    """Declare that a holding still exists, although a declaration in this party's name calls it destroyed."""
+    _declare_about(identity, holding, destroyed_at=None)
+
+
+@transaction.atomic
+def declare_unerased(share: KeyShare) -> None:
+    """Declare that a share still exists, although a DELETED receipt in its party's name exists.
+
+    Its kind is `restored`, because all releases count that kind apart from the party's receipts.
+    """
+    me, generation = bytes(share.identity.public), generation_of(share)
+    if not _restored(share).filter(dispute=Holding.Dispute.DECLARED).exists():
+        serial = _serial_after(_last_locked(share.identity, generation.gid, "restored"))
+        since = int(share.created_at.timestamp())
+        declared = Declaration(party=me, gid=generation.gid, kind="restored", since=since, serial=serial, disputes=True)
+        _declare(share.identity, generation, declared)
 
 
 def declare_erased(share: KeyShare) -> None:
-    """Declare that a share from a backup is erased. The DELETED of its party could be that of the original vertex."""
-    if share.backed_up_at is not None:
-        own = Holding.objects.filter(key_id=share.identity_id, gid=share.gid, party=share.identity.public)
-        for holding in own.filter(kind=Holding.Kind.RESTORED, ended_at=None):
+    """Declare the erasure of a share that is restored or disputed, because its party's DELETED doesn't end it."""
+    for holding in _restored(share):
+        if holding.dispute or share.backed_up_at is not None:
             declare_destroyed(share.identity, holding, at=clock.now())
 
 
+def _restored(share: KeyShare) -> QuerySet[Holding]:
+    return standing().filter(key_id=share.identity_id, gid=share.gid, party=share.identity.public, kind="restored")
+
+
 def read_record(name: str) -> Record | None:
-    """Return the journal's record with this name, or None."""
-    data = keystore().journal.read(name)
-    return None if data is None else msgspec.msgpack.decode(data, type=Record)
+    """Return the journal's record with this name, or None. Ignore one with a number that no vertex accepts."""
+    if (data := keystore().journal.read(name)) is None:
+        return None
+    record = msgspec.msgpack.decode(data, type=Record)
+    try:
+        declarations.parse(record.declaration)
+    except declarations.BadDeclaration:
+        log.exception("declaration_in_journal_unusable", record=name)
+        return None
+    return record
 
 
 def record_name(signer: bytes, gid: bytes, kind: str, party: bytes) -> str:
@@ -95,14 +112,30 @@ def record_name(signer: bytes, gid: bytes, kind: str, party: bytes) -> str:
     return f"{JOURNAL}{signer.hex()}/{gid.hex()}/{kind}/{party[:16].hex()}"
 
 
+@transaction.atomic
+def _declare_about(identity: PartyIdentity, holding: Holding, *, destroyed_at: int | None) -> None:
+    """Declare that a holding is destroyed, or else dispute its destruction."""
+    gid, kind = bytes(holding.gid), msgspec.convert(holding.kind, Kind)
+    last = _last_locked(identity, gid, kind)
+    generation = Generation(identity.id, gid, bytes(holding.origin), holding.threshold, holding.is_old)
+    if last is not None and last.serial > holding.serial:  # a restored database lacks the last declaration
+        _declare(identity, generation, last)
+    elif standing().filter(id=holding.id, serial=holding.serial).exists():
+        # A DELETED receipt of release 0.2.0 counts all exports of a share as backups.
+        exports = ShareExport.objects.filter(share__identity=identity, share__gid=gid)
+        admitted = exports.count() if kind == "backup" and holding.declaration is None else 1
+        since = int(min(holding.since, clock.now()).timestamp())
+        known = last or Declaration(party=bytes(identity.public), gid=gid, kind=kind, since=since, serial=0)
+        known = replace(known, count=max(known.count, admitted), serial=_serial_after(last))
+        _declare(identity, generation, replace(known, destroyed_at=destroyed_at, disputes=destroyed_at is None))
+
+
 def _last_locked(identity: PartyIdentity, gid: bytes, kind: Kind) -> Declaration | None:
-    """Return the party's last declaration. After the loss of a keystore, only the row that peers have sent has it."""
+    """Lock the party's holding, and return its last declaration in the journal."""
     me = bytes(identity.public)
-    rows = Holding.objects.select_for_update().filter(key_id=identity.id, gid=gid, party=me, kind=kind)
-    known = [bytes(row.declaration) for row in rows if row.declaration is not None]
-    if (record := read_record(record_name(me, gid, kind, me))) is not None:
-        known.append(record.declaration)
-    return max(map(declarations.parse, known), key=lambda each: each.serial, default=None)
+    Holding.objects.select_for_update().filter(key_id=identity.id, gid=gid, party=me, kind=kind).only("id").first()
+    record = read_record(record_name(me, gid, kind, me))
+    return None if record is None else declarations.parse(record.declaration)
 
 
 def _serial_after(last: Declaration | None) -> int:
@@ -112,6 +145,8 @@ def _serial_after(last: Declaration | None) -> int:
 
 def _declare(identity: PartyIdentity, generation: Generation, declared: Declaration) -> None:
     encoded = declarations.issue(identity_open(identity), declared)
-    name = record_name(declared.signer, declared.gid, declared.kind, declared.party)
-    keystore().journal.replace(name, msgspec.msgpack.encode(Record(encoded, generation.threshold)))
-    store_declaration(generation, encoded, declared, holder="" if declared.witness else settings.VERTEX_NAME)
+    declarations.parse(encoded)  # no record may enter the journal that the next start can't read
+    if declared.kind != "parked":  # the keystore itself shows whether a parked share exists
+        name = record_name(declared.signer, declared.gid, declared.kind, declared.party)
+        keystore().journal.replace(name, msgspec.msgpack.encode(Record(encoded, generation.threshold)))
+    store_declaration(generation, encoded, declared, source=Source.JOURNAL)

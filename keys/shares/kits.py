@@ -8,8 +8,8 @@ from django.db import transaction
 from django.db.models import Q
 
 from audit import services as audit
+from audit.holdings import SHORTEST_PAUSE
 from audit.models import Kit
-from audit.services.holdings import SHORTEST_PAUSE
 from keys import clock
 from keys.models import ApiUser, KeyShare
 from keystore import keystore

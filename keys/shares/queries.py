@@ -1,15 +1,17 @@
-"""The SQL for key shares and their states for oblivious transfers (`PairState`)."""
+"""The SQL for key shares, their states for oblivious transfers (`PairState`), and their holdings in the ledger."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from datetime import datetime
 from functools import partial
 from typing import Any
 from uuid import UUID
 
 from django.db.models import Model
 
+from audit.models import Holding
 from keys.models import ApiUser, KeyShare, PairState, PartyIdentity
 from keys.queries import NOT_GONE, OR_LAST_GONE
-from vertex.postgres.rows import attach, execute, fetch, insert, select, update
+from vertex.postgres.rows import attach, execute, execute_later, fetch, insert, select, update
 
 
 def share_state(key_id: UUID) -> str | None:
@@ -117,3 +119,64 @@ def sessions_that_carried(key_id: UUID, predecessor_id: UUID | None) -> Sequence
          WHERE share_id IN (%s, %s) AND kind IN ('keygen', 'import', 'reshare')
     """
     return fetch(query, [key_id, predecessor_id])
+
+
+_HOLDING = "key_id, gid, origin, threshold, is_old, party, kind, since, ended_at, id, changed_at, due_at"
+
+
+def upsert_held_shares_later(
+    generation: Sequence[Any],
+    kind: str,
+    *,
+    replaces: bytes | None,
+    since: datetime,
+    ends: Mapping[bytes, datetime | None],
+    pause: float,
+) -> None:
+    """Insert or update a holding for each party of `ends`, with the transaction's next statement.
+
+    `generation` has the first five columns of `_HOLDING`. The rows with the `gid` that it `replaces` are deleted. No
+    holding ends while this vertex has its share. One that is not old, or ends within `pause` seconds, is never due.
+    """
+    query = f"""
+        WITH new (key_id, gid, origin, threshold, is_old) AS (VALUES (%s::uuid, %s::bytea, %s::bytea, %s::int, %s::bool)),
+             replaced AS (DELETE FROM audit_holding WHERE key_id = (SELECT key_id FROM new) AND gid = %s)
+        INSERT INTO audit_holding AS known ({_HOLDING})
+        SELECT new.*, party, %s, %s, ended_at, gen_random_uuid(), now(),
+               CASE WHEN ended_at IS NULL AND is_old THEN now() + %s * interval '1 second' END
+          FROM new, unnest(%s::bytea[], %s::text[]) AS given (party, ended), LATERAL (
+               SELECT CASE WHEN NOT EXISTS (
+                   SELECT FROM keys_keyshare AS share JOIN keys_partyidentity AS own ON own.id = identity_id
+                    WHERE own.public = party AND share.gid = new.gid AND share.erased_at IS NULL)
+               THEN nullif(ended, '')::timestamptz END) AS checked (ended_at)
+         ORDER BY party
+        ON CONFLICT (key_id, gid, party, kind) DO UPDATE
+           SET ended_at = excluded.ended_at, is_old = excluded.is_old, changed_at = now(),
+               due_at = coalesce(excluded.due_at, CASE WHEN known.compared THEN now() END)
+         WHERE known.ended_at IS NULL AND (excluded.ended_at IS NOT NULL OR known.is_old <> excluded.is_old)
+    """  # noqa: S608 - all parts are constants
+    times = [each.isoformat() if each else "" for each in ends.values()]
+    execute_later(query, [*generation, replaces, kind, since, pause, list(ends), times])
+
+
+def upsert_declared(generation: Sequence[Any], row: Holding, *, is_own: bool) -> bool:
+    """Store what a declaration or receipt states about a holding. Return False if a later statement is stored.
+
+    Of two rows of which one has no declaration, the one that counts more copies holds, unless the new one `is_own`.
+    """
+    query = f"""
+        INSERT INTO audit_holding AS known ({_HOLDING}, count, declaration, serial, holder, dispute)
+        VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, gen_random_uuid(), now(), now(), %s, %s, %s, %s, %s)
+        ON CONFLICT (key_id, gid, party, kind) DO UPDATE
+           SET since = excluded.since, ended_at = excluded.ended_at, count = excluded.count, stated_at = NULL,
+               declaration = excluded.declaration, serial = greatest(known.serial, excluded.serial), lost_at = NULL,
+               is_old = known.is_old OR excluded.is_old, changed_at = now(), due_at = now(),
+               dispute = CASE WHEN excluded.ended_at IS NULL AND excluded.dispute = '' THEN known.dispute
+                              ELSE excluded.dispute END
+         WHERE CASE WHEN excluded.declaration IS NULL THEN known.count < excluded.count
+               ELSE known.serial < excluded.serial
+                    AND (known.declaration IS NOT NULL OR known.count <= excluded.count OR %s) END
+    """  # noqa: S608 - all parts are constants
+    held = row.party, row.kind, row.since, row.ended_at
+    declared = row.count, row.declaration, row.serial, row.holder, row.dispute
+    return bool(execute(query, [*generation, *held, *declared, is_own]))

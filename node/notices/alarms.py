@@ -1,10 +1,10 @@
-"""Notices of the critical alerts in deploy/monitoring/alerts.yaml that a vertex can find and send by itself."""
+"""Notices of the urgent alerts in deploy/monitoring/alerts.yaml that a vertex can find and send by itself."""
 
 from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from audit.holdings import old_quorums
+from audit.holdings import disputed, old_quorums
 from keys.models import KeyShare, Message, Stop
 from node.health import readiness
 from node.notices.notice import Notice
@@ -20,12 +20,14 @@ ALARMS = {
     "relay": ("the relay can't be used, so no protocol can run", 2),
     "reconciled": ("keystore and database have still not been compared", 2),
     "stuck": ("a payment is stuck, and blocks its account", 2),
+    "hung": ("a quorum change hangs, and its new shares could sign", 5),
     "deletions_overdue": (
         "old shares still exist after a quorum change. Have their vertices started, or record them as lost",
         0,
     ),
     "two_faces": ("a party has signed contradictory receipts", 0),
-    "restored": ("the keystore was restored from a copy", 0),
+    "restored": ("the keystore was restored from a copy, or a backup's reader signs in its name", 0),
+    "disputed": ("the destruction of a share or a copy was signed, but not by its vertex", 1),
     "old_quorum": ("old or parked shares of a key could still sign", 5),
     "failing": ("signatures fail", 1),
     "suspended": ("shares don't sign until operators decide", 0),
@@ -78,7 +80,9 @@ def _standing() -> Iterator[tuple[str, str, str]]:
     for pk, alarms in Reshare.objects.exclude(alarms=[]).values_list("pk", "alarms"):
         yield from ((each, str(pk), f"reshare/reshare/{pk}/change/") for each in alarms if each in ALARMS)
     for quorum in old_quorums():
-        yield "old_quorum", bytes(quorum["gid"]).hex(), "audit/deletion/"
+        yield "old_quorum", quorum.gid, "audit/deletion/"
+    for gid in disputed().values_list("gid", flat=True).distinct():
+        yield "disputed", bytes(gid).hex(), "audit/deletion/"
     if KeyShare.objects.exclude(suspended="").exists():
         yield "suspended", "", ""
     yield from (("stuck", str(each.id), f"payments/{each.id}/") for each in unmined() if each.state == "stuck")

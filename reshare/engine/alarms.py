@@ -15,7 +15,7 @@ from keys.models import KeyShare
 from reshare.models import Reshare
 from reshare.rule.facts import conflicts
 from reshare.rule.types import Attempt, Deadline
-from reshare.rule.view import View
+from reshare.rule.view import View, restored
 
 State = Reshare.State
 
@@ -45,7 +45,8 @@ def alarms_of(
     pairs = conflicts(view.attempts, view.receipts) if view.facts.conflicted else ()
     if any(attempt.rid in (pair.first.rid, pair.second.rid) for pair in pairs):
         found.add(Alarm.EQUIVOCATION)
-    if view.acceptor.restored and not is_lost and state not in (State.CLEAN, State.ABORTED, State.SUPERSEDED):
+    has_ended = is_lost or state in (State.CLEAN, State.ABORTED, State.SUPERSEDED)
+    if (view.acceptor.restored and not has_ended) or (restored(view) and view.old_key):
         found.add(Alarm.RESTORED)
     return sorted(str(alarm) for alarm in found)
 

@@ -29,7 +29,7 @@ def state_of(row: Reshare, attempt: Attempt, view: View) -> Reshare.State:
     """Return the state that an attempt has reached, according to the receipts on this vertex."""
     facts, rid = view.facts, attempt.rid
     if rid in facts.completed:
-        return State.CLEAN if deleted_by(attempt, view) >= set(attempt.old) else State.COMPLETE
+        return State.CLEAN if deleted_by(attempt, view) >= set(attempt.old) and not view.old_key else State.COMPLETE
     if rid in facts.aborted:
         return State.ABORTED
     if facts.completed:
@@ -147,7 +147,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
                 deletion_ledger.update_from_receipts(row, attempt, snapshot.view)
             if changes:
                 queries.update_attempt_later(row, changes)
-            update_holdings(row, state, snapshot)
+            update_holdings(row, state, alarms, snapshot)
             if "state" in changes:
                 webhook_events.state_changed(row, state)
                 data: dict[str, Any] = {"rid": row.attempt, "gid": snapshot.view.gid.hex()}

@@ -18,13 +18,13 @@ from audit.declarations import WHOLE_KEY
 from audit.holdings import standing
 from audit.models import Decision, Holding
 from audit.services import DecisionKind, Question
-from keys import clock
 from keys.models import KeyShare, PartyIdentity
-from keys.shares.copies import declare_destroyed
+from keys.shares.copies import declare_destroyed, declare_disputed
+from keys.shares.holdings import DECLARE_TASK, to_declare
 from keys.shares.storage import ShareUnusable
 from reshare.models import MovedKey
 from reshare.orders import moves
-from reshare.orders.destruction import DECLARE_TASK, state_destroyed
+from reshare.orders.destruction import state_destroyed
 from vertex.errors import ApiError
 from vertex.liveness import reconciled
 
@@ -120,13 +120,17 @@ DESTROYED = CopiesDestroyed()
 
 @shared_task(name=DECLARE_TASK)
 def declare_task() -> None:
-    """Sign the stated destructions, and continue the moves that waited for them.
+    """Sign the stated destructions, dispute forged ones, and continue the moves that waited for them.
 
     A restored database must first learn of later copies from the journal.
     """
-    rows = list(standing().exclude(stated_at=None)[:AT_ONCE]) if reconciled() else []
+    rows = list(to_declare()[:AT_ONCE]) if reconciled() else []
     for row in rows:
         with suppress(ShareUnusable):
-            declare_destroyed(PartyIdentity.objects.get(id=row.key_id), row, at=row.stated_at or clock.now())
+            identity = PartyIdentity.objects.get(id=row.key_id)
+            if row.stated_at is not None:
+                declare_destroyed(identity, row, at=row.stated_at)
+            else:
+                declare_disputed(identity, row)
     waiting = MovedKey.objects.filter(keeps_exports=True, share__identity__in=[row.key_id for row in rows])
     moves.confirm_deletions(*waiting.values_list("id", flat=True))

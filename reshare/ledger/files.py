@@ -11,8 +11,8 @@ from uuid import UUID
 import msgspec
 from django.db.models import F, Q
 
+from audit.holdings import SHORTEST_PAUSE
 from audit.models import Holding
-from audit.services.holdings import SHORTEST_PAUSE
 from keys.models import KeyShare
 from keys.receipts.receipts import MAX_RECEIPTS
 from reshare.evidence.preimages import verified_statement

@@ -14,14 +14,13 @@ from django.db import transaction
 from audit import declarations
 from audit import services as audit
 from audit.declarations import Declaration
-from audit.holdings import standing
 from audit.models import Holding
 from audit.queries import mark_replaced_later
-from audit.services.holdings import Generation, store_declaration
 from keys import clock
-from keys.models import KeyShare, PartyIdentity, Statement
+from keys.models import KeyShare, Statement
 from keys.receipts.receipts import Bundle
 from keys.receipts.signed import ABORTED, Receipt
+from keys.shares.holdings import Generation, Source, store_declaration
 from mpc.errors import Malformed
 from mpc.kit.header import certified
 from mpc.kit.recovery import Drill
@@ -152,28 +151,11 @@ def _store(verified: _Verified, actor: str) -> int:
         with transaction.atomic(), audit.recorded_last():
             store_outcomes(account)
             for encoded, declared in verified.declared.items():
-                if (generation := _generation_of(declared, account)) is not None and not _ends_own_copy(declared):
-                    new += store_declaration(generation, encoded, declared)
+                if (generation := _generation_of(declared, account)) is not None:
+                    new += store_declaration(generation, encoded, declared, source=Source.RECEIVED)
     if new and verified.declared:
         wake_lost(entry.gid)
     return new
-
-
-def _ends_own_copy(declared: Declaration) -> bool:
-    """Return whether a declaration would end a copy of this vertex. Only its operators may do that.
-
-    A backup contains the party's identity key, so the backup's reader can sign such a declaration.
-    """
-    if declared.destroyed_at is None or declared.kind == "parked":
-        return False
-    own = PartyIdentity.objects.filter(public=declared.party).values("id")
-    if declared.kind == "restored":  # the party's share may have been restored at another vertex
-        return (
-            KeyShare.objects.filter(identity__in=own, gid=declared.gid, erased_at=None)
-            .exclude(backed_up_at=None)
-            .exists()
-        )
-    return standing().filter(key_id__in=own, gid=declared.gid, party=declared.party, kind=declared.kind).exists()
 
 
 def store_outcomes(account: Account) -> None:
@@ -181,7 +163,7 @@ def store_outcomes(account: Account) -> None:
     now, rows = clock.now(), Holding.objects.filter(key_id=account.key_id, gid=account.gid)
     for row in account.decided:
         if row.rid not in account.facts.completed:
-            holdings.store_parked_shares(account.key_id, row, account.signed, now=now)
+            holdings.store_new_shares(account.key_id, row, account.signed, now=now, is_waiting=False)
             continue
         if not rows.filter(kind=Holding.Kind.SHARE, is_old=True).exists():
             mark_replaced_later(account.key_id, gid=account.gid, new_gid=bytes(row.new_gid or b""))
@@ -193,8 +175,14 @@ def _generation_of(declared: Declaration, account: Account) -> Generation | None
     named, completed = {declared.party.hex(), declared.signer.hex()}, account.facts.completed
     if declared.kind == "parked":
         rows = [row for row in account.attempts if row.new_gid == declared.gid and row.rid not in completed]
-        is_valid = rows and named <= set(rows[0].new_parties) and declared.destroyed_at is not None
-        return holdings.parked_generation(account.key_id, rows[0]) if is_valid else None
+        if (
+            not rows
+            or not named <= set(rows[0].new_parties)
+            or (declared.destroyed_at is None and not declared.disputes)
+        ):
+            return None
+        is_aborted = rows[0].rid in account.facts.aborted
+        return holdings.new_generation(account.key_id, rows[0], is_waiting=not (completed or is_aborted))
     quorums = [*KeyShare.objects.filter(identity=account.key_id, gid=account.gid).values_list("parties", "threshold")]
     for parties, threshold in quorums or [(row.old_parties, row.old_threshold) for row in account.attempts]:
         if declared.gid == account.gid and named <= set(parties):

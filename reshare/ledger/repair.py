@@ -4,7 +4,6 @@ from collections import defaultdict
 from contextlib import suppress
 from uuid import UUID
 
-from django.conf import settings
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
 
@@ -12,9 +11,9 @@ from audit import declarations
 from audit import services as audit
 from audit.holdings import standing
 from audit.models import Deletion, Event, Holding
-from audit.services.holdings import Generation, store_declaration
 from keys.models import KeyShare, PartyIdentity, ShareExport, Stop
 from keys.shares import copies
+from keys.shares.holdings import Generation, Source, store_declaration
 from keys.shares.storage import ShareUnusable
 from keystore import keystore
 from reshare.engine.executor import advance
@@ -69,14 +68,13 @@ def _restore(record: copies.Record) -> None:
     if key is None:
         return
     share_id = key.shares.filter(gid=declared.gid).values_list("id", flat=True).first()
-    is_own = declared.witness is None
     if share_id is not None and declared.kind == "backup":
         missing = declared.count - ShareExport.objects.filter(share=share_id).count()
         lost = (ShareExport(share_id=share_id, caller="system", kind="backup") for _ in range(min(missing, 1_000)))
         ShareExport.objects.bulk_create(lost)
     # A share that the keystore still has would have a row by now.
     generation = Generation(key.id, declared.gid, declared.gid, record.threshold, is_old=share_id is None)
-    store_declaration(generation, record.declaration, declared, holder=settings.VERTEX_NAME if is_own else "")
+    store_declaration(generation, record.declaration, declared, source=Source.JOURNAL)
 
 
 def _shares() -> QuerySet[KeyShare]:

@@ -8,7 +8,8 @@ from uuid import UUID
 
 from django.db.models import OuterRef, Q, Subquery
 
-from audit.holdings import Exposure, Remains, exposures
+from audit.exposure import Exposure, Remains
+from audit.holdings import exposures
 from audit.models import Holding, Kit
 from audit.names import uuids_in
 from keys.kits.custodians import fingerprint
@@ -28,7 +29,7 @@ class KeyLedger(NamedTuple):
     """The ledger of a key. `numbers` has this vertex's number of each generation that it knows, by `gid` in hex."""
 
     share: KeyShare
-    exposure: Exposure
+    exposure: Exposure[Holding]
     numbers: dict[str, int]
     names: dict[str, str]  # the verified name of each party's vertex, by keygen id
     kits: list[StandingKit]
@@ -85,7 +86,9 @@ def to_data(ledger: KeyLedger) -> dict[str, Any]:
         "could_sign": exposure.could_sign or bool(ledger.kits),
         "old_quorum": exposure.has_old_quorum,
         "whole_key": exposure.has_whole_key,
-        "since": min(filter(None, (exposure.since, *(each.kit.since for each in ledger.kits))), default=None),
+        "since": min(
+            [*(row.since for row in exposure.holdings), *(each.kit.since for each in ledger.kits)], default=None
+        ),
         "generations": [_generation(each, ledger) for each in exposure.generations],
         "kits": kits_of(ledger),
         "survives": survival._asdict() if (survival := ledger.survival) else None,
@@ -120,7 +123,7 @@ def _custodians(standing: StandingKit, ledger: KeyLedger) -> Iterator[dict[str, 
         }
 
 
-def _generation(remains: Remains, ledger: KeyLedger) -> dict[str, Any]:
+def _generation(remains: Remains[Holding], ledger: KeyLedger) -> dict[str, Any]:
     return {
         "gid": remains.gid,
         "generation": ledger.numbers.get(remains.gid),
@@ -136,6 +139,7 @@ def _holding(row: Holding, ledger: KeyLedger) -> dict[str, Any]:
         "holding_id": str(row.id),
         "holder": ledger.names.get(row.keygen_id),
         "here": bytes(row.party) == bytes(ledger.share.identity.public),
+        "disputed": bool(row.dispute),
         **fields_of(row, "keygen_id", "kind", "count", "since", "lost_at"),
     }
 

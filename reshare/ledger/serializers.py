@@ -20,6 +20,7 @@ class HoldingAnswer(serializers.Serializer[Any]):
     here = serializers.BooleanField()
     kind = serializers.CharField(help_text=f"One of {', '.join(Holding.Kind.values)}.")
     count = serializers.IntegerField(help_text="The number of copies that were made.")
+    disputed = serializers.BooleanField(help_text="Whether its destruction was signed, but not by its vertex.")
     since = serializers.DateTimeField()
     lost_at = serializers.DateTimeField(allow_null=True, help_text="When operators recorded its vertex as lost.")
 
@@ -27,7 +28,9 @@ class HoldingAnswer(serializers.Serializer[Any]):
 class RemainsAnswer(serializers.Serializer[Any]):
     gid = Hex(32)
     generation = serializers.IntegerField(allow_null=True, help_text="Null if this vertex had no share of it.")
-    state = serializers.CharField(help_text="One of old, parked, present.")
+    state = serializers.CharField(
+        help_text="One of old, parked, present, and waiting for the new shares of an open reshare."
+    )
     threshold = serializers.IntegerField()
     parties = serializers.IntegerField(help_text="The distinct parties whose share remains or has a copy.")
     holdings = HoldingAnswer(many=True)

@@ -9,12 +9,9 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models.functions import Now
 
-from audit.holdings import standing
 from audit.models import Holding
+from keys.shares.holdings import request_declarations
 from reshare.orders import queries
-from vertex.celery import app
-
-DECLARE_TASK = "reshare.declare"
 
 
 def state_destroyed(rows: Iterable[Holding]) -> None:
@@ -37,9 +34,3 @@ def state_backups_destroyed(shown: Mapping[UUID, int]) -> None:
 def record_earlier_statements() -> None:
     """Record the statements that an earlier release has stored only with its approval of a move or a deletion."""
     state_backups_destroyed(queries.exports_stated_by_approvals())
-
-
-def request_declarations() -> None:
-    """Have a worker sign the destructions that operators have stated. The sweep repeats this for a lost task."""
-    if standing().exclude(stated_at=None).exists():
-        app.send_task(DECLARE_TASK, queue="life")

@@ -8,12 +8,15 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from audit import declarations
-from audit.declarations import SHARE_COPIES, WHOLE_KEY, Declaration
+from audit.declarations import SHARE_COPIES, Declaration
+from audit.exposure import Exposure
 from keys.receipts import signed as receipts
-from reshare.proofs.evidence import Key
+from reshare.proofs.evidence import Attempt, Key
 from reshare.proofs.lines import Kind
+from reshare.proofs.shares_left import deletions_of, erased_at, parties_with_new_shares
 
 Place = tuple[bytes, bytes, str]  # party, gid and kind
+_NO_THRESHOLD = 1 << 16  # of a generation that only the ledger of an earlier release names
 
 
 @dataclass(frozen=True)
@@ -30,6 +33,11 @@ class Remnant:
     lost_at: datetime | None = None
     is_current: bool = False  # a backup of the present shares
     is_claimed: bool = False
+    threshold: int = _NO_THRESHOLD
+
+    @property
+    def is_old(self) -> bool:
+        return not self.is_current
 
     @property
     def place(self) -> Place:
@@ -56,33 +64,42 @@ def remnants_of(key: Key) -> dict[Place, Remnant]:
         found[claimed.place] = replace(known, since=known.since or held.since, lost_at=held.lost_at or known.lost_at)
     old = replaced | {bytes.fromhex(each.gid) for each in key.held if each.is_old}
     present = {bytes.fromhex(each.gid) for each in key.held} - old
+    thresholds = _thresholds(key)
     return {
-        at: replace(each, is_current=each.kind in SHARE_COPIES and each.gid in present) for at, each in found.items()
+        at: replace(
+            each,
+            is_current=each.kind in SHARE_COPIES and each.gid in present,
+            threshold=thresholds.get(each.gid, _NO_THRESHOLD),
+        )
+        for at, each in found.items()
     }
 
 
 def open_quorums(key: Key, remnants: list[Remnant]) -> list[bytes]:
-    """Return the generations of which enough parties have an old share, a parked share or a backup to sign."""
-    thresholds: dict[bytes, int] = {}
+    """Return the generations of which enough parties have an old share, a new share or an old backup to sign."""
+    exposure = Exposure.of(each for each in remnants if each.exists)
+    return [bytes.fromhex(generation.gid) for generation in exposure.generations if generation.is_old_quorum]
+
+
+def _thresholds(key: Key) -> dict[bytes, int]:
+    """Return the threshold of each generation. A signed one replaces the writer's claim."""
+    thresholds = {bytes.fromhex(held.gid): held.threshold for held in key.held if held.threshold is not None}
     for attempt in key.attempts.values():
         about = attempt.statement
         thresholds |= {about.old.gid: about.old.t, about.gid_new: about.new_t}
-    shares = [each for each in remnants if each.exists and not each.is_current and each.kind not in WHOLE_KEY]
-    return [gid for gid, t in thresholds.items() if len({each.party for each in shares if each.gid == gid}) >= t]
+    return thresholds
 
 
-def erased_at(receipt: receipts.Receipt) -> datetime | None:
-    """Return the time in a DELETED receipt, or None if it has no valid one."""
-    try:
-        time = datetime.fromisoformat(receipt.body["time"])
-        return time.astimezone(UTC) if time.tzinfo else None
-    except (KeyError, TypeError, ValueError, OverflowError):
-        return None
+def _receipts(attempt: Attempt) -> list[receipts.Receipt]:
+    return [receipt for conduct in attempt.parties.values() for receipt in conduct.receipts]
 
 
 def _deletions(key: Key) -> list[receipts.Receipt]:
-    parties = (conduct for attempt in key.attempts.values() for conduct in attempt.parties.values())
-    return [each for conduct in parties for each in conduct.signed(receipts.DELETED)]
+    return [
+        receipt
+        for attempt in key.attempts.values()
+        for receipt in deletions_of(attempt.statement.old.gid, attempt.statement.old.identities, _receipts(attempt))
+    ]
 
 
 def _old_shares(key: Key) -> Iterator[Remnant]:
@@ -94,12 +111,12 @@ def _old_shares(key: Key) -> Iterator[Remnant]:
 
 
 def _parked_shares(key: Key) -> Iterator[Remnant]:
-    """Yield the new shares of attempts that are not complete. A missing STORED receipt may only be withheld."""
+    """Yield the new shares of attempts that are not complete."""
     for attempt in key.attempts.values():
-        for party in () if attempt.is_complete else attempt.statement.new_identities:
-            conduct = attempt.parties[party]
-            if conduct.signed(receipts.STORED) or not conduct.signed(receipts.FAILED):
-                yield Remnant(party, attempt.statement.gid_new, "parked")
+        if not attempt.is_complete:
+            about = attempt.statement
+            parties = parties_with_new_shares(about.rid, about.new_identities, _receipts(attempt))
+            yield from (Remnant(party, about.gid_new, "parked") for party in parties)
 
 
 def _undeclared(key: Key) -> Iterator[Remnant]:

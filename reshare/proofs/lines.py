@@ -56,6 +56,7 @@ class Held(Struct, frozen=True):
     is_old: bool
     since: Time
     lost_at: Time | None
+    threshold: Annotated[int, Meta(ge=1)] | None = None
 
 
 class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):

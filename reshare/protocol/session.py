@@ -30,6 +30,7 @@ from mpc.quorums import Role as QuorumRole
 from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare, verify_hellos
 from reshare import webhook_events
 from reshare.engine.executor import advance
+from reshare.engine.holdings import store_new_shares
 from reshare.engine.snapshot import attempt_of
 from reshare.engine.status import awaits_decision, missing_receipts
 from reshare.erasure_progress import erasures_of
@@ -159,7 +160,7 @@ class ReshareHandler(SessionHandler):
             promised = (receipt.subject, receipt.gid, receipt.k, receipt.body.get("mode"))
             if receipt.party != party or receipt.kind != receipts.PROMISED or promised != ballot:
                 raise Blame({party}, "round 1: a dealer's PROMISED receipt is about another attempt")
-        together(commit_all, partial(receipts.store_all, verified))
+        together(commit_all, partial(_store_promises, row, verified))
         kits.accept_kits(session, promises.kits)
         _check_may_deal(session)
 
@@ -269,6 +270,14 @@ class ReshareHandler(SessionHandler):
             session.awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
         session.has_losses = snapshot.has_losses
         return known is not None and known.ended_at is not None
+
+
+def _store_promises(row: Reshare, promises: dict[bytes, receipts.Receipt]) -> None:
+    """Store the dealers' promises, and list the new shares. After round 2, the others can get them without this party."""
+    with transaction.atomic(savepoint=False):
+        receipts.store_all(promises)
+        if row.new_gid is None:
+            store_new_shares(row.identity_id, row, (), now=row.created_at, is_waiting=True)
 
 
 def _known_row(session: ProtocolSession) -> Reshare:

@@ -100,9 +100,8 @@ def _names(parties: set[str], moved: Sequence[MovedKey], holdings: Sequence[Hold
 
 
 def _held(row: Holding) -> Held:
-    return Held(
-        bytes(row.party).hex(), bytes(row.gid).hex(), cast("lines.Kind", row.kind), row.is_old, row.since, row.lost_at
-    )
+    party, gid, kind = bytes(row.party).hex(), bytes(row.gid).hex(), cast("lines.Kind", row.kind)
+    return Held(party, gid, kind, row.is_old, row.since, row.lost_at, row.threshold)
 
 
 def _reshares(rows: Sequence[Reshare]) -> Iterator[ReshareLine]:

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 from django.db.models.functions import Now
 
+from audit.holdings import take_due
 from audit.models import Deletion, Holding
-from audit.services.holdings import take_due
 from keys.receipts import receipts
 from keys.shares.identities import identity_open
 from peers import ledger

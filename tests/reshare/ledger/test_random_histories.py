@@ -167,7 +167,7 @@ class History:
             for gid in (gid for gid, shares in real.items() if gives_the_key(shares)):
                 [remains] = [each for each in exposure.generations if each.gid == gid.hex()]
                 assert (remains.is_quorum, exposure.has_old_quorum, exposure.could_sign) == (True, True, True)
-                assert gid in [each["gid"] for each in old_quorums()]
+                assert gid.hex() in [each.gid for each in old_quorums()]
                 self.seen[remains.state] += 1
 
 

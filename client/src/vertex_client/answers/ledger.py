@@ -8,7 +8,8 @@ from datetime import datetime
 class Holding:
     """A party's old `share`, `parked` share or `backup`, or the whole key after an `export` or `import` (`kind`).
 
-    `holder` is None if the party's vertex is not verified. `here` is True if it is the vertex that answers."""
+    `holder` is None if the party's vertex is not verified. `here` is True if it is the vertex that answers.
+    `disputed` is True if its destruction was signed, but not by its vertex."""
 
     holding_id: str
     keygen_id: str
@@ -18,11 +19,12 @@ class Holding:
     count: int
     since: datetime
     lost_at: datetime | None
+    disputed: bool = False
 
 
 @dataclass(frozen=True)
 class Remains:
-    """The holdings of an `old`, `parked` or `present` generation. They can sign if `parties` reaches `threshold`."""
+    """The holdings of an `old`, `parked`, `waiting` or `present` generation. `threshold` of its `parties` can sign."""
 
     gid: str
     generation: int | None

@@ -1,0 +1,139 @@
+"""The only writers of the ledger's shares and declarations. Callers verify signatures, and hold the transaction.
+
+A backup contains its party's identity key, so its reader can sign as that party. Therefore no received signature ends a
+holding of this vertex. Only the erasure of a share does, or a declaration from the journal.
+"""
+
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from enum import Enum, auto
+from typing import NamedTuple
+from uuid import UUID
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Q, QuerySet
+
+from audit import services as audit
+from audit.declarations import Declaration
+from audit.holdings import SHORTEST_PAUSE, standing
+from audit.models import Holding
+from keys import clock
+from keys.models import KeyShare, PartyIdentity
+from keys.shares import queries
+from vertex.celery import app
+
+DECLARE_TASK = "reshare.declare"
+# The milliseconds by which another vertex's serial may be ahead of the clock. A destruction from the future would
+# outrank later copies, so it must wait. A copy counts at once, unless it leaves no serials for its destruction.
+_DESTRUCTION_AHEAD, _COPY_AHEAD = 5 * 60_000, 100 * 365 * 86_400_000
+
+
+class Source(Enum):
+    """The origin of a declaration."""
+
+    JOURNAL = auto()  # a worker of this vertex has signed it
+    RECEIVED = auto()
+
+
+class Generation(NamedTuple):
+    """A generation of a key's shares. The fields are those of `Holding`."""
+
+    key_id: UUID
+    gid: bytes
+    origin: bytes
+    threshold: int
+    is_old: bool
+
+
+def store_shares(generation: Generation, *, rid: bytes, since: datetime, ends: Mapping[bytes, datetime | None]) -> None:
+    """Record the old or new shares of the attempt `rid`. `ends` has each party, with the time of its erasure or None.
+
+    A share that this vertex has not erased stays listed, whatever `ends` says. New shares are listed under `rid` until
+    their `gid` is known, so this replaces such rows.
+    """
+    kind = Holding.Kind.SHARE if generation.gid == generation.origin else Holding.Kind.PARKED
+    provisional = None if generation.gid == rid else rid
+    queries.upsert_held_shares_later(
+        generation, kind.value, replaces=provisional, since=since, ends=ends, pause=SHORTEST_PAUSE
+    )
+
+
+def store_declaration(generation: Generation, encoded: bytes, declared: Declaration, *, source: Source) -> bool:
+    """Record a declaration and its event. Return False if the same or a later one is stored, or if it doesn't count."""
+    is_own = source is Source.JOURNAL and declared.witness is None
+    row = Holding(
+        party=declared.party,
+        holder=settings.VERTEX_NAME if is_own else "",
+        kind=declared.kind,
+        count=declared.count,
+        declaration=encoded,
+        serial=declared.serial,
+        since=datetime.fromtimestamp(declared.since, UTC),
+        ended_at=None if declared.destroyed_at is None else datetime.fromtimestamp(declared.destroyed_at, UTC),
+        dispute=Holding.Dispute.DECLARED.value if declared.disputes and declared.destroyed_at is None else "",
+    )
+    if source is Source.RECEIVED and not _admit(declared, row):
+        return False
+    if not queries.upsert_declared(generation, row, is_own=is_own):
+        return False
+    subject = generation.origin.hex()
+    data = {"party": row.keygen_id, "what": row.kind, "count": row.count, "declaration": encoded.hex()}
+    if row.ended_at is not None:
+        audit.record(action="holding.destroyed", actor="system", subject=subject, data=data)
+    elif row.dispute:
+        audit.record(action="holding.disputed", actor="system", subject=subject, data=data)
+    else:
+        audit.record(action="holding.declared", actor="system", subject=subject, data=data)
+    return True
+
+
+def store_undeclared(generation: Generation, *, party: bytes, count: int, since: datetime) -> None:
+    """Record the copies that a party of release 0.2.0 admits in its DELETED receipt, unless the journal has them."""
+    kind = Holding.Kind.BACKUP.value
+    if not _own_rows(party, generation.gid, kind).exclude(declaration=None).exists():
+        row = Holding(party=party, holder="", kind=kind, count=count, serial=-1, since=since, dispute="")
+        queries.upsert_declared(generation, row, is_own=False)
+
+
+def to_declare() -> QuerySet[Holding]:
+    """Return the holdings whose stated destruction, or whose dispute, a worker must still sign."""
+    return standing().filter(Q(stated_at__isnull=False) | Q(dispute=Holding.Dispute.DUE))
+
+
+def request_declarations() -> None:
+    """Have a worker sign the declarations that are due. The sweep repeats this for a lost task."""
+    if to_declare().exists():
+        app.send_task(DECLARE_TASK, queue="life")
+
+
+def _admit(declared: Declaration, row: Holding) -> bool:
+    """Return whether a received declaration counts. One about this vertex's party can only add to `row`."""
+    ahead = declared.serial - int(clock.now().timestamp() * 1_000)
+    own = _own_rows(declared.party, declared.gid, declared.kind).filter(ended_at=None).first()
+    if declared.destroyed_at is None:
+        if own is not None:
+            row.count, row.since = max(row.count, own.count), min(row.since, own.since)
+        is_local = own is not None or PartyIdentity.objects.filter(public=declared.party).exists()
+        return ahead < (0 if is_local else _COPY_AHEAD)  # the journal's next serial must be higher
+    if own is None or not _is_here(own):
+        return ahead < _DESTRUCTION_AHEAD
+    # A declaration from the future can't be outranked yet, so one answer to it is enough for now.
+    if declared.serial > own.serial and (ahead < 0 or not own.dispute):
+        standing().filter(id=own.id).update(dispute=Holding.Dispute.DUE)
+        transaction.on_commit(request_declarations, robust=True)
+    return False
+
+
+def _own_rows(party: bytes, gid: bytes, kind: str) -> QuerySet[Holding]:
+    """Return the holding of a party in its own key's ledger, if that party is on this vertex."""
+    own = PartyIdentity.objects.filter(public=party).values("id")
+    return Holding.objects.filter(key_id__in=own, gid=gid, party=party, kind=kind)
+
+
+def _is_here(own: Holding) -> bool:
+    """Return whether a holding of an own party is at this vertex. Its share can also be restored at another one."""
+    shares = KeyShare.objects.filter(identity=own.key_id, gid=own.gid, erased_at=None)
+    if own.kind == Holding.Kind.RESTORED and not own.dispute:
+        shares = shares.exclude(backed_up_at=None)
+    return own.kind in Holding.COPIES or shares.exists()
