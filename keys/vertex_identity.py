@@ -2,7 +2,8 @@
 
 The key signs heads of the audit log, requests to rule servers, party lists, letters and the vertex's card. These can't
 be confused: a head's statement starts with ``{``, a card with ``vertex-card`` and a JWT with ``ey``. Party lists and
-letters have types of their own in the JWT's header. Plans start with ``vertex-plan``, outcomes with ``vertex-outcome``.
+letters have types of their own in the JWT's header. Plans start with ``vertex-plan``, outcomes with ``vertex-outcome``,
+and receipts with ``vertex-receipt``.
 """
 
 from typing import Any

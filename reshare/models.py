@@ -133,6 +133,8 @@ class Reshare(models.Model):
     orders = models.JSONField(default=dict)
     # Pairs of receipts in which a party contradicts itself, as [[the party's keygen id, kind, kind], …].
     conflicts = models.JSONField(default=list)
+    # The keygen ids of the parties with a receipt that their vertex has not signed.
+    unsigned = models.JSONField(default=list, db_default=[])
     alarms = models.JSONField(default=list)  # problems that an operator must look at now (reshare.engine.alarms)
     created_at = models.DateTimeField(auto_now_add=True)
     committed_at = models.DateTimeField(null=True)

@@ -139,7 +139,8 @@ class ReshareLineAnswer(serializers.Serializer[Any]):
     alarms = serializers.ListField(
         child=serializers.ChoiceField(choices=[str(alarm) for alarm in Alarm]),
         help_text="`hung`: no outcome in time. `deletions_overdue`: old shares remain too long. `two_faces`: a "
-        "party equivocated. `restored`: the keystore is an older copy.",
+        "party equivocated. `restored`: the keystore lacks receipts of its party. `unsigned_receipt`: a receipt "
+        "lacks the signature of its party's vertex.",
     )
 
 

@@ -210,6 +210,6 @@ def losses() -> list[Loss]:
 
 
 def remain_of(key_ids: Any) -> bool:
-    """Return whether anything but new shares and backups of present ones remains of these `Key`s. A query can give the ids."""
+    """Return whether anything old, a whole key or a kit remains of these `Key`s. A query can give the ids."""
     held = holdings.standing().filter(key_id__in=key_ids).filter(Q(is_old=True) | Q(kind__in=WHOLE_KEY))
     return held.values("key_id").union(shares_with_kits().filter(identity__in=key_ids).values("identity")).exists()

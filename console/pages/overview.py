@@ -61,7 +61,8 @@ ALARMS = {
     "hung": "has had no result for too long",
     "deletions_overdue": "old shares should be gone by now: have their vertices started, or record them as lost here",
     "two_faces": "a party signed statements that contradict each other",
-    "restored": "this vertex's keystore was restored from an older copy",
+    "restored": "this vertex's keystore was restored from an older copy, or a backup's reader signs in its name",
+    "unsigned_receipt": "a receipt lacks the signature of its party's vertex",
 }
 
 

@@ -168,9 +168,14 @@ def order_summary(case: Case) -> Summary:
         liars = joined(party_label(party, names) for party in statement["two_faces"])
         warnings.append(format_html("Receipts that contradict each other were signed by {}.", liars))
     if statement["restored"]:
-        warnings.append("This vertex's keystore is older than receipts that it has signed.")
+        text = "This vertex's keystore is older than receipts that it has signed, or a backup's reader has signed them."
+        warnings.append(text)
+    if statement.get("unsigned"):
+        parties = joined(party_label(party, names) for party in statement["unsigned"])
+        text = "Receipts in the name of {} lack the signature of its vertex. Ask that company whether it has sent them."
+        warnings.append(format_html(text, parties))
     quorums = zip(("old quorum", "new quorum"), loaded["thresholds"], (old, new), strict=True)
     shown: list[Fact] = [
         (label, quorum_text(threshold, list(map(names.get, parties)))) for label, threshold, parties in quorums
     ]
-    return Summary(wish, final, warnings, shown, party_ids([*old, *new], names), ["two_faces", "restored"])
+    return Summary(wish, final, warnings, shown, party_ids([*old, *new], names), ["two_faces", "restored", "unsigned"])

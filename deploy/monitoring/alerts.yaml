@@ -249,6 +249,13 @@ groups:
         annotations:
           summary: "{{ $labels.vertex }} holds contradictory receipts of one party."
           description: Decide on the reshare's page. Then reshare to a quorum without that party.
+      - alert: VertexForgedStatement
+        expr: max by (vertex) (vertex_alarms{alarm="unsigned_receipt"} or vertex_holdings{state="disputed"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.vertex }} holds a party's statement that its vertex has not signed."
+          description: Somebody may have read a backup. The overview names the party. Remove it, or move the funds.
       - alert: VertexKeystoreRestored
         expr: max by (vertex) (vertex_alarms{alarm="restored"}) > 0
         labels: { severity: critical }

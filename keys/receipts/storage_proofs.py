@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 
 from keys.models import Statement
-from keys.receipts import audit_heads, receipts
+from keys.receipts import audit_heads, receipts, vertex_signatures
 from keystore import keystore
 from mpc.errors import Malformed
 from mpc.identity import Identity
@@ -55,8 +55,9 @@ def issue_keygen_receipt(*, identity: Identity, share: Share, sid: bytes, digest
     known = journal.read(name)
     if known is None:
         body = {"proof": prove_possession(share, digest), audit_heads.FIELD: audit_heads.publish_head()}
-        known = receipts.issue(
-            identity, kind=receipts.STORED, subject=sid, gid=share.gid, k=0, digest=digest, body=body
+        vertex = vertex_signatures.own_key()
+        known = vertex_signatures.issue(
+            identity, vertex, kind=receipts.STORED, subject=sid, gid=share.gid, k=0, digest=digest, body=body
         )
         journal.create(name, known)
     return known

@@ -139,7 +139,8 @@ def upsert_held_shares_later(
     holding ends while this vertex has its share. One that is not old, or ends within `pause` seconds, is never due.
     """
     query = f"""
-        WITH new (key_id, gid, origin, threshold, is_old) AS (VALUES (%s::uuid, %s::bytea, %s::bytea, %s::int, %s::bool)),
+        WITH new (key_id, gid, origin, threshold, is_old) AS (
+                 VALUES (%s::uuid, %s::bytea, %s::bytea, %s::int, %s::bool)),
              replaced AS (DELETE FROM audit_holding WHERE key_id = (SELECT key_id FROM new) AND gid = %s)
         INSERT INTO audit_holding AS known ({_HOLDING})
         SELECT new.*, party, %s, %s, ended_at, gen_random_uuid(), now(),

@@ -16,9 +16,7 @@ def holdings() -> Iterator[Metric]:
     """Yield the gauges of old quorums, and of the shares and copies that still count."""
     yield gauge("vertex_old_quorums", "Old or parked generations that could still sign", len(old_quorums()))
     yield gauge("vertex_recovery_kits", "Recovery kits in the ledger", Kit.objects.count())
-    numbers = GaugeMetricFamily(
-        "vertex_holdings", "Old shares, new shares that are not in use, and copies", labels=_LABELS
-    )
+    numbers = GaugeMetricFamily("vertex_holdings", "Old shares, unused new shares and copies", labels=_LABELS)
     ages = GaugeMetricFamily("vertex_oldest_holding_seconds", "Age of the oldest of them, or 0", labels=_LABELS)
     found = {(x["holder"] or metrics.OTHER, x["kind"], x["state"]): (x["number"], x["oldest"]) for x in totals()}
     empty = {(metrics.OTHER, kind, "due"): (0, None) for kind in Holding.Kind.values}

@@ -27,13 +27,14 @@ class Alarm(StrEnum):
     DELETIONS_OVERDUE = "deletions_overdue"  # old shares still exist after the time limit for their deletion
     EQUIVOCATION = "two_faces"  # a party signed two receipts that contradict each other
     RESTORED = "restored"  # the keystore was restored from an older copy, which lacks receipts of this vertex
+    UNSIGNED_RECEIPT = "unsigned_receipt"  # a receipt lacks the signature of its party's vertex
 
 
 def alarms_of(
     row: Reshare, attempt: Attempt, state: Reshare.State, view: View, now: datetime, *, is_lost: bool = False
 ) -> list[str]:
     """Return the current alarms of one reshare attempt, sorted by name. `is_lost`: all shares that remain are lost."""
-    found = set()
+    found = {Alarm.UNSIGNED_RECEIPT} if row.unsigned else set()
     late = {deadline for deadline, rid in view.overdue if rid == attempt.rid}
     unstored = Deadline.STORE_BY in late and attempt.rid not in view.facts.stored
     if state in (State.RUNNING, State.VOTING) and (unstored or Deadline.VOTE_BY in late):

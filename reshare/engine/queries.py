@@ -112,9 +112,13 @@ def deletions_of(attempt: str) -> list[Deletion]:
     return select(Deletion, "attempt = %s", [attempt], without="statement")
 
 
-def vertex_public_key() -> str | None:
-    """Return the public half of this vertex's identity key (PEM), or None before a worker has made it."""
-    return next((pem for (pem,) in fetch("SELECT public_pem FROM keys_node", [])), None)
+def stored_receipts_of(share_id: UUID) -> list[bytes]:
+    """Return the STORED receipts of the reshare that has made a share, the oldest first."""
+    query = """
+        SELECT encoded FROM keys_receipt AS receipt JOIN reshare_reshare ON subject = rid
+         WHERE new_share_id = %s AND kind = 'STORED' ORDER BY receipt.id
+    """
+    return [encoded for (encoded,) in fetch(query, [share_id])]
 
 
 def decisions_about_each(attempts: Iterable[UUID]) -> list[list[Record]]:

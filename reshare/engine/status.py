@@ -14,6 +14,7 @@ from reshare.engine.holdings import update_holdings
 from reshare.engine.losses import Losses, losses_of, report_change
 from reshare.engine.snapshot import Snapshot
 from reshare.engine.suspension import update_suspension
+from reshare.engine.unsigned_receipts import unsigned_parties
 from reshare.models import Reshare
 from reshare.orders import attempt_orders, moves
 from reshare.rule.facts import conflicts
@@ -139,6 +140,8 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
             changes |= {field: None for field in ("lost_at", "ended_at") if not reached[field]}
         if row.erased_at is None and row.old_share is not None and row.old_share.erased_at is not None:
             changes["erased_at"] = row.old_share.erased_at
+        if (unsigned := unsigned_parties(row, snapshot)) != row.unsigned:
+            row.unsigned = changes["unsigned"] = unsigned
         alarms = alarms_of(row, attempt, state, snapshot.view, now, is_lost=losses.is_final)
         if alarms != row.alarms:
             changes["alarms"] = alarms
@@ -157,6 +160,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
             if "alarms" in changes:
                 log.error("alarms", reshare=str(row.id), standing=alarms, before=row.alarms)
                 data = {"rid": row.attempt, "standing": alarms, "before": row.alarms}
+                data |= {"unsigned": unsigned} if unsigned else {}
                 audit.record(action="reshare.alarms", actor="system", subject=str(row.id), data=data)
         for field, value in changes.items():
             setattr(row, field, value)

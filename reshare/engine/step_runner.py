@@ -10,7 +10,7 @@ from django.utils import timezone
 from audit import services as audit
 from keys.models import KeyShare, PartyIdentity
 from keys.policies.content import decode_rules
-from keys.receipts import audit_heads, receipts
+from keys.receipts import audit_heads, receipts, vertex_signatures
 from keys.receipts.storage_proofs import prove_possession
 from keys.shares.copies import declare_erased
 from keys.shares.erasure import share_erase
@@ -240,14 +240,16 @@ class StepRunner:
             return
         row = self._snapshot.rows.get(receipt.rid)  # None if a restored database lacks the attempt's row
         head = audit_heads.field_for(self._party(), self._head)
-        encoded = receipts.issue(
+        vertex = vertex_signatures.own_key()
+        encoded = vertex_signatures.issue(
             self._identity(),
+            vertex,
             kind=str(receipt.kind),
             subject=receipt.rid,
             gid=self._snapshot.view.gid,
             k=receipt.k,
             digest=receipt.digest or b"",
-            body=self._body_of(receipt, row) | own_outcome.field_for(receipt, row) | head,
+            body=self._body_of(receipt, row) | own_outcome.field_for(receipt, row, vertex) | head,
         )
         with transaction.atomic(savepoint=False):
             if receipts.store(encoded, receipts.parse(encoded), own=True):

@@ -175,11 +175,8 @@ def _generation_of(declared: Declaration, account: Account) -> Generation | None
     named, completed = {declared.party.hex(), declared.signer.hex()}, account.facts.completed
     if declared.kind == "parked":
         rows = [row for row in account.attempts if row.new_gid == declared.gid and row.rid not in completed]
-        if (
-            not rows
-            or not named <= set(rows[0].new_parties)
-            or (declared.destroyed_at is None and not declared.disputes)
-        ):
+        has_news = declared.destroyed_at is not None or declared.disputes
+        if not (rows and named <= set(rows[0].new_parties) and has_news):
             return None
         is_aborted = rows[0].rid in account.facts.aborted
         return holdings.new_generation(account.key_id, rows[0], is_waiting=not (completed or is_aborted))

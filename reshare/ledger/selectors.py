@@ -79,6 +79,7 @@ def ledgers_of_keys(key_ids: Collection[UUID], user: ApiUser | None = None) -> l
 def to_data(ledger: KeyLedger) -> dict[str, Any]:
     """Return a key's ledger for the API."""
     share, exposure = ledger.share, ledger.exposure
+    times = [*(row.since for row in exposure.holdings), *(each.kit.since for each in ledger.kits)]
     return {
         "key_id": str(share.id),
         "name": share.title,
@@ -86,9 +87,7 @@ def to_data(ledger: KeyLedger) -> dict[str, Any]:
         "could_sign": exposure.could_sign or bool(ledger.kits),
         "old_quorum": exposure.has_old_quorum,
         "whole_key": exposure.has_whole_key,
-        "since": min(
-            [*(row.since for row in exposure.holdings), *(each.kit.since for each in ledger.kits)], default=None
-        ),
+        "since": min(times, default=None),
         "generations": [_generation(each, ledger) for each in exposure.generations],
         "kits": kits_of(ledger),
         "survives": survival._asdict() if (survival := ledger.survival) else None,

@@ -28,9 +28,7 @@ class HoldingAnswer(serializers.Serializer[Any]):
 class RemainsAnswer(serializers.Serializer[Any]):
     gid = Hex(32)
     generation = serializers.IntegerField(allow_null=True, help_text="Null if this vertex had no share of it.")
-    state = serializers.CharField(
-        help_text="One of old, parked, present, and waiting for the new shares of an open reshare."
-    )
+    state = serializers.CharField(help_text="One of old, parked, present, and waiting (for an open reshare).")
     threshold = serializers.IntegerField()
     parties = serializers.IntegerField(help_text="The distinct parties whose share remains or has a copy.")
     holdings = HoldingAnswer(many=True)

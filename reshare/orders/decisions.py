@@ -3,6 +3,7 @@
 * `supersede` lets another reshare replace a hung attempt.
 * `carry` proposes a hung attempt again, under a higher ballot.
 * `agree` lets this party go on after a party has signed contradicting receipts, or after this keystore was restored.
+  It also ends the alarm about receipts that their vertex has not signed.
 * `discard` destroys the new share of an aborted attempt.
 """
 
@@ -96,14 +97,14 @@ class Agree(AttemptDecisionKind):
     name = "agree"
     title = "Go forward nevertheless"
     meaning = (
-        "A party signed two receipts that contradict each other, or this vertex's keystore is older than receipts "
-        "that it has signed. Until you agree, nothing is erased, activated or destroyed automatically. If more parties "
+        "You accept the receipts that this page warns about, and their alarm ends. After contradicting receipts or a "
+        "restored keystore, nothing is erased, activated or destroyed automatically until you agree. If more parties "
         "lie than this reshare tolerates, going forward can leave two quorums that are able to sign."
     )
     order = OrderKind.AGREE
 
     def refusal(self, row: Reshare) -> tuple[str, str] | None:
-        if not (equivocating_parties(row) or suspended(row)):
+        if not (equivocating_parties(row) or suspended(row) or row.unsigned):
             return (
                 "bad_request_params",
                 "there is nothing to agree to: no party equivocates, and this keystore was not restored",
@@ -114,7 +115,10 @@ class Agree(AttemptDecisionKind):
         row = _locked(decision.subject)
         parties = [decode_keygen_id(party).hex() for party in equivocating_parties(row)]
         gid = bytes(row.gid or b"")
-        sharing_orders.agree(decision, identity=row.identity, gid=gid, parties=parties, restored=suspended(row))
+        unsigned = {*row.unsigned, *sharing_orders.agreed_unsigned(row)}
+        sharing_orders.agree(
+            decision, identity=row.identity, gid=gid, parties=parties, restored=suspended(row), unsigned=unsigned
+        )
         wake_worker(row)
 
 
@@ -156,6 +160,7 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
         "state": row.state,
         "two_faces": equivocating_parties(row) if name == "agree" else [],
         "restored": suspended(row) if name == "agree" else False,
+        **({"unsigned": row.unsigned} if name == "agree" and row.unsigned else {}),
     }
 
 

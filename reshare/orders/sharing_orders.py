@@ -49,17 +49,29 @@ def _is_wanted(row: SharingOrder) -> bool:
     return waits or not shares.exists()
 
 
-def agree(decision: Decision, *, identity: PartyIdentity, gid: bytes, parties: Collection[str], restored: bool) -> None:
+def agree(
+    decision: Decision,
+    *,
+    identity: PartyIdentity,
+    gid: bytes,
+    parties: Collection[str],
+    restored: bool,
+    unsigned: Collection[str] = (),
+) -> None:
     """Store the operators' decision to go on although `parties` equivocate or the keystore was restored.
 
-    It replaces an earlier agreement about the same shares.
+    It also ends the alarm about `unsigned` parties (keygen ids). It replaces an earlier agreement about these shares.
     """
+    about = {"parties": sorted(parties), "restored": restored, "unsigned": sorted(unsigned)}
     SharingOrder.objects.update_or_create(
-        identity=identity,
-        gid=gid,
-        kind=Kind.AGREE,
-        defaults={"actor": decision.decided_by, "about": {"parties": sorted(parties), "restored": restored}},
+        identity=identity, gid=gid, kind=Kind.AGREE, defaults={"actor": decision.decided_by, "about": about}
     )
+
+
+def agreed_unsigned(row: Reshare) -> set[str]:
+    """Return the parties of an attempt's generation whose receipts operators have accepted without their vertex's."""
+    orders = SharingOrder.objects.filter(identity=row.identity_id, gid=row.gid, kind=Kind.AGREE)
+    return {party for order in orders for party in order.about.get("unsigned", ())}
 
 
 def restore_agreement(view: View) -> SharingOrder | None:

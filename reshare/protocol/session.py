@@ -273,7 +273,7 @@ class ReshareHandler(SessionHandler):
 
 
 def _store_promises(row: Reshare, promises: dict[bytes, receipts.Receipt]) -> None:
-    """Store the dealers' promises, and list the new shares. After round 2, the others can get them without this party."""
+    """Store the dealers' promises, and list the new shares. The others need only round 2 of a dealer to get them."""
     with transaction.atomic(savepoint=False):
         receipts.store_all(promises)
         if row.new_gid is None:

@@ -127,6 +127,7 @@ CASES = [
     quiet("VertexCopiesRemain", "for a backup of a present share", {COPY.replace("due", "present"): "999999x30"}),
     *gauge("VertexReshareHung", 'vertex_alarms{alarm="hung"}', good=0, bad=1),
     *gauge("VertexEquivocation", 'vertex_alarms{alarm="two_faces"}', good=0, bad=1),
+    *gauge("VertexForgedStatement", 'vertex_alarms{alarm="unsigned_receipt"}', good=0, bad=1),
     *gauge("VertexKeystoreRestored", 'vertex_alarms{alarm="restored"}', good=0, bad=1),
     *gauge("VertexSharesSuspended", "vertex_suspended_shares", good=0, bad=1),
     *gauge("VertexBackupOld", "vertex_backup_age_seconds", good=47 * HOUR, bad=49 * HOUR),

@@ -18,13 +18,13 @@ import structlog
 from django.conf import settings
 from django.db import connection
 
+from keys.receipts import vertex_signatures
 from keys.sessions import crews, inboxes, signature_queue, tasks
 from keystore import opening
 from node import listen, news, sweep, worker
 from node.safely import call_safely
 from peers import delivery, own_keys
 from peers.letters import letterboxes
-from reshare.engine import own_outcome
 from tests.api import Api
 from tests.life import RELAY
 from tests.outside_calls.node import ChainNode
@@ -220,7 +220,7 @@ class World:
             patch.setattr(module, name, getattr(module, name))
         patch.setattr(tasks, "_turns", dict(tasks._turns))
         patch.setattr("celery.signals.worker_shutting_down.connect", lambda *args, **named: None)
-        for cached in inboxes._stored, own_keys._keys_in, own_outcome._private_key:
+        for cached in inboxes._stored, own_keys._keys_in, vertex_signatures._private_key:
             _cache_by_vertex(cached, patch)
 
     def close(self):

@@ -46,7 +46,7 @@ from keys.sessions import services as sessions
 from keys.sessions.attendance import missing_parties_error
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
-from keys.shares.copies import declare_copy, declare_destroyed
+from keys.shares.copies import declare_copy, declare_destroyed, declare_unerased
 from keys.shares.kits import record_kit
 from keys.shares.storage import journal_entry
 from keystore import keystore
@@ -468,6 +468,11 @@ def head_conflict() -> Act:
     return audit_heads.compare_heads
 
 
+def share_disputed() -> Act:
+    share = new_share()
+    return lambda: declare_unerased(share)
+
+
 def move_paused() -> Act:
     move = Move.objects.create(user=new_user(), state=Move.State.APPROVED)
     return lambda: moves.pause(move, actor="admin")
@@ -496,6 +501,7 @@ CALLS: dict[str, Callable[[], Act]] = {
     "sign.done": sign_done,
     "holding.declared": share_exported,
     "holding.destroyed": copy_destroyed,
+    "holding.disputed": share_disputed,
     "kit.recorded": lambda: lambda: record_kit(certificate(kit())),
     "kit.drilled": kit_drilled,
     "key.exported": key_exported,

@@ -90,7 +90,7 @@ def test_statement_covers_no_later_backup_and_a_restored_database_forgets_none(s
     sites.state_destroyed("a", sites.holding("a", "a", "backup"))
     sites.restore_database("a", before)
     sites.deal("ab")
-    assert (sites.ledgers("ba"), Deletion.objects.get(own=True).statement["exports"]) == ([], [])
+    assert (sites.ledgers("ba"), Deletion.objects.get(own=True).statement["exports"]) == (["a parked", "b parked"], [])
 
 
 def test_imported_key_counts_through_reshares_until_the_importer_has_destroyed_it(sites):

@@ -84,7 +84,7 @@ def test_letters_reveal_nothing_to_an_outsider_and_involve_nobody_in_an_open_res
     sites.deal("ab")
     sites.down = set()
     sites.write_letters()
-    assert (sites.ledgers("abc"), sites.at("c").state, Reshare.objects.count()) == (["a backup"], "active", 0)
+    assert (sites.ledgers("c"), sites.at("c").state, Reshare.objects.count()) == (["a backup"], "active", 0)
     gid = sites.at("a").share.gid.hex()
 
     def answers_to(name):

@@ -1,0 +1,211 @@
+"""Tests with the reader of a backup, which can sign as its party in all later generations.
+
+Its signatures can only tighten the ledger of that party's vertex. They raise an alarm there and at its peers.
+"""
+
+import time
+
+import msgspec
+import pytest
+
+from audit import declarations
+from audit.declarations import MAX_COUNT, Declaration
+from audit.holdings import disputed
+from keys.backup_container import Container
+from keys.receipts import receipts, vertex_signatures
+from keys.services.backup import parse_content
+from keys.shares import copies
+from keystore import keystore
+from mpc.identity import Identity, encode_keygen_id
+from reshare.engine.executor import advance
+from reshare.evidence.preimages import stored_preimage
+from reshare.ledger.entries import Entry
+from reshare.ledger.intake import take
+from reshare.models import Reshare
+from reshare.services.reconcile import reconcile
+from reshare.services.write_proof import proof_of, report_about
+from tests.decided import abort, decide
+from tests.peers.made import new_keys
+from tests.reshare.ledger.test_new_shares import scope_of
+
+pytestmark = pytest.mark.check
+
+
+class Reader:
+    """The reader of a new backup of a."""
+
+    def __init__(self, sites):
+        content, share = parse_content(Container.parse(sites.back_up("a")).body)
+        self.sites, self.identity, self.gid = sites, Identity(content.identity), share.gid
+
+    def declaration(self, **fields):
+        time.sleep(0.002)  # serials are milliseconds
+        about = {"party": self.identity.public, "gid": self.gid, "kind": "backup", "since": 1}
+        return declarations.issue(self.identity, Declaration(**about | {"serial": int(time.time() * 1e3) - 1} | fields))
+
+    def declare(self, names, **fields):
+        self.send(names, Entry(self.gid, declarations=[self.declaration(**fields)]))
+
+    def sign(self, names, *kinds, signer=None, **body):
+        """Send receipts about the last attempt that b knows."""
+        self.sites.become("b")
+        row = Reshare.objects.latest("created_at")
+        about = {"subject": row.rid, "gid": row.gid, "k": row.k, "digest": row.digest, "body": body}
+        signed = [vertex_signatures.issue(self.identity, signer, kind=kind, **about) for kind in kinds]
+        self.send(names, Entry(row.gid, stored_preimage(row.rid), signed))
+
+    def send(self, names, entry):
+        for name in names:
+            self.sites.become(name)
+            take([entry], actor="admin")
+            self.sites.run_tasks()
+            apply_rule()
+
+
+def apply_rule():
+    for party, gid in Reshare.objects.values_list("identity__public", "gid"):
+        advance(party, gid)
+
+
+def alarms(sites, name):
+    sites.become(name)
+    found = {alarm for each in Reshare.objects.values_list("alarms", flat=True) for alarm in each}
+    return found | ({"disputed"} if disputed().exists() else set())
+
+
+def is_settled(sites, name):
+    sites.become(name)
+    return report_about(proof_of(scope_of(sites, name))).is_settled
+
+
+def test_second_deleted_receipt_does_not_end_the_backup(sites):
+    sites.generate("ab")
+    reader = Reader(sites)
+    sites.reshare("ab", confirming="b")
+    reader.sign("ab", "DELETED", declarations=[reader.declaration(destroyed_at=2)])
+    assert (sites.ledgers("a"), is_settled(sites, "a")) == (["a backup"], False)
+    sites.run_tasks()
+    reconcile()
+    sites.write_letters()
+    assert sites.ledgers("ab") == ["a backup"]
+    assert [alarms(sites, name) for name in "ab"] == [{"unsigned_receipt", "disputed"}] * 2
+
+    sites.state_destroyed("a", sites.holding("a", "a", "backup"))
+    sites.write_letters()
+    sites.become("b")
+    assert decide("agree", Reshare.objects.get().id, "admin")
+    apply_rule()
+    assert (sites.ledgers("ab"), alarms(sites, "b")) == ([], set())
+
+
+def test_forged_erasure_of_a_later_share_is_disputed_until_the_share_is_erased(sites):
+    sites.generate("ab")
+    reader = Reader(sites)
+    sites.reshare("ab", confirming="b")
+    sites.state_destroyed("a", sites.holding("a", "a", "backup"))
+    rows = sites.deal("bd")
+    reader.sign("b", "CONFIRMED", "DELETED")
+    assert (sites.at("b").share.generation, alarms(sites, "b")) == (3, {"unsigned_receipt"})
+    sites.run()
+    sites.write_letters()
+    assert sites.at("a").share.suspended
+    assert (Reshare.objects.get(id=rows["a"]).state, is_settled(sites, "a")) == ("complete", False)
+    assert alarms(sites, "a") == {"restored", "unsigned_receipt", "disputed"}
+    assert (sites.ledgers("a"), sites.ledgers("bd")) == (["a restored", "a share"], ["a restored"])
+    assert [alarms(sites, name) for name in "bd"] == [{"unsigned_receipt", "disputed"}] * 2
+
+    reader.gid = sites.at("a").share.gid
+    reader.declare("ab", kind="restored", destroyed_at=2)
+    sites.write_letters()
+    assert sites.ledgers("bd") == ["a restored"], "a disputes that too"
+
+    sites.become("a")
+    assert decide("agree", rows["a"], "admin")
+    apply_rule()
+    sites.write_letters()
+    assert (sites.ledgers("abd"), alarms(sites, "a")) == ([], set())
+
+
+@pytest.mark.parametrize("generation", [1, 2])
+def test_receipt_of_an_absent_party_needs_the_signature_of_its_own_vertex(sites, generation):
+    sites.generate("abc")
+    reader = Reader(sites)
+    if generation == 2:
+        sites.reshare("abc", confirming="bc")
+    sites.down = {"a"}
+    sites.reshare("bc", confirming="bc")
+    assert alarms(sites, "b") == set()
+    reader.sign("b", "DELETED", signer=new_keys().identity)
+    assert Reshare.objects.latest("created_at").unsigned == [encode_keygen_id(reader.identity.public)]
+    assert alarms(sites, "b") == {"unsigned_receipt"}
+
+
+def test_signature_of_a_vertex_fits_only_its_own_receipt(sites):
+    sites.generate("abc")
+    reader = Reader(sites)
+    rows = sites.deal("bc")
+    sites.vote(rows, "a")
+    sites.become("b")
+    [vote] = [each for _, each in receipts.find(Reshare.objects.get().rid) if each.kind == "CONFIRMED"]
+    assert vertex_signatures.signer_of(vote) is not None
+    reader.sign("b", "DELETED", **vote.body)
+    assert alarms(sites, "b") == {"unsigned_receipt"}
+
+
+def test_older_release_and_a_restored_party_with_a_new_card_raise_no_alarm(sites, monkeypatch):
+    with monkeypatch.context() as older:
+        older.setattr(vertex_signatures, "own_key", lambda: None)
+        sites.generate("abc")
+        rows = sites.deal("abc")
+        sites.vote(rows, "a")
+    sites.vote(rows, "bc")
+    sites.restore_share("b", sites.back_up("b"))
+    sites.write_letters()
+    sites.reshare("abc", confirming="ac")
+    assert [alarms(sites, name) for name in "abc"] == [set()] * 3
+
+
+def test_forged_destruction_of_a_parked_share_is_disputed(sites):
+    sites.generate("abc")
+    reader = Reader(sites)
+    sites.vote(sites.deal("ab"), "ab", abort)
+    sites.become("a")
+    reader.declare("ab", kind="parked", gid=Reshare.objects.get().new_gid, destroyed_at=2)
+    sites.write_letters()
+    assert sites.ledgers("ab") == ["a backup", "a parked", "b parked"]
+    assert alarms(sites, "b") == {"disputed"}
+
+
+@pytest.mark.parametrize("ahead", [0, 60_000, 50 * 365 * 86_400_000])
+def test_received_numbers_never_reach_the_journal(sites, ahead):
+    sites.generate("ab")
+    reader = Reader(sites)
+    name = copies.record_name(reader.identity.public, reader.gid, "backup", reader.identity.public)
+    reader.declare("a", count=MAX_COUNT, serial=int(time.time() * 1e3) + ahead - 1)
+    sites.back_up("a")
+    journaled = declarations.parse(copies.read_record(name).declaration)
+    assert (journaled.count, journaled.since > 1, journaled.serial <= time.time() * 1e3) == (2, True, True)
+    reconcile()
+    sites.state_destroyed("a", sites.holding("a", "a", "backup"))
+    assert sites.ledgers("a") == []
+
+
+def test_destruction_from_the_future_outranks_no_later_backup(sites):
+    sites.generate("ab")
+    reader = Reader(sites)
+    for _ in range(2):
+        reader.declare("ab", destroyed_at=2, serial=int(time.time() * 1e3) + 86_400_000)
+    sites.write_letters()
+    assert (sites.ledgers("ab"), alarms(sites, "b")) == (["a backup"], {"disputed"})
+
+
+def test_vertex_starts_with_a_journal_that_an_earlier_release_has_spoiled(sites):
+    sites.generate("ab")
+    before = sites.copy_database("a")
+    reader = Reader(sites)
+    name = copies.record_name(reader.identity.public, reader.gid, "backup", reader.identity.public)
+    spoiled = copies.Record(reader.declaration(count=MAX_COUNT + 1), 2)
+    keystore().journal.replace(name, msgspec.msgpack.encode(spoiled))
+    sites.restore_database("a", before)
+    sites.back_up("a")
+    assert sites.ledgers("a") == ["a backup"]

@@ -1,0 +1,107 @@
+"""Tests of new shares in the ledger: they count from the end of round 1 until their attempt completes."""
+
+from datetime import timedelta
+
+import pytest
+from django.db.models import F
+from django.urls import reverse
+from django.utils import timezone
+
+from audit.holdings import old_quorums
+from audit.models import Holding
+from node.notices.alarms import Alarms
+from reshare.engine.executor import advance
+from reshare.ledger.selectors import ledgers_of_keys, to_data
+from reshare.models import MovedKey, Reshare
+from reshare.protocol.session import ReshareHandler
+from reshare.services.proof_scopes import Scope
+from reshare.services.write_proof import proof_of, report_about
+from tests.decided import abort
+from tests.reshare.ledger.test_answers import samples
+from vertex.errors import ApiError
+
+pytestmark = pytest.mark.check
+
+
+def answer(sites, name):
+    """Return `could_sign`, `old_quorum`, and the state and number of parties of each generation."""
+    sites.become(name)
+    data = to_data(ledgers_of_keys([sites.key_ids[name]])[0])
+    return data["could_sign"], data["old_quorum"], [(each["state"], each["parties"]) for each in data["generations"]]
+
+
+def report_says_quorum(sites, name):
+    sites.become(name)
+    return "may exist to sign" in str(report_about(proof_of(scope_of(sites, name))))
+
+
+def scope_of(sites, name):
+    return Scope("a key", Reshare.objects.all(), MovedKey.objects.none(), (sites.key_ids[name],), None)
+
+
+def mails():
+    """Return the alarms that are due ten minutes from now."""
+    alarms, now = Alarms(), timezone.now()
+    list(alarms.notices(now))
+    due = (each.topic.partition(":")[0] for each in alarms.notices(now + timedelta(minutes=10)) if each.is_due)
+    return {each for each in due if each in ("hung", "old_quorum")}
+
+
+def pass_deadline(sites, names):
+    for name in names:
+        sites.become(name)
+        Reshare.objects.update(began_at=F("began_at") - timedelta(days=30))
+        row = Reshare.objects.get()
+        advance(bytes(row.identity.public), bytes(row.gid))
+
+
+def test_waiting_shares_could_sign_but_raise_no_alarm(sites):
+    sites.generate("abc")
+    rows = sites.deal("abd")
+    for name in "abcd":
+        assert answer(sites, name) == (True, False, [("waiting", 3)]), name
+        assert report_says_quorum(sites, name)
+        assert (Reshare.objects.get().alarms, old_quorums(), mails()) == ([], [], set())
+        assert not Holding.objects.exclude(due_at=None).exists(), "peers have nothing to compare yet"
+    page = sites.console("a").get(reverse("admin:audit_deletion_changelist")).content.decode()
+    assert "Any 2 of them give the key" in page
+    assert "Only the present shares" not in page
+    assert sum(value for labels, value in samples("vertex_holdings").items() if "waiting" in str(labels)) == 3
+    sites.vote(rows, "abc")
+    assert [answer(sites, name) for name in "abcd"] == [(False, False, [])] * 4
+
+
+def test_shares_of_a_split_vote_raise_the_alarm_once_it_hangs_and_until_it_is_committed(sites):
+    sites.generate("abc")
+    sites.down = {"c"}
+    rows = sites.deal("bd")
+    sites.vote(rows, "a")
+    sites.vote(rows, "b", abort)
+    assert [answer(sites, name) for name in "abd"] == [(True, False, [("waiting", 2)])] * 3
+    pass_deadline(sites, "abd")
+    for name in "abd":
+        assert answer(sites, name) == (True, True, [("parked", 2)])
+        assert (Reshare.objects.get().state, mails()) == ("voting", {"hung", "old_quorum"})
+
+
+def test_party_that_fails_after_its_deal_counts_the_shares_of_the_others(sites, monkeypatch):
+    sites.generate("abc")
+    finish = ReshareHandler.finish
+
+    def fail_at_c(handler, session, lease, result):
+        if session.reshare.role == "departing":
+            sites.down = {"c"}
+            raise ApiError("internal", "c fails before it has stored the digest")
+        finish(handler, session, lease, result)
+
+    with monkeypatch.context() as failing:
+        failing.setattr(ReshareHandler, "finish", fail_at_c)
+        failing.setattr(ReshareHandler, "receive_statement", lambda *_: False)
+        rows = sites.deal("abd")
+    assert answer(sites, "c") == (True, False, [("waiting", 3)])
+    assert (Reshare.objects.get().digest, report_says_quorum(sites, "c")) == (None, True)
+    sites.vote(rows, "ab")
+    sites.down = set()
+    sites.run()
+    sites.write_letters()
+    assert [answer(sites, name) for name in "abcd"] == [(False, False, [])] * 4
