@@ -37,7 +37,7 @@ from reshare.serializers import (
     ReportAnswer,
     ReportSerializer,
 )
-from reshare.services.move_keys import move_detail, move_line, move_request
+from reshare.services.move_keys import move_detail, move_lines, move_request
 from reshare.services.proof_scopes import scope_of
 from reshare.services.write_proof import proof_of, report_about
 from vertex.auth import IsAuthenticated
@@ -80,7 +80,9 @@ class Moves(UserView):
     @extend_schema(parameters=[PageSerializer], responses=MoveListAnswer)
     def get(self, request: Request) -> Response:
         """List moves, in order of creation. Users see their own ones, admins see all."""
-        return paged(request, seen_by(principal_in(request), Move.objects.all()), move_line)
+        page = paged(request, seen_by(principal_in(request), Move.objects.all()), lambda move: {"move": move})
+        page.data["results"] = move_lines([each["move"] for each in page.data["results"]])
+        return page
 
     @staticmethod
     def with_rooms(request: Request, fields: dict[str, Any]) -> Response:

@@ -280,6 +280,7 @@ class MoveLineAnswer(serializers.Serializer[Any]):
     )
     created_at = serializers.DateTimeField()
     approved_at = serializers.DateTimeField(allow_null=True)
+    stages = serializers.DictField(child=serializers.IntegerField(), help_text="The number of keys in each stage.")
 
 
 class MoveListAnswer(serializers.Serializer[Any]):
@@ -327,7 +328,6 @@ class PlanAnswer(serializers.Serializer[Any]):
 class MoveAnswer(MoveLineAnswer):
     plan = PlanAnswer(allow_null=True)
     backups_decision = BackupsDecisionSerializer(allow_null=True)
-    stages = serializers.DictField(child=serializers.IntegerField(), help_text="The number of keys in each stage.")
     keys = MovedKeyAnswer(many=True)
     party_names = PartyNames()
 

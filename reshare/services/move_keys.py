@@ -230,20 +230,30 @@ def _too_large(facts: Mapping[str, Any], rules: RepeatedRules) -> str:
     return f"{text}. Give it a smaller policy, or reshare it alone" if size > MAX_RULES_BYTES else ""
 
 
-def move_line(move: Move) -> dict[str, Any]:
-    """Return the data of a move without its keys. Its decision is the last one that was taken, or else the newest."""
-    decisions = Decision.objects.filter(kind=MoveKeys.name, subject=str(move.id))
-    decision = decisions.only("id").order_by(Exact(F("state"), Decision.State.TAKEN).desc(), "-created_at").first()
-    peers, digits = peers_by_digits(), {name: digits_in(each) for name, each in move.vertices.items()}
-    return {
-        "move_id": str(move.id),
-        "state": move.state,
-        "decision_id": str(decision.pk) if decision is not None else None,
-        "vertices": move.vertices,
-        "peer_names": {name: peers[each] for name, each in digits.items() if each in peers},
-        "created_at": move.created_at.isoformat(),
-        "approved_at": move.approved_at.isoformat() if move.approved_at is not None else None,
-    }
+def move_lines(moves: Sequence[Move]) -> list[dict[str, Any]]:
+    """Return the data of these moves without their keys, with the same number of queries for any number of moves.
+
+    A move's decision is the last one that was taken, or else the newest.
+    """
+    by_id = {move.id: move for move in moves}
+    rows = Decision.objects.filter(kind=MoveKeys.name, subject__in=list(map(str, by_id)))
+    decisions = dict(rows.order_by(Exact(F("state"), Decision.State.TAKEN), "created_at").values_list("subject", "id"))
+    peers, stages = peers_by_digits(), defaultdict[UUID, Counter[str]](Counter)
+    for move_id, state, is_refused, number in queries.keys_by_last_attempt(by_id):
+        stages[move_id][_stage(state, is_refused=is_refused, has_lapsed=bool(_lapsed(by_id[move_id])))] += number
+    return [
+        {
+            "move_id": str(move.id),
+            "state": move.state,
+            "decision_id": str(decisions[str(move.id)]) if str(move.id) in decisions else None,
+            "vertices": move.vertices,
+            "peer_names": {name: peers[digits_in(x)] for name, x in move.vertices.items() if digits_in(x) in peers},
+            "created_at": move.created_at.isoformat(),
+            "approved_at": move.approved_at.isoformat() if move.approved_at is not None else None,
+            "stages": dict(stages[move.id]),
+        }
+        for move in moves
+    ]
 
 
 def move_detail(move: Move) -> dict[str, Any]:
@@ -259,7 +269,7 @@ def move_detail(move: Move) -> dict[str, Any]:
     waiting = waiting_decision(move.id) if any(key["facts"]["exports"] for key in keys) else None
     backups = waiting.to_data() if waiting is not None else None
     progress = {"stages": stages, "keys": keys, "party_names": names, "plan": plan, "backups_decision": backups}
-    return move_line(move) | progress
+    return move_lines([move])[0] | progress
 
 
 def register(reader: PlanReader) -> None:
@@ -286,6 +296,14 @@ def _progress(move: Move) -> list[dict[str, Any]]:
     return [_key_progress(lapsed, *row) for row in queries.keys_with_last_attempt(move.id)]
 
 
+def _stage(state: str | None, *, is_refused: bool, has_lapsed: bool) -> Stage:
+    """Return a key's stage, given the state of its last attempt."""
+    stage = _STAGES.get(state, "failed") if state is not None else "waiting"
+    if stage in ("waiting", "failed"):
+        return "refused" if is_refused or has_lapsed else stage
+    return "refused" if is_refused and stage in ("moving", "stored") else stage
+
+
 def _key_progress(
     lapsed: str,
     row: MovedKey,
@@ -297,12 +315,11 @@ def _key_progress(
 ) -> dict[str, Any]:
     """Return a key's progress, given its last attempt. `left` are the parties that have not erased their shares."""
     old = row.facts["old"]["parties"]
-    stage = _STAGES.get(state, "failed") if state is not None else "waiting"
-    refused = (row.refused or lapsed) if stage in ("waiting", "failed") else ""
-    if row.refused and stage in ("moving", "stored"):
+    stage = _stage(state, is_refused=bool(row.refused), has_lapsed=bool(lapsed))
+    refused = (row.refused or lapsed) if stage == "refused" else ""
+    if refused and state in _STAGES:
         why = row.refused.removesuffix(": ask again")
         refused = f"{why}. Its reshare is still open, and completes if enough vertices confirm the deletion"
-    stage = "refused" if refused else stage
     return {
         "key_id": str(row.share_id or row.facts["key_id"]),
         "public_key": row.facts["public_key"],

@@ -1,5 +1,6 @@
 """The SQL of the start of a reshare, of a move's progress, and of the check of PostgreSQL's settings."""
 
+from collections.abc import Collection
 from uuid import UUID
 
 from django.db import connection
@@ -39,6 +40,17 @@ def keys_with_last_attempt(
          WHERE move_id = %s ORDER BY key.id
     """
     return fetch(query, [move_id], key=MovedKey)
+
+
+def keys_by_last_attempt(move_ids: Collection[UUID]) -> list[tuple[UUID, str | None, bool, int]]:
+    """Return the number of keys for each move, state of the last attempt, and whether the key is refused."""
+    query = """
+        SELECT move_id, attempt.state, refused <> '', count(*) FROM reshare_movedkey AS key
+          LEFT JOIN LATERAL (SELECT state FROM reshare_reshare WHERE moved_id = key.id
+                              ORDER BY created_at DESC LIMIT 1) AS attempt ON true
+         WHERE move_id = ANY(%s::uuid[]) GROUP BY 1, 2, 3
+    """
+    return fetch(query, [list(move_ids)])
 
 
 def database_setting(name: str) -> str:

@@ -223,10 +223,31 @@ def test_watch_takes_an_operation_and_explains_an_unknown_id(run: Any) -> None:
 
 def test_moves_are_listed_with_the_names_of_peers_and_the_stages_of_their_keys(run: Any) -> None:
     move = planned_move("failed", "refused", "failed", "refused")
-    cluster = Cluster(a={"/moves": {"results": [move], "next": None}, "/moves/m": move})
+    cluster = Cluster(a={"/moves": {"results": [move], "next": None}})
     row = run(cluster, "moves").stdout.splitlines()[1]
+    assert len(cluster.memories["a"].requests) == 1
     assert " ".join(row.split()) == "m 2026-11-25 12:00 approved a, c 1 failed, 2 refused"
     assert json.loads(run(cluster, "--json", "moves").stdout)[0]["move_id"] == "m"
+
+
+def test_older_vertex_is_asked_only_about_its_newest_moves_and_a_failure_loses_no_row(run: Any) -> None:
+    moves = [planned_move("done", "moved") | {"move_id": f"m{number}"} for number in range(30)]
+    lines = [{name: value for name, value in each.items() if name != "stages"} for each in moves]
+    details = {f"/moves/{each['move_id']}": each for each in moves} | {"/moves/m28": NO_SUCH}
+    cluster = Cluster(a={"/moves": {"results": lines, "next": None}, **details})
+    ran = run(cluster, "moves")
+    _, *rows, advice = ran.stdout.splitlines()
+    assert [row.split()[-1] for row in rows] == [*["unknown"] * 20, *["moved"] * 8, "unknown", "moved"]
+    assert (ran.exit_code, len(cluster.memories["a"].requests), "watch MOVE" in advice) == (0, 11, True)
+
+
+def test_failure_of_a_later_page_of_moves_loses_no_earlier_one(run: Any) -> None:
+    pages = [
+        {"results": [planned_move("done", "moved")], "next": "/moves?after=m&limit=1000"},
+        refusal(403, "access_denied"),
+    ]
+    ran = run(Cluster(a={"/moves": pages}), "moves")
+    assert (ran.exit_code, "1 moved" in ran.stdout) == (failures.FAILED, True)
 
 
 CANCELLED = {"err_type": "executor_result", "err_msg": "no key has moved: it was cancelled by admin"}

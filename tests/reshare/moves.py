@@ -1,5 +1,6 @@
 """Helpers for tests of moves: a party's request, and the decision of its operators."""
 
+from collections import Counter
 from typing import Any
 
 from audit import services as audit
@@ -8,7 +9,7 @@ from keys import vertex_identity
 from keys.models import KeyShare, Policy
 from keys.policies.content import policies_with_rules
 from reshare.models import Move
-from reshare.services.move_keys import WantedKey, move_detail, move_request
+from reshare.services.move_keys import WantedKey, move_detail, move_lines, move_request
 from tests.life import Party
 from tests.reshare.test_policies import bind
 
@@ -51,4 +52,7 @@ def reject(move: Move) -> None:
 
 
 def stages(move: Move) -> list[str]:
-    return [key["stage"] for key in move_detail(move)["keys"]]
+    """Return the stage of each key. The list of moves must count the same ones."""
+    found = [key["stage"] for key in move_detail(move)["keys"]]
+    assert move_lines([move])[0]["stages"] == Counter(found)
+    return found

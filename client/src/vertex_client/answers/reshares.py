@@ -108,6 +108,7 @@ class MoveLine:
     * `vertices`: the digits that identify each vertex's key, and the API user there, by the vertex's name.
     * `decision_id`: None if the vertex refused all keys, so that operators have nothing to decide.
     * `peer_names`: the names of the peers among `vertices`, by their names there.
+    * `stages`: the number of keys in each stage. It is empty in the lists of releases up to 0.3.0.
     """
 
     move_id: str
@@ -117,6 +118,7 @@ class MoveLine:
     created_at: datetime
     approved_at: datetime | None
     peer_names: dict[str, str] = field(default_factory=dict, kw_only=True)
+    stages: dict[str, int] = field(default_factory=dict, kw_only=True)
 
 
 @dataclass(frozen=True)
@@ -178,7 +180,7 @@ class Move(MoveLine):
     `backups_decision` waits at this vertex. Approve it with `exports_destroyed`.
     """
 
-    stages: dict[str, int]
+    stages: dict[str, int] = field()
     keys: tuple[MovedKey, ...]
     party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
     plan: Plan | None = field(default=None, kw_only=True)

@@ -1,14 +1,13 @@
 """The commands that list, watch and continue moves at one vertex."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from typing import Annotated, Any
 
 import typer
-from rich.table import Table
 
-from vertex_client.answers import Move
+from vertex_client.answers import MoveLine
 from vertex_client.calls import Call
 from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
 from vertex_client.cli.following import PLAN_PEER_STEPS, Follower, stage_counts
@@ -24,18 +23,24 @@ Admin = Annotated[bool, typer.Option("--admin", help="Use the admin token, for t
 STEPS = {name: NEXT_STEPS[name] for name in ("unreachable", "bad_answer", "access_denied", "vertex_stopped")} | {
     "not_found": "check the id and the vertex (vertex-client moves). Another user's request needs --admin"
 }
+_ASKED_SINGLY = 10  # the newest moves of an older vertex, whose list has no stages
 
 
 def moves(context: typer.Context, at: AtOne = None, admin: Admin = False) -> None:
     """List the moves of a vertex, the oldest first."""
     session: Session = context.obj
     with _vertex(session, at, admin) as chosen:
-        lines = list(chosen.vertex.each(Vertex.moves(limit=1000)))
+        listed = chosen.vertex.each(Vertex.moves(limit=1000))
         if session.json:
-            session.line(as_json(lines))
-        elif lines:
-            session.console.print(_table(chosen.vertex.move(line.move_id) for line in lines))
-        else:
+            session.line(as_json(list(listed)))
+            return
+        lines: list[MoveLine] = []
+        try:
+            lines.extend(listed)
+        finally:  # a later page's failure loses no earlier page
+            if lines:
+                _print_moves(session, _with_stages(chosen.vertex, lines))
+        if not lines:
             session.line("no moves" if admin else "this user has no moves; --admin lists those of all users")
 
 
@@ -125,11 +130,26 @@ def _finds(vertex: Vertex, call: Call[Any]) -> bool:
     return True
 
 
-def _table(lines: Iterable[Move]) -> Table:
-    def row(line: Move) -> tuple[str, ...]:
+def _with_stages(vertex: Vertex, lines: Sequence[MoveLine]) -> list[MoveLine]:
+    """Ask an older vertex for the stages of its newest moves. A move whose request fails stays without them."""
+    found = {line.move_id: line for line in lines}
+    for line in reversed([each for each in lines[-_ASKED_SINGLY:] if not each.stages]):
+        try:
+            found[line.move_id] = vertex.move(line.move_id)
+        except VertexError as error:
+            if error.err_type == "unreachable":
+                break
+    return list(found.values())
+
+
+def _print_moves(session: Session, lines: Sequence[MoveLine]) -> None:
+    def row(line: MoveLine) -> tuple[str, ...]:
         vertices = ", ".join(sorted(line.peer_names.get(name, name) for name in line.vertices))
-        return line.move_id, utc(line.created_at), line.state, vertices, stage_counts(line.stages)
+        stages = stage_counts(line.stages) if line.stages else "unknown"
+        return line.move_id, utc(line.created_at), line.state, vertices, stages
 
     table = text_table(("move", "asked (UTC)", "state here", "vertices", "keys"), map(row, lines))
     table.columns[0].no_wrap = True  # people copy the id
-    return table
+    session.console.print(table)
+    if not all(line.stages for line in lines):
+        session.line("to see the keys of one move, run: vertex-client watch MOVE --timeout 0")
