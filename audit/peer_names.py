@@ -4,8 +4,9 @@ The app `peers` registers the directory. A text or value that mentions no party 
 """
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import nullcontext
+from datetime import datetime
 from typing import Any, Protocol
 
 import structlog
@@ -22,6 +23,15 @@ _PARTY = re.compile(r"([0-9a-f]{64})|vtx1([0-9a-f]{64})[0-9a-f]{8}")
 _HEX_FIELDS = ("peer", "culprits", "banned")  # the fields in which events have parties in hex
 
 
+class EndedCard(Protocol):
+    """A card that a peer has had. `replaced_by` has the digits of its next card, or None if the peer was removed."""
+
+    name: str
+    digits: str
+    replaced_by: str | None
+    ended_at: datetime
+
+
 class Directory(Protocol):
     """The verified knowledge of which vertex holds which party."""
 
@@ -30,6 +40,9 @@ class Directory(Protocol):
 
     def names_by_digits(self) -> Mapping[str, str]:
         """Return the names of all peers, by the digits of their identity keys."""
+
+    def former_cards(self) -> Sequence[EndedCard]:
+        """Return the cards that operators have replaced or removed."""
 
 
 _DIRECTORY: list[Directory] = []  # the one that `register` has got
@@ -53,6 +66,11 @@ def holders_of(ids: Collection[str]) -> dict[str, str | None]:
 def peers_by_digits() -> Mapping[str, str]:
     """Return the names of all peers, by the digits of their identity keys."""
     return _DIRECTORY[0].names_by_digits()
+
+
+def former_cards() -> Sequence[EndedCard]:
+    """Return the cards that operators have replaced or removed."""
+    return _DIRECTORY[0].former_cards()
 
 
 def keygen_ids_in(value: Any) -> set[str]:

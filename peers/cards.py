@@ -4,7 +4,7 @@ import re
 
 from keys.cards import pasting
 from keys.cards.signed import BadCard, Card, parse_card
-from peers.models import OwnCard
+from peers.models import FormerCard, OwnCard, Peer
 from vertex.errors import ApiError
 
 
@@ -26,6 +26,12 @@ def check_digits(card: Card, digits: str) -> None:
         raise ApiError("bad_request_params", text)
     if given != own:
         raise ApiError("bad_request_params", "digits: the card has other digits. Ask that vertex's operators for it")
+
+
+def keep_card(peer: Peer, *, replaced_by: Card | None = None) -> None:
+    """Keep the card of a peer that gets another one, or is removed."""
+    digits, next_digits = read_card(peer.card).digits, replaced_by.digits if replaced_by else None
+    FormerCard.objects.create(name=peer.name, card=peer.card, digits=digits, replaced_by=next_digits)
 
 
 def own_card() -> Card:

@@ -9,8 +9,8 @@ from audit.models import Event
 from audit.models.events import BY_PEERS
 from audit.searching import whole_pattern
 from keys.services.party_lists import digits_of
-from peers import queries
-from peers.models import Peer
+from peers import queries, selectors
+from peers.models import FormerCard, Peer
 
 _PREFIX = "peer:"
 # The events that can mention another vertex's party.
@@ -31,6 +31,9 @@ class PeerDirectory:
 
     def names_by_digits(self) -> dict[str, str]:
         return {_digits_of(key): name for key, name in Peer.objects.values_list("identity_key", "name")}
+
+    def former_cards(self) -> list[FormerCard]:
+        return selectors.former_cards()
 
 
 def events_of(text: str) -> Q:

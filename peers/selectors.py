@@ -6,8 +6,9 @@ from collections.abc import Collection
 from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Lower
 
+from keys.cards.signed import digits_of
 from keys.models import ApiUser, KeyShare, Policy
-from peers.models import Peer
+from peers.models import FormerCard, Peer
 from vertex.errors import ApiError
 
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
@@ -30,6 +31,13 @@ def get_peer(name: str, *, lock: bool = False) -> Peer:
     if (peer := find_peer(name, lock=lock)) is None:
         raise ApiError("not_found", "there is no peer with this name: GET /peers lists the peers")
     return peer
+
+
+def former_cards() -> list[FormerCard]:
+    """Return the last row of each identity key that a peer has had and none has now, in the order of their names."""
+    last = {row.digits: row for row in FormerCard.objects.order_by("ended_at")}
+    present = set(map(digits_of, Peer.objects.values_list("identity_key", flat=True))) if last else set()
+    return sorted((row for row in last.values() if row.digits not in present), key=lambda row: row.name.lower())
 
 
 def policies_naming(name: str) -> QuerySet[Policy]:

@@ -93,7 +93,7 @@ class PeerAdmin(ReadOnlyAdmin):
             raise PermissionDenied
         if form.is_valid() and (answer := self._request_decision(request, form)) is not None:
             return answer
-        context: dict[str, Any] = {"card_form": form if may_propose else None}
+        context: dict[str, Any] = {"card_form": form if may_propose else None, "former_cards": selectors.former_cards()}
         with suppress(ApiError):  # no worker has made the card yet
             card = own_card()
             context |= {"card": card, "digits": large_digits(card.digits)}
@@ -178,6 +178,7 @@ class PeerAdmin(ReadOnlyAdmin):
             "trouble": Trouble.read().of_peer(peer.name),
             "card": card,
             "digits": large_digits(card.digits),
+            "former_cards": [each for each in selectors.former_cards() if each.name.lower() == peer.name.lower()],
             "letters": sorted((why.replace("_", " "), n) for why, n in peer.activity.letters_refused.items()),
             "policies": [(policy, _why_no_effect(policy, is_used=is_used)) for policy, is_used in policies],
             "keys": selectors.keys_shared_with(peer, among=_SEARCHED)[: _SHOWN + 1],

@@ -1,7 +1,7 @@
 """The models of the app `peers`."""
 
 from peers.models.kits import Custodian, CustodianChallenge, KitFile
-from peers.models.peers import Activity, CallersChange, OwnCard, Peer, PeerParty
+from peers.models.peers import Activity, CallersChange, FormerCard, OwnCard, Peer, PeerParty
 from peers.models.plans import Plan, PlannedKey, StandingApproval
 from peers.models.requests import AwaitedDecision, SigningRequest
 from peers.models.schedule import RefreshTry
@@ -12,6 +12,7 @@ __all__ = [
     "CallersChange",
     "Custodian",
     "CustodianChallenge",
+    "FormerCard",
     "KitFile",
     "OwnCard",
     "Peer",

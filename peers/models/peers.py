@@ -5,6 +5,7 @@ import uuid
 from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Lower
+from django.utils import timezone
 
 UNFINISHED_ALARM = 5  # the value of `Activity.unfinished` from which on an alarm names the peer
 
@@ -47,6 +48,20 @@ class Peer(models.Model):
     def actor(self) -> str:
         """The peer's name as a caller, and in the event log."""
         return f"peer:{self.name}"
+
+
+class FormerCard(models.Model):
+    """A card that operators have replaced or removed. Auditors need it to verify what its vertex has signed."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    name = models.CharField(max_length=64)  # of the peer, which may be removed
+    card = models.TextField()
+    digits = models.CharField(max_length=35)
+    replaced_by = models.CharField(max_length=35, null=True)  # the next card's digits; None if the peer was removed
+    ended_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        default_permissions = ()
 
 
 class Activity(models.Model):

@@ -17,7 +17,7 @@ from audit.services.decisions import request_decision
 from audit.services.events import recorded_last
 from audit.services.people import PROPOSE, check_permission
 from keys.cards.signed import Card
-from peers.cards import check_digits, own_card, read_card
+from peers.cards import check_digits, keep_card, own_card, read_card
 from peers.models import Activity, OwnCard, Peer
 from peers.selectors import NAME, SUBJECT, find_peer, policies_naming
 from peers.signals import peer_admitted, peer_barred
@@ -147,6 +147,7 @@ def _create(name: str, card: Card) -> Peer:
 def _replace_card(peer: Peer, card: Card) -> Peer:
     """Give a peer another card, and delete what the old keys have proved and done. A suspended peer stays suspended."""
     peer_barred.send(sender=Peer, peer=peer)
+    keep_card(peer, replaced_by=card)
     peer.card, peer.identity_key, peer.letter_key = card.text, card.identity_key, card.letter_key
     peer.letterbox = peer.letterbox_secret = None
     peer.save(update_fields=["card", "identity_key", "letter_key", "letterbox", "letterbox_secret"])

@@ -16,7 +16,7 @@ from audit.services.events import recorded_last
 from audit.services.people import PROPOSE, check_permission
 from keys.models import KeyShare
 from keys.policies.callers import remove_caller
-from peers.cards import read_card
+from peers.cards import keep_card, read_card
 from peers.models import Peer
 from peers.parties.statements import ask_again_about
 from peers.selectors import SUBJECT, get_peer, policies_naming
@@ -62,6 +62,7 @@ def peer_remove(*, name: str, actor: str) -> None:
         remove_caller(name=peer.name, actor=actor)
         peer_barred.send(sender=Peer, peer=peer)
         ask_again_about(peer.parties.values_list("party", flat=True), KeyShare.objects.all())  # one may be restored
+        keep_card(peer)
         peer.delete()
         audit.record(action="peer.removed", actor=actor, subject=peer.actor, data={"card": peer.card})
 

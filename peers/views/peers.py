@@ -13,10 +13,10 @@ from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, valid
 from peers.cards import own_card, read_card
 from peers.models import Peer
-from peers.selectors import all_peers, get_peer
+from peers.selectors import all_peers, former_cards, get_peer
 from peers.services.accepting import peer_accept
 from peers.services.suspending import peer_remove, peer_resume, peer_suspend
-from peers.views.serializers import AcceptPeerSerializer, CardAnswer, PeerAnswer, PeerListAnswer
+from peers.views.serializers import AcceptPeerSerializer, CardAnswer, FormerCardAnswer, PeerAnswer, PeerListAnswer
 from vertex.errors import ApiError
 from vertex.openapi import Empty, Waiting, refuses
 
@@ -80,8 +80,9 @@ class Peers(ReadByAll):
 
     @extend_schema(responses=PeerListAnswer)
     def get(self, request: Request) -> Response:
-        """List the peers, in the order of their names. API users may call this too."""
-        return Response({"results": [_shown(peer) for peer in all_peers()]})
+        """List the peers, in the order of their names, and their former cards. API users may call this too."""
+        former = FormerCardAnswer(former_cards(), many=True).data
+        return Response({"results": [_shown(peer) for peer in all_peers()], "former_cards": former})
 
     @refuses("policy_validation_failed")
     @extend_schema(request=AcceptPeerSerializer, responses={200: PeerAnswer, 202: Waiting()})

@@ -55,5 +55,14 @@ class PeerAnswer(serializers.Serializer[Any]):
     leaves_unfinished = serializers.BooleanField(help_text="The peer begins signatures here and doesn't finish them.")
 
 
+class FormerCardAnswer(serializers.Serializer[Any]):
+    name = serializers.CharField(help_text="The name of the peer that had it.")
+    digits = serializers.CharField()
+    card = serializers.CharField()
+    replaced_by = serializers.CharField(allow_null=True, help_text="The next card's digits, or null after a removal.")
+    ended_at = serializers.DateTimeField()
+
+
 class PeerListAnswer(serializers.Serializer[Any]):
     results = PeerAnswer(many=True)
+    former_cards = FormerCardAnswer(many=True, help_text="Replaced cards, and those of removed peers, for auditors.")

@@ -13,7 +13,10 @@ from vertex_client.cli import failures, through
 from vertex_client.cli.app import app
 from vertex_client.config import load, token_files
 
+from keys.cards.signed import parse_card
+from reshare.proofs.card_files import read_cards
 from tests.client.vertices import ADMIN_TOKEN, API_KEY, Cluster, Memory, accepted, key_share, ok, operation, refusal
+from tests.peers.made import new_keys
 
 PUBLIC = "02" + "11" * 32
 KEY_ID = "0a1b2c3d-0000-4000-8000-00000000000f"
@@ -277,6 +280,21 @@ def test_commands_about_peers_call_one_vertex(command: str, line: str, answer: A
     [request] = cluster.memories["b"].requests
     assert (request.method, request.headers["Authorization"]) == (method, API_KEY if method == "GET" else ADMIN_TOKEN)
     assert isinstance(json.loads(run(Cluster(a={path: answer}), "--json", *command.split()).stdout), dict | list)
+
+
+@pytest.mark.parametrize("names", ["b", "bc"])
+def test_former_cards_are_printed_as_the_verifier_reads_them(run: Any, tmp_path: Path, names: str) -> None:
+    cards = {name: parse_card(new_keys().card(name)) for name in names}
+    ended = {"replaced_by": None, "ended_at": "2026-11-25T12:00:00Z"}
+    former = [{"name": name, "card": card.text, "digits": card.digits} | ended for name, card in cards.items()]
+    ran = run(Cluster(a={"/peers": {"results": [], "former_cards": former}}), "peers", "former-cards")
+    (file := tmp_path / "cards").write_text(ran.stdout)
+    assert read_cards([file]) == {card.digits: name for name, card in cards.items()}
+
+
+def test_older_vertex_is_not_said_to_have_no_former_cards(run: Any) -> None:
+    ran = run(Cluster(a={"/peers": {"results": []}}), "peers", "former-cards")
+    assert (ran.exit_code, "too old to list former cards" in ran.stderr) == (2, True)
 
 
 @pytest.mark.parametrize(("options", "sent"), [([], {}), (["--replace"], {"replace": True})])

@@ -33,6 +33,7 @@ PARENTS = {
     "keys_operator_groups": {"keys_operator"},
     "keys_policy_rules": {"keys_policy"},
     "keys_sessionmessage": {"keys_protocolsession"},
+    "peers_formercard": {"peers_peer"},
     "peers_peerparty": {"peers_peer"},
     "peers_plannedkey": {"peers_plan"},
     "peers_signingrequest": {"requests_of_key"},

@@ -58,7 +58,8 @@ def test_admin_token_manages_a_peer_in_single_calls(admin: Api) -> None:
     assert admin.call("POST /peers/beta/resume").json() == made
     assert error_of(admin.call("POST /peers/beta/resume")) == (400, "already_voted")
     assert admin.call("DELETE /peers/beta").json() == {}
-    assert admin.call("GET /peers").json() == {"results": []}
+    listed = admin.call("GET /peers").json()
+    assert (listed["results"], [each["card"] for each in listed["former_cards"]]) == ([], [made["card"]])
 
 
 def test_card_of_a_peer_is_replaced_only_on_request(admin: Api) -> None:

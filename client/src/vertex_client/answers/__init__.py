@@ -47,7 +47,16 @@ from vertex_client.answers.keys import (
 )
 from vertex_client.answers.ledger import Holding, KeyLedger, LedgerCustodian, LedgerKit, Remains, Survival
 from vertex_client.answers.payments import Payment, PaymentRecord, PaymentVersion
-from vertex_client.answers.peers import Card, Counts, Peer, PeerChange, Peers, StandingApproval, StandingApprovals
+from vertex_client.answers.peers import (
+    Card,
+    Counts,
+    FormerCard,
+    Peer,
+    PeerChange,
+    Peers,
+    StandingApproval,
+    StandingApprovals,
+)
 from vertex_client.answers.policies import (
     Decision,
     Evaluation,
@@ -103,6 +112,7 @@ __all__ = [
     "Event",
     "EventPage",
     "ExportId",
+    "FormerCard",
     "GeneratedKey",
     "Head",
     "Health",

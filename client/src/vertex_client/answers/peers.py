@@ -46,10 +46,22 @@ class Peer:
 
 
 @dataclass(frozen=True)
+class FormerCard:
+    """A card that the peer `name` has had. `replaced_by`: its next card's digits, or None if the peer was removed."""
+
+    name: str
+    digits: str
+    card: str
+    replaced_by: str | None
+    ended_at: datetime
+
+
+@dataclass(frozen=True)
 class Peers:
-    """All peers of a vertex."""
+    """All peers of a vertex, and the cards that peers have had. `former_cards` is None up to release 0.3.0."""
 
     results: tuple[Peer, ...]
+    former_cards: tuple[FormerCard, ...] | None = None
 
 
 @dataclass(frozen=True)

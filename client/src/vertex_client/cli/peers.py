@@ -9,7 +9,7 @@ import typer
 from rich.table import Table
 from rich.text import Text
 
-from vertex_client.answers import Counts, Decision, Peer, PeerChange
+from vertex_client.answers import Counts, Decision, FormerCard, Peer, PeerChange
 from vertex_client.arguments import printable
 from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
 from vertex_client.cli.session import AtOne, NameLists, Reason, Session, Yes, one_vertex
@@ -58,6 +58,25 @@ def list_peers(context: typer.Context, at: AtOne = None) -> None:
             session.console.print(_table(peers))
         else:
             session.line("no peers yet: accept a card with `vertex-client peers accept NAME CARD --digits DIGITS`")
+
+
+@app.command("former-cards", cls=NameLists)
+def former_cards(context: typer.Context, at: AtOne = None) -> None:
+    """Print the replaced cards, and those of removed peers. An auditor needs them to verify earlier reshares."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        cards = vertex.peers().former_cards
+        if cards is None:
+            raise ValueError("this vertex is too old to list former cards: see `peer.accepted` in its event log")
+        if session.json:
+            session.line(as_json(cards))
+        else:
+            session.line("\n".join(map(_described, cards)) or "no card was replaced or removed")
+
+
+def _described(former: FormerCard) -> str:
+    fate = f"{'replaced' if former.replaced_by else 'removed'} on {former.ended_at.astimezone(UTC):%Y-%m-%d}"
+    return "\n".join(map(printable, (f"former card of {former.name}, {fate}", former.card, f"digits {former.digits}")))
 
 
 @app.command(cls=NameLists)
