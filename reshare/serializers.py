@@ -348,6 +348,9 @@ class ReportAnswer(serializers.Serializer[Any]):
         help_text="Each key has new shares, and no old share, parked share, old backup, whole key or kit is left."
     )
     only_kits_stand = serializers.BooleanField(help_text="The keys would be settled without their recovery kits.")
+    only_lost_shares_stand = serializers.BooleanField(
+        help_text="Besides any kits, all that is left are shares that operators have recorded as lost, too few to sign."
+    )
     text = serializers.CharField(help_text="The report, as `vertex verify_moves` prints it with the peers' cards.")
     page = serializers.CharField(help_text="The same as an HTML file, for printing.")
     proof = serializers.CharField(help_text="The file for `vertex verify_moves`, in the format `vertex-moves/2`.")

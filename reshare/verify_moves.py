@@ -2,13 +2,12 @@
 
 The exit status is 0 if every key is settled, and the given cards name all parties. It is 1 if not, or if the file is
 forged. It is 2 if nothing was checked, because the file or a card can't be read, or the file has a newer format.
-It is 3 instead of 0 if a recovery kit stands.
+Instead of 0, it is 4 if shares are recorded as lost and are too few to sign, and else 3 if a recovery kit stands.
 """
 
 import sys
 from argparse import ArgumentParser
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -46,26 +45,20 @@ def check(
     if key is not None and unquoted(key).lower().removeprefix("0x") not in evidence.keys:
         raise Failed(visible(f"the proof is about another key than {key}: it has {', '.join([*evidence.keys][:3])}"))
     report = report_of(evidence, known)
-    shown = _unverified(report) if cards and report.unproven else report
-    yield from as_lines(shown)
+    yield from as_lines(report)
     if page is not None:
-        _write_page(shown, page)
-    if not (report.is_settled or report.only_kits_stand):
-        raise Failed(f"the proof is incomplete: {report.verdict}")
-    if not cards:
-        yield from ("", "No company was verified. Get each company's card from that company, and add --cards FILE.")
-    elif report.unproven:
-        causes = "A card is missing or another vertex's, the vertex signed no outcome, or the parties are made up"
-        raise Failed(visible(f"your cards don't prove who is behind {', '.join(report.unproven[:10])}. {causes}"))
+        _write_page(report, page)
+    faults = [] if report.is_final else [f"the proof is incomplete: {report.verdict}"]
+    if report.is_refused:
+        faults.append(f"your cards don't prove who is behind {', '.join(report.unproven[:10])}: the report says why")
+    if faults:
+        raise Failed(visible(", and ".join(faults)))
+    if report.only_lost_shares_stand:
+        raise Failed(f"not all old shares are erased, and their loss is only claimed. {report.verdict}", 4)
     if report.only_kits_stand:
         raise Failed("the old shares are erased, but the custodians of a recovery kit can still recover a key", 3)
-
-
-def _unverified(report: Report) -> Report:
-    """Return the report under a failing verdict, because whoever reads its page doesn't see the exit status."""
-    verdict = "NOT verified: some parties match none of your cards"
-    warnings = [*report.warnings, f"If the parties are real, {report.verdict}."]
-    return replace(report, verdict=verdict, warnings=warnings, is_settled=False, only_kits_stand=False)
+    if not cards:
+        yield from ("", "No company was verified. Get each company's card from that company, and add --cards FILE.")
 
 
 def _write_page(report: Report, path: Path) -> None:

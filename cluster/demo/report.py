@@ -22,6 +22,11 @@ def cards_of(cluster: Cluster) -> str:
     return cards
 
 
+def findings_in(report: str) -> list[str]:
+    """Return a report's lines, except those that say whose cards were used."""
+    return [line for line in report.splitlines() if not line.startswith("Cards: ")]
+
+
 def verify_report(story: Story, cluster: Cluster, *, move_id: str, cards: str, folder: Path) -> None:
     """Save the proof, the cards and the page in `folder`, and run the verifier in a process of its own."""
     with story.step("An auditor verifies A's report offline, with the companies' cards") as show:
@@ -34,7 +39,7 @@ def verify_report(story: Story, cluster: Cluster, *, move_id: str, cards: str, f
         command = [sys.executable, "-m", "reshare.verify_moves", *files]
         done = subprocess.run(command, cwd=_PACKAGES, capture_output=True, text=True, timeout=PATIENCE, check=False)
         check(done.returncode == 0, f"the verifier refuses the proof: {done.stdout}{done.stderr}")
-        check(done.stdout == report.text, "the verifier's report differs from A's")
+        check(findings_in(done.stdout) == findings_in(report.text), "the verifier's report differs from A's")
         show("vertex verify_moves proof.jsonl --cards cards.txt")
         reshare = [part for part in done.stdout.split("\n\n") if part.startswith("Reshare")][-1]
         for line in (*reshare.splitlines(), report.verdict):

@@ -85,6 +85,10 @@ class Key:
     unsigned_decisions: dict[Record, str] = field(default_factory=dict)  # each with its attempt's rid
     has_unmoved_shares: bool = False
     kits: dict[bytes, Header] = field(default_factory=dict)  # by id
+    named_reshares: set[str] = field(default_factory=set)  # the rids that the file must have
+    named_parties: set[bytes] = field(default_factory=set)  # those that must occur in it
+    writers: set[bytes] = field(default_factory=set)  # the parties of the vertices that wrote it
+    is_excerpt: bool = True  # it has only filtered proofs of 0.3.0, which lack the reshares that their ledgers name
 
     def add_kits(self, certificates: Iterable[bytes]) -> None:
         """Verify and add recovery kits. Raise BadProof."""
@@ -119,18 +123,23 @@ class Evidence:
     moves: list[MoveLine] = field(default_factory=list)
     lacks_ledger: bool = False
 
-    def add_key(self, line: KeyLine) -> None:
-        """Verify and add a key's line. Raise ValueError."""
+    def add_key(self, line: KeyLine, start: Start | None = None) -> None:
+        """Verify and add a key's line, of the proof that begins with `start`. Raise ValueError."""
         key = self.keys.setdefault(line.public_key, Key(line.public_key, line.name))
         key.names = {bytes.fromhex(party): name for party, name in line.names.items()} | key.names
         key.declarations.update(declarations.parse(bytes.fromhex(each)) for each in line.declarations)
         key.held += line.held
         key.add_kits(map(bytes.fromhex, line.kits))
+        key.writers.update(bytes.fromhex(party) for party, name in line.names.items() if start and name == start.vertex)
+        key.is_excerpt &= line.reshares is None and start is not None and start.is_filtered
+        if line.reshares is not None:
+            key.named_reshares.update(line.reshares)
+            key.named_parties.update(map(bytes.fromhex, line.names))
 
     def add_move(self, line: MoveLine) -> None:
         """Add a move's line. Raise Mismatch if it names an unknown key."""
         for each in line.keys:
-            self._key(each.public_key)
+            self._key(each.public_key).named_reshares.update([each.rid] if each.rid else ())
         self.moves.append(line)
 
     def add_reshare(self, line: ReshareLine) -> None:
@@ -140,7 +149,8 @@ class Evidence:
         if line.preimage is None:
             if line.receipts or line.decisions:
                 raise BadProof("the signed description of the reshare (preimage) is missing")
-            key.undealt[line.rid] = line
+            if line.rid not in key.undealt or line.is_given_up:  # an earlier proof has it as still running
+                key.undealt[line.rid] = line
             return
         about = _statement_in(line)
         key.add_kits(each for kit_id, each in about.kits.items() if kit_id not in key.kits)

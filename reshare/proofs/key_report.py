@@ -9,6 +9,7 @@ from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
 from reshare.proofs import outcomes
 from reshare.proofs.evidence import Attempt, Key
 from reshare.proofs.findings import Remnant, open_quorums, remnants_of
+from reshare.proofs.gaps import advice_about, gaps_in
 from reshare.proofs.words import Block, Cards, Names, Section, claimed, decision_text, short, when
 
 _KINDS = {
@@ -31,14 +32,22 @@ class KeyReport:
         self._in_order = sorted(self._remnants.values(), key=lambda each: (self.names.of(each.party), each.place))
         self.standing = [each for each in self._in_order if each.exists]
         self._replaced = Counter(each.statement.old.gid for each in key.completed)
+        self._gaps = gaps_in(key, self.names)
+        # The shares and copies that are recorded as lost. A whole key signs alone, so its loss ends nothing.
+        self._lost = [x for x in self.standing if x.lost_at and not x.is_current and x.kind not in WHOLE_KEY]
+
+    @property
+    def lost_shares(self) -> int:
+        """The number of shares that are recorded as lost. A share and its backups count once."""
+        return len({(each.party, each.gid) for each in self._lost})
 
     def problems(self) -> Iterator[str]:
-        """Yield the reasons why the key is not settled."""
+        """Yield the reasons why the key is not settled. Lost shares are one only if they could sign."""
         if not self._replaced or self.key.has_unmoved_shares:
             yield "It has not moved, so its shares are still in use."
         holders = defaultdict(set)
         for each in self.standing:
-            if not each.is_current:
+            if not each.is_current and each not in self._lost:
                 holders[each.kind].add(each.party)
         for kind, parties in holders.items():
             yield f"May still exist: {_KINDS[kind]} at {self.names.listed(parties)}."
@@ -50,6 +59,16 @@ class KeyReport:
             yield f"Several reshares of generation {short(gid)} are complete, so several quorums can sign."
         for attempt in self.key.attempts.values():
             yield from self._faults(attempt)
+        if gaps := [each for each in self._gaps if not each.is_out_of_scope]:
+            yield advice_about(gaps, self.names)
+
+    def remarks(self) -> Iterator[str]:
+        """Yield what the reader must know even if the key has no problem."""
+        for kind in dict.fromkeys(each.kind for each in self._lost):
+            holders = self.names.listed({each.party for each in self._lost if each.kind == kind})
+            yield f"Recorded as lost, and NOT erased: {_KINDS[kind]} at {holders}."
+        if gaps := [each for each in self._gaps if each.is_out_of_scope]:
+            yield f"The verdict covers only a part of its history. {advice_about(gaps, self.names)}"
 
     def _faults(self, attempt: Attempt) -> Iterator[str]:
         for party, conduct in attempt.parties.items():
@@ -60,10 +79,17 @@ class KeyReport:
             if kinds >= {CONFIRMED, ABORTED} or kinds >= {STORED, FAILED}:
                 yield f"{who} signed receipts that contradict each other."
 
-    def unproven(self) -> set[str]:
-        """Return the claimed names of the parties of complete reshares that no card names."""
-        parties = (party for attempt in self.key.completed for party in attempt.parties)
-        return {self.names.of(party) for party in parties if not self.names.is_proven(party)}
+    def unproven(self) -> set[bytes]:
+        """Return the parties of complete reshares that no card names.
+
+        A party that was lost before it signed an outcome or an erasure is none of them. No card could name it, and the
+        verdict relies on no statement of it.
+        """
+        parties = {party for attempt in self.key.completed for party in attempt.parties}
+        conducts = (pair for attempt in self.key.attempts.values() for pair in attempt.parties.items())
+        signers = {party for party, conduct in conducts if conduct.vertices or conduct.signed(DELETED)}
+        silent = {each.party for each in self._lost if each.kind == "share"} - signers
+        return {party for party in parties - silent if not self.names.is_proven(party)}
 
     def standing_block(self) -> Block:
         """Return the table of the shares and copies that may still exist."""

@@ -4,6 +4,7 @@ A proof begins with a `Start` and ends with an `End`. A key comes before its res
 Only `preimage`, `receipts`, `decisions`, `declarations` and `kits` are signed. All other fields are claims.
 """
 
+import re
 from collections.abc import Sequence
 from typing import Annotated, Literal
 
@@ -38,13 +39,31 @@ class _Line(Struct, frozen=True, tag_field="line"):
     pass
 
 
-class Start(_Line, frozen=True, tag="start"):
-    """The vertex that wrote the proof, and what was asked for."""
+class EndedCard(Struct, frozen=True):
+    """A card that the writer's operators have replaced or removed. `replaced_by` has the digits of the new card.
+
+    The card itself is left out, because an auditor must get it from another company.
+    """
+
+    name: str
+    digits: str
+    time: Time
+    replaced_by: str | None
+
+
+class Start(_Line, frozen=True, tag="start", omit_defaults=True):
+    """The vertex that wrote the proof, what was asked for, and the former cards of its peers."""
 
     format: str
     vertex: str
     time: Time
     scope: str
+    former_cards: list[EndedCard] = []
+
+    @property
+    def is_filtered(self) -> bool:
+        """True if only a move or a period was asked for."""
+        return bool(re.search(r"\Athe move |, (from|until) [0-9]{4}", self.scope))
 
 
 class Held(Struct, frozen=True):
@@ -60,7 +79,10 @@ class Held(Struct, frozen=True):
 
 
 class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
-    """A key, the names of its parties, and its ledger."""
+    """A key, the names of its parties, its ledger, and the `rid` of each of its attempts in this proof.
+
+    Release 0.3.0 writes no `reshares`. Its names and its ledger can be about reshares that its filter leaves out.
+    """
 
     public_key: Hex
     name: str
@@ -68,6 +90,7 @@ class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
     declarations: list[Hex]
     held: list[Held]
     kits: list[Hex] = []  # certificates
+    reshares: list[Id] | None = None
 
 
 class ReshareLine(_Line, frozen=True, tag="reshare"):
@@ -84,6 +107,10 @@ class ReshareLine(_Line, frozen=True, tag="reshare"):
     receipts: list[Hex]
     decisions: dict[Id, list[Record]] = {}
     unsigned_decisions: list[Record] = []
+
+    @property
+    def is_given_up(self) -> bool:
+        return self.state in ("aborted", "superseded")
 
 
 class MovedLine(Struct, frozen=True):

@@ -65,7 +65,7 @@ class _Reader:
             case Start():
                 self._evidence.starts.append(line)
             case KeyLine():
-                self._evidence.add_key(line)
+                self._evidence.add_key(line, self._evidence.starts[-1])
             case ReshareLine():
                 self._evidence.add_reshare(line)
             case MoveLine():

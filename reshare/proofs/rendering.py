@@ -36,13 +36,7 @@ def _lines(report: Report) -> Iterator[str]:
 
 def as_html(report: Report) -> str:
     """Return the report as an HTML element, in which all text is escaped."""
-    tone = (
-        "unsettled"
-        if not (report.is_settled or report.only_kits_stand)
-        else "doubtful"
-        if report.warnings
-        else "settled"
-    )
+    tone = "unsettled" if report.is_refused or not report.is_final else "doubtful" if report.warnings else "settled"
     parts = [_tags("h1", TITLE), _tags("p", *report.sentences), f'<div class="verdict {tone}">']
     parts += [_tags("strong", report.verdict), _tags("p", *report.warnings), "</div>"]
     for section in report.sections:

@@ -1,9 +1,9 @@
 """The report for auditors: a verdict, what may still exist, what signatures prove, and what the file only claims."""
 
-from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from reshare.proofs.card_report import CardReport, Source, distinct
 from reshare.proofs.evidence import Evidence
 from reshare.proofs.key_report import KeyReport
 from reshare.proofs.lines import MoveLine
@@ -12,8 +12,10 @@ from reshare.proofs.words import Block, Cards, Section, claimed, decision_text, 
 
 _LEGEND = "Text in [brackets] is only claimed by the file. Times are in UTC, by each vertex's own clock."
 _NO_LEDGER = "Format 1 has no ledger, so parked shares and further copies may exist. `vertex-client report` shows them."
+_LOSS = "A loss is only the writer's claim, which no signature proves. A lost share may still exist, and be found."
 _LIMITS = (
-    "No signature shows that the file has every reshare and every copy. Compare it with another company's proof.",
+    "No signature shows that the file has a key's first and last reshares, each failed attempt and each copy. "
+    "Compare it with another company's proof.",
     "An erasure is its holder's signed statement. No protocol can prove that data was forgotten.",
 )
 
@@ -24,7 +26,9 @@ class Report:
 
     `is_settled`: each key has new shares, and no old share, parked share, old backup, whole key or kit is left.
     `only_kits_stand`: the keys would be settled without their recovery kits.
+    `only_lost_shares_stand`: besides any kits, all that is left are shares recorded as lost, too few to sign.
     `unproven`: the claimed names of the parties that no card names.
+    `is_refused`: the reader has given cards, and they don't name all parties.
     """
 
     verdict: str
@@ -34,69 +38,75 @@ class Report:
     sentences: Sequence[str]
     sections: Sequence[Section]
     only_kits_stand: bool = False
+    only_lost_shares_stand: bool = False
+    is_refused: bool = False
+
+    @property
+    def is_final(self) -> bool:
+        """True if no holder has anything left to erase."""
+        return self.is_settled or self.only_kits_stand or self.only_lost_shares_stand
 
 
-def report_of(evidence: Evidence, cards: Cards) -> Report:
-    """Return the report about a verified proof. `cards` must come from the reader, and never from the file."""
-    cards = _distinct(cards)
+def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Report:
+    """Return the report about a verified proof. `cards` must come from the `source`, and never from the file.
+
+    The worst finding is the verdict, and the warnings have all findings.
+    """
+    cards = distinct(cards, evidence)
     keys = [KeyReport(key, cards) for key in evidence.keys.values()]
+    identities = CardReport(evidence, keys, cards, source)
     unsettled = [f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.problems()))]
-    unproven = sorted({name for key in keys for name in key.unproven()})
-    warnings = list(unsettled)
-    if kits := [block for key in keys for block in key.kit_blocks()]:
+    kits, has_losses = [block for key in keys for block in key.kit_blocks()], any(key.lost_shares for key in keys)
+    verdict = _verdict(evidence, keys, len(unsettled)) + ", but a recovery kit stands" * (bool(kits) and not unsettled)
+    warnings = [*unsettled, *(f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.remarks())))]
+    if has_losses:
+        warnings.append(_LOSS)
+    if kits:
         warnings.append(f"Recovery kits stand: {len(kits)}. No reshare revokes them.")
     if backups := sum(each.count for key in keys for each in key.standing if each.is_current):
         warnings.append(f"Backups of the current shares exist: {backups}.")
-    if unproven:
-        more = f" and {len(unproven) - 10} more" if len(unproven) > 10 else ""
-        warnings.append(f"No card proves which company is behind {', '.join(unproven[:10])}{more}.")
+    if identities.refusal and unsettled:
+        warnings.append(f"Also {identities.refusal}.")
+    warnings += identities.warnings()
+    if identities.refusal and not unsettled:
+        warnings.append(f"If the parties are real, {verdict}.")
+        verdict = identities.refusal
     if evidence.lacks_ledger:
         warnings.append(_NO_LEDGER)
-    written = [
+    written = dict.fromkeys(
         f"About {claimed(each.scope)}, written by {claimed(each.vertex)} at {claimed(when(each.time))}."
-        for each in dict.fromkeys(evidence.starts)
-    ]
+        for each in evidence.starts
+    )
     standing = [key.standing_block() for key in keys if key.standing] + kits
     sections = [
         *([Section("What may still exist", (), standing)] if standing else []),
-        *_vertices(keys, cards),
+        *identities.sections(),
         *(key.proven() for key in keys),
         Section("What the file only claims", _LIMITS, list(dict.fromkeys(_claims(evidence, keys)))),
     ]
-    only_kits = bool(kits) and not unsettled
-    verdict = _verdict(evidence, len(unsettled)) + ", but a recovery kit stands" * only_kits
-    return Report(verdict, not (unsettled or kits), unproven, warnings, [*written, _LEGEND], sections, only_kits)
+    return Report(
+        verdict=verdict,
+        is_settled=not (unsettled or has_losses or kits),
+        unproven=identities.unproven,
+        warnings=warnings,
+        sentences=[*written, identities.origin, _LEGEND],
+        sections=sections,
+        only_kits_stand=bool(kits) and not (unsettled or has_losses),
+        only_lost_shares_stand=has_losses and not unsettled,
+        is_refused=bool(identities.refusal),
+    )
 
 
-def _verdict(evidence: Evidence, unsettled: int) -> str:
-    total = len(evidence.keys)
+def _verdict(evidence: Evidence, keys: Sequence[KeyReport], unsettled: int) -> str:
+    total = len(keys)
     if unsettled:
         return f"{unsettled} of {total} keys are NOT settled"
+    if losses := [key.lost_shares for key in keys if key.lost_shares]:
+        shares = "one share" if sum(losses) == 1 else f"{sum(losses)} shares"
+        return f"{len(losses)} of {total} keys: {shares} lost, too few to sign. All other old shares are erased"
     moved = all(any(not each.is_refresh for each in key.completed) for key in evidence.keys.values())
     done = "have moved" if moved or evidence.lacks_ledger else "have new shares"
     return f"{total} of {total} keys {done}, and all their old shares are erased"
-
-
-def _distinct(cards: Cards) -> Cards:
-    """Add digits to the names that several cards have, because each vertex chooses its own name."""
-    count = Counter(cards.values())
-    return {digits: name if count[name] == 1 else f"{name} ({digits})" for digits, name in cards.items()}
-
-
-def _vertices(keys: Sequence[KeyReport], cards: Cards) -> Iterator[Section]:
-    names = defaultdict(set)
-    for key in keys:
-        for party, vertices in key.key.vertices().items():
-            for digits in vertices:
-                names[digits].add(cards.get(digits) or key.names.of(party))
-    rows = [
-        (", ".join(sorted(found)[:3]), digits, "matches" if digits in cards else "NONE")
-        for digits, found in names.items()
-    ]
-    if rows:
-        text = "Each of these vertices and its parties have signed each other. Compare the digits with each company."
-        table = Block("", (), ("Vertex", "Digits", "Card"), sorted(rows))
-        yield Section("What signatures prove: the vertices", [text], [table])
 
 
 def _claims(evidence: Evidence, keys: Sequence[KeyReport]) -> Iterator[Block]:

@@ -46,7 +46,7 @@ class Names:
     def of(self, party: bytes) -> str:
         """Return the name of a party's vertex."""
         if self.is_proven(party):
-            return " and ".join(sorted(self._cards[each] for each in self._vertices[party]))
+            return " and ".join(sorted({self._cards[each] for each in self._vertices[party]}))
         return claimed(self._claimed.get(party) or f"party {encode_keygen_id(party)[:12]}")
 
     def listed(self, parties: Iterable[bytes]) -> str:

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from django.db.models import Q, QuerySet
+from django.db.models import Q, QuerySet, Subquery
 
 from audit.searching import cleaned
 from audit.spans import span_of
@@ -44,7 +44,8 @@ def scope_of(
         attempts = attempts.filter(Q(moved__in=moved) | absent)
         words.append(f"the move {move.id}")
     if key is not None:
-        attempts, moved = attempts.filter(identity=key.identity_id), moved.filter(share__identity=key.identity_id)
+        key_ids = _with_earlier_stays(key)
+        attempts, moved = attempts.filter(identity__in=key_ids), moved.filter(share__identity__in=key_ids)
         words.append(f"the key {key.title}")
     words = words or ["all keys" if user is None else f"the keys of the API user {user.name}"]
     if user is not None:
@@ -62,6 +63,14 @@ def scope_of(
         attempts = attempts.filter(Q(created_at__lt=after) | Q(moved__in=moved))
         words.append(f"until {cleaned(end)}")
     return Scope(", ".join(words), attempts, moved, (key.identity_id,) if key and len(words) == 1 else (), user)
+
+
+def _with_earlier_stays(key: KeyShare) -> list[UUID]:
+    """Return the id of a share's key. If this vertex had left it and joined again, add the ids that it had before."""
+    rows = Reshare.objects.filter(public_key=key.public_key)
+    joined = rows.filter(identity=key.identity_id, role=Reshare.Role.JOINING).values("created_at")[:1]
+    left = rows.filter(role=Reshare.Role.DEPARTING, completed_at__lt=Subquery(joined))
+    return [key.identity_id, *left.values_list("identity", flat=True)]
 
 
 def _span(name: str, typed: str) -> tuple[datetime | None, datetime | None]:

@@ -1,15 +1,17 @@
 """The proof for auditors about a move, a key or a period, and this vertex's report about it."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
 from typing import cast
 from uuid import UUID
 
 from django.conf import settings
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
 from audit.models import Decision, Holding
-from audit.peer_names import peers_by_digits
+from audit.peer_names import former_cards, peers_by_digits
 from keys import clock, vertex_identity
 from keys.cards.signed import digits_of
 from keys.models import KeyShare, Receipt, Scheme, Statement
@@ -24,35 +26,61 @@ from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.kits import header_in
 from reshare.proofs import lines
 from reshare.proofs.evidence import Conduct
-from reshare.proofs.lines import MAX_RESHARES, Held, KeyLine, MovedLine, MoveLine, ReshareLine
+from reshare.proofs.lines import MAX_RESHARES, EndedCard, Held, KeyLine, MovedLine, MoveLine, ReshareLine
 from reshare.proofs.outcomes import Record
 from reshare.proofs.reading import read
 from reshare.proofs.report import Report, report_of
+from reshare.services.proof_history import connecting_attempts
 from reshare.services.proof_scopes import Scope
 from vertex.errors import ApiError
 
 
 def proof_of(scope: Scope) -> str:
     """Return the text of a proof. Raise ApiError if the scope is empty or too large."""
-    attempts = scope.attempts.exclude(rid=None).select_related("identity").defer("hellos")
-    rows = list(attempts.order_by("created_at", "id")[: MAX_RESHARES + 1])
+    rows = _loaded(scope.attempts.exclude(rid=None))
     asked = MovedKey.objects.filter(Q(id__in=scope.moved) | Q(id__in=[row.moved_id for row in rows]))
     asked = asked.filter(facts__public_key__regex="^[0-9a-f]{64,66}$")  # a refused request may have named no key
     moved = list(asked.select_related("move", "share").defer("share__sealed_share").order_by("id")[: MAX_RESHARES + 1])
-    if max(len(rows), len(moved)) > MAX_RESHARES:
-        text = f"a report can have at most {MAX_RESHARES:,} reshares: ask for a shorter period, or for one key"
-        raise ApiError("bad_request_params", text)
-    keys = list(_keys(scope, rows, moved))
-    if not keys:
+    _check_size(max(len(rows), len(moved)))
+    titles, public_keys = _keys(scope, rows, moved)
+    if not titles:
         raise ApiError("not_found", f"there is no reshare or move to report for {scope.text}")
-    start = lines.Start(f"vertex-moves/{lines.FORMAT}", settings.VERTEX_NAME, clock.now(), scope.text)
-    return lines.encode([start, *keys, *_reshares(rows), *_moves(moved, rows)])
+    # Each key comes with its whole ledger, so that no narrow scope hides a share or a copy.
+    ledger = list(Holding.objects.filter(key_id__in=public_keys).order_by("since", "id"))
+    holdings = [each for each in ledger if not each.is_present_share]  # such a row only records a loss
+    kits = certificates_of(titles, user=scope.user)
+    kit_gids = {header_in(kit).gid for found in kits.values() for kit in found.values()}
+    own, inherited = connecting_attempts(public_keys, rows, holdings, kit_gids)
+    _check_size(len(rows) + len(own) + len(inherited))
+    rows = sorted([*rows, *_loaded(Reshare.objects.filter(id__in=own)), *inherited], key=lambda row: row.created_at)
+    keys = {key: _KeyParts(key, title, list(kits[key].values())) for key, title in titles.items()}
+    for row in rows:
+        keys[_public_key(row)].attempts.append(row)
+    for each in holdings:
+        keys[public_keys[each.key_id]].holdings.append(each)
+    names = _names({party for key in keys.values() for party in key.parties}, moved, ledger)
+    cards = [EndedCard(each.name, each.digits, each.ended_at, each.replaced_by) for each in former_cards()]
+    start = lines.Start(f"vertex-moves/{lines.FORMAT}", settings.VERTEX_NAME, clock.now(), scope.text, cards)
+    return lines.encode([start, *(key.line(names) for key in keys.values()), *_reshares(rows), *_moves(moved, rows)])
 
 
 def report_about(proof: str) -> Report:
-    """Verify a proof as an auditor does, with the cards of this vertex and its peers."""
-    own = vertex_identity.public_pem()
-    return report_of(read(proof), {**peers_by_digits(), **({digits_of(own): settings.VERTEX_NAME} if own else {})})
+    """Verify this vertex's proof as an auditor does, with its own card and its peers' present and former ones."""
+    evidence, own = read(proof), vertex_identity.public_pem()
+    used = {digits for key in evidence.keys.values() for bound in key.vertices().values() for digits in bound}
+    former = {each.digits: each.name for each in former_cards() if each.digits in used}
+    cards = {**former, **peers_by_digits(), **({digits_of(own): settings.VERTEX_NAME} if own else {})}
+    return report_of(evidence, cards, "writer")
+
+
+def _loaded(attempts: QuerySet[Reshare]) -> list[Reshare]:
+    return list(attempts.select_related("identity").defer("hellos").order_by("created_at", "id")[: MAX_RESHARES + 1])
+
+
+def _check_size(reshares: int) -> None:
+    if reshares > MAX_RESHARES:
+        text = f"a report can have at most {MAX_RESHARES:,} reshares: ask for a shorter period, or for one key"
+        raise ApiError("bad_request_params", text)
 
 
 def _public_key(row: Reshare | KeyShare) -> str:
@@ -65,8 +93,8 @@ def _named_key(moved: MovedKey) -> str:
     return named[-64:] if moved.share and moved.share.scheme == Scheme.BIP340 else named
 
 
-def _keys(scope: Scope, rows: Sequence[Reshare], moved: Sequence[MovedKey]) -> Iterator[KeyLine]:
-    """Yield each key with its whole ledger, so that no narrow scope hides a share or a copy."""
+def _keys(scope: Scope, rows: Sequence[Reshare], moved: Sequence[MovedKey]) -> tuple[dict[str, str], dict[UUID, str]]:
+    """Return the title of each public key in a proof, and the public key of each of this vertex's keys in it."""
     titles = {_named_key(each): each.facts["name"] for each in moved}
     titles = {_public_key(row): "a key" for row in rows} | titles
     public_keys = {row.identity_id: _public_key(row) for row in rows}
@@ -74,21 +102,42 @@ def _keys(scope: Scope, rows: Sequence[Reshare], moved: Sequence[MovedKey]) -> I
     shares = KeyShare.objects.filter(identity__in=[*public_keys, *asked, *scope.keys]).exclude(public_key=None)
     for share in shares.order_by("identity", "-created_at").distinct("identity").defer("sealed_share"):
         public_keys[share.identity_id], titles[_public_key(share)] = _public_key(share), share.title
-    holdings, parties = defaultdict(list), defaultdict(set)
-    for each in Holding.objects.filter(key_id__in=public_keys).order_by("since", "id"):
-        holdings[public_keys[each.key_id]].append(each)
-        parties[public_keys[each.key_id]].add(bytes(each.party).hex())
-    for row in rows:
-        parties[_public_key(row)].update(row.old_parties, row.new_parties)
-    kits = certificates_of(titles, user=scope.user)
-    for public_key, found in kits.items():
-        parties[public_key].update(party.hex() for kit in found.values() for party in header_in(kit).parties)
-    names = _names(set().union(*parties.values()), moved, [each for found in holdings.values() for each in found])
-    for public_key, title in titles.items():
-        named = {party: names[party] for party in sorted(parties[public_key]) if names[party]}
-        declared = [bytes(each.declaration).hex() for each in holdings[public_key] if each.declaration]
-        held = [_held(each) for each in holdings[public_key] if not each.ended_at]
-        yield KeyLine(public_key, title, named, declared, held, list(kits[public_key].values()))
+    return titles, public_keys
+
+
+@dataclass
+class _KeyParts:
+    """The rows from which a key's line is made."""
+
+    public_key: str
+    title: str
+    kits: list[str]
+    attempts: list[Reshare] = field(default_factory=list)
+    holdings: list[Holding] = field(default_factory=list)
+
+    @cached_property
+    def _covered(self) -> list[Holding]:
+        """The holdings that stand, and the ended ones of the generations in this proof."""
+        gids = {bytes(gid or b"") for row in self.attempts if row.digest for gid in (row.gid, row.new_gid)}
+        return [each for each in self.holdings if not each.ended_at or not gids or bytes(each.gid) in gids]
+
+    @cached_property
+    def parties(self) -> set[str]:
+        """The parties (hex) that occur in the key's lines."""
+        found = {party for row in self.attempts if row.digest for party in (*row.old_parties, *row.new_parties)}
+        found.update(party.hex() for kit in self.kits for party in header_in(kit).parties)
+        return found.union(bytes(each.party).hex() for each in self._covered)
+
+    def line(self, names: Mapping[str, str]) -> KeyLine:
+        return KeyLine(
+            public_key=self.public_key,
+            name=self.title,
+            names={party: names[party] for party in sorted(self.parties) if names[party]},
+            declarations=[bytes(each.declaration).hex() for each in self._covered if each.declaration],
+            held=[_held(each) for each in self._covered if not each.ended_at],
+            kits=self.kits,
+            reshares=list(dict.fromkeys(row.attempt for row in self.attempts)),
+        )
 
 
 def _names(parties: set[str], moved: Sequence[MovedKey], holdings: Sequence[Holding]) -> dict[str, str]:
@@ -116,7 +165,8 @@ def _reshares(rows: Sequence[Reshare]) -> Iterator[ReshareLine]:
 
 
 def _reshare(row: Reshare, preimage: bytes | None, stored: list[bytes], records: list[Record]) -> ReshareLine:
-    party, own, kept = bytes(row.identity.public), Conduct(), []
+    party = bytes(row.identity.public) if row.identity_id else b""  # this vertex had none in an inherited attempt
+    own, kept = Conduct(), []
     for encoded in stored:
         if preimage and lines.is_evidence(receipt := parse_unverified(encoded), verified_statement(preimage)):
             kept.append(encoded.hex())

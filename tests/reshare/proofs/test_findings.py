@@ -3,7 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from tests.reshare.proofs.made import NOW, RECORD, Made, verdict_on
+from reshare.proofs.reading import read
+from reshare.proofs.report import report_of
+from tests.reshare.proofs.made import CARDS, NOW, RECORD, Made, verdict_on
 
 
 def aborted(destroyed):
@@ -78,6 +80,39 @@ def test_only_signatures_settle_a_key(case):
     make, words = (SETTLED | UNSETTLED)[case]
     settled, text = verdict_on(make(Made()))
     assert (settled, words in text) == (case in SETTLED, True), text
+
+
+def lost(made, *holdings, erased="ab", **more):
+    """Return a proof in which these holdings, such as "c share", are recorded as lost."""
+    return made.proof(erased=erased, held=[made.held(*each.split(), lost_at=NOW) for each in holdings], **more)
+
+
+def parked_and_lost(names, destroyed):
+    other = Made(1)
+    return aborted(destroyed) + other.proof(erased="", held=[other.held(x, "parked", True, lost_at=NOW) for x in names])
+
+
+FINAL, NOT_FINAL = "one share lost, too few to sign", "are NOT settled"
+LOSSES = {
+    "share of a party that has signed nothing": (lambda m: lost(m, "c share"), FINAL),
+    "share and its backup": (lambda m: lost(m, "c share", "c backup"), FINAL),
+    "parked share": (lambda m: m.proof() + parked_and_lost("d", destroyed="ab"), FINAL),
+    "shares of two generations": (lambda m: lost(m, "c share") + parked_and_lost("d", destroyed="ab"), "2 shares lost"),
+    "share whose backup is not lost": (lambda m: lost(m, "c share", declared=[m.declared("c", "backup")]), NOT_FINAL),
+    "share and another party's backup": (lambda m: lost(m, "c share", "a backup"), NOT_FINAL),
+    "enough parked shares": (lambda m: m.proof() + parked_and_lost("bd", destroyed="a"), NOT_FINAL),
+    "share beside a parked one": (lambda m: lost(m, "c share") + aborted(destroyed="ab"), NOT_FINAL),
+    "whole key": (lambda m: lost(m, "c share", "c export"), NOT_FINAL),
+    "share of a key that has not moved": (lambda m: lost(m, "c share", erased="a"), NOT_FINAL),
+}
+
+
+@pytest.mark.parametrize("case", LOSSES)
+def test_losses_are_final_only_if_they_are_all_that_remains_and_cannot_sign(case):
+    make, verdict = LOSSES[case]
+    report = report_of(read(make(Made())), CARDS)
+    assert verdict in report.verdict, report.warnings
+    assert (report.is_settled, report.only_lost_shares_stand) == (False, verdict != NOT_FINAL)
 
 
 @pytest.mark.parametrize(

@@ -93,6 +93,16 @@ def test_report_of_a_key_has_its_refreshes_parked_shares_and_backups(vertex, old
     assert re.findall("May still exist: (.*?) at", report(admin)["text"]) == ["backup of a share"]
 
 
+def test_loss_of_a_present_share_leaves_the_key_settled(vertex, old, admin):
+    share = new_parties(old, refresh(vertex, old))[0].share
+    present = {"gid": share.gid, "origin": share.gid, "threshold": 2, "is_old": False, "party": old[2].identity}
+    Holding.objects.create(
+        key_id=share.identity_id, kind="share", since=timezone.now(), lost_at=timezone.now(), **present
+    )
+    answer = report(admin)
+    assert (answer["settled"], answer["only_lost_shares_stand"]) == (True, False)
+
+
 def test_report_says_that_older_releases_sign_no_outcome(vertex, old, admin, monkeypatch):
     monkeypatch.setattr(own_outcome, "field_for", lambda *_: {})
     refresh(vertex, old)
@@ -155,6 +165,8 @@ def test_console_links_to_a_page_with_the_words_of_the_verifier(vertex, old, adm
     for each in (page, answer["page"]):
         assert words(html.unescape(re.sub("<[^>]+>", " ", each))) == words(answer["text"])
     assert "[&lt;i&gt;x) y]" in page
+    for printed in (page[page.index("<article") :], answer["page"], answer["text"]):
+        assert re.search("Cards: the audited vertex.* vertex verify_moves proof.jsonl --cards cards.txt", printed)
     assert re.search(r"NOT settled.*\[z\] +old share .*recorded as lost", answer["text"], re.S)
     download = auditor.get(url, {"move_id": move.id, "download": 1})
     assert download.text.splitlines()[1:] == answer["proof"].splitlines()[1:]

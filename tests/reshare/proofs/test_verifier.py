@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from keys.cards.signed import parse_card
 from reshare import verify_moves
 from tests.peers.made import new_keys
 from tests.saved import saved_forms
@@ -18,6 +19,8 @@ from tests.saved import saved_forms
 STORED = Path(__file__).parents[1] / "stored"
 PROOF, CARDS = (STORED / "moves-2.jsonl").read_text(), (STORED / "cards-2.txt").read_text()
 LINES, EACH_CARD = PROOF.splitlines(keepends=True), CARDS.split()
+RECOVERED = (STORED / "moves-2-recovered.jsonl").read_text()  # `test_gaps` describes it
+*PRESENT_CARDS, OLD_CARD = (STORED / "cards-2-recovered.txt").read_text().split()
 PUBLIC_KEY = json.loads(LINES[1])["public_key"]
 
 
@@ -58,6 +61,32 @@ def test_verdict_claims_no_success_if_a_card_is_missing(run, tmp_path):
     verdict = "NOT verified: some parties match none of your cards"
     assert (code, printed.splitlines()[0]) == (1, verdict)
     assert f'"verdict unsettled">\n<strong>{verdict}' in (tmp_path / "page").read_text()
+
+
+def test_missing_card_does_not_displace_an_unsettled_key(run):
+    status, printed = run(re.sub('"lost_at":"[^"]*"', '"lost_at":null', RECOVERED), [*PRESENT_CARDS[1:], OLD_CARD])
+    assert (status, printed.splitlines()[0]) == (1, "1 of 1 keys are NOT settled")
+    assert "Also NOT verified: some parties match none of your cards" in printed
+    assert f"The card of [a] with the digits {parse_card(PRESENT_CARDS[0]).digits} is missing" in printed
+
+
+def test_replaced_card_is_named_and_must_come_from_the_reader(run, tmp_path):
+    digits = parse_card(OLD_CARD).digits
+    status, printed = run(RECOVERED, PRESENT_CARDS, ["--page", str(tmp_path / "page")])
+    assert (status, printed.splitlines()[0]) == (1, f"NOT verified: you also need the old card of [b] ({digits})")
+    for shown in (printed, (tmp_path / "page").read_text()):
+        assert re.search(r"take it from \[a\].* `vertex-client peers former-cards`", shown)
+    status, printed = run(RECOVERED, [*PRESENT_CARDS, OLD_CARD])
+    assert status == 4
+    assert printed.startswith("1 of 1 keys: one share lost, too few to sign. All other old shares are erased\n")
+    assert re.search(rf"\n  b +{digits} +matches \[old card, replaced ", printed)
+    assert "A loss is only the writer's claim" in printed
+
+
+def test_page_says_whose_cards_were_used(run, tmp_path):
+    for name, cards in {"none, so anybody could have made up": (), "those that were given to": [CARDS]}.items():
+        assert run(cards=cards, options=["--page", str(tmp_path / name)])[0] == 0
+        assert f"Cards: {name}" in (tmp_path / name).read_text()
 
 
 def test_saved_proofs_and_cards_give_the_same_report(run):

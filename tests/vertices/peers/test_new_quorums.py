@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from vertex_client import Vertex
 
+from cluster.demo.report import findings_in
 from tests.vertices.contract import SCHEMES
 from tests.vertices.outside import until
 from tests.vertices.peers.companies import Companies
@@ -203,7 +204,8 @@ def test_each_vertex_proves_the_move_that_the_leaver_had_rejected(users: Users, 
         with Vertex(users[name].url, users.api_keys[name]) as vertex:
             ran = command(vertex, "report", str(tmp_path / name), "--key", key.public_key, "--at", name)
         checked = verify_offline(tmp_path / name, "--cards", str(cards))
-        assert (ran.exit_code, checked.returncode, checked.stdout) == (0, 0, ran.stdout), ran.stderr + checked.stderr
+        assert (ran.exit_code, checked.returncode) == (0, 0), ran.stderr + checked.stderr
+        assert findings_in(checked.stdout) == findings_in(ran.stdout)
         assert re.search(
             r"Left: c\. Joined: d\..*\n  c +leaves, absent[^\n]* rejected [^\n]* erased 2", ran.stdout, re.S
         )

@@ -223,6 +223,7 @@ class Report:
 
     `settled`: each key has new shares, and no old share, parked share, old backup, whole key or kit is left.
     `only_kits_stand`: the keys would be settled without their recovery kits.
+    `only_lost_shares_stand`: besides any kits, all that is left are shares recorded as lost, too few to sign.
     """
 
     verdict: str
@@ -231,3 +232,4 @@ class Report:
     page: str = field(repr=False)
     proof: str = field(repr=False)
     only_kits_stand: bool = False
+    only_lost_shares_stand: bool = False

@@ -35,7 +35,8 @@ def report(
         )
         _write_new([(file, answer.proof), *([(page, answer.page)] if page else [])])
         if session.json:
-            session.line(as_json({"verdict": answer.verdict, "settled": answer.settled, "text": answer.text}))
+            shown = ("verdict", "settled", "only_kits_stand", "only_lost_shares_stand", "text")
+            session.line(as_json({name: getattr(answer, name) for name in shown}))
         else:
             session.line("\n".join(map(printable, answer.text.splitlines())))
 

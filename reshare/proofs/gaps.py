@@ -1,0 +1,103 @@
+"""The gaps that a proof reveals: reshares that it lacks, although it refers to them or to their generations.
+
+A key's complete reshares must form one chain, and the chain must include each generation that the file names.
+"""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+
+from mpc.kit.header import Header
+from reshare.proofs.evidence import Key
+from reshare.proofs.words import Names, claimed, short
+
+
+@dataclass(frozen=True)
+class Gap:
+    """Something that a file `lacks`, in words. The vertices of `parties` know it.
+
+    `is_out_of_scope`: it is no part of the history that the file covers, so it only causes a warning.
+    """
+
+    lacks: str
+    parties: Collection[bytes] = ()
+    is_out_of_scope: bool = False
+
+
+def gaps_in(key: Key, names: Names) -> list[Gap]:
+    """Return the gaps in the evidence about a key."""
+    gaps = list(_named_reshares(key))
+    if key.attempts:  # without any, the key has not moved
+        gaps += [*_broken_chain(key), *_named_generations(key), *_named_parties(key, names)]
+    return gaps
+
+
+def advice_about(gaps: Collection[Gap], names: Names) -> str:
+    """Return the sentences that say what is missing, and from which vertices to get it."""
+    parties = {party for gap in gaps for party in gap.parties}
+    source = f"another holder's proof (one of {names.listed(parties)})" if parties else "another holder's proof"
+    lacks = " ".join(f"The file lacks {gap.lacks}." for gap in gaps)
+    return f"{lacks} Get {source} of the whole key, and join the files."
+
+
+def _used_generations(key: Key) -> dict[bytes, tuple[bytes, ...]]:
+    """Return the parties of each generation that has dealt, or that a complete reshare has made. The newest is last."""
+    found = {}
+    for attempt in sorted(key.attempts.values(), key=lambda each: each.time):
+        about = attempt.statement
+        found[about.old.gid] = about.old.identities
+        if attempt.is_complete:
+            found[about.gid_new] = about.new_identities
+    return found
+
+
+def _broken_chain(key: Key) -> Iterator[Gap]:
+    """Yield each generation without a complete reshare, except the present one."""
+    used, replaced = _used_generations(key), {each.statement.old.gid for each in key.completed}
+    called_old = {bytes.fromhex(each.gid) for each in key.held if each.is_old and each.kind != "parked"}
+    remaining = [gid for gid in used if gid not in replaced]
+    for gid in remaining:
+        if gid != remaining[-1] or gid in called_old:
+            yield Gap(f"the reshare that replaced generation {short(gid)}", used[gid])
+
+
+def _named_reshares(key: Key) -> Iterator[Gap]:
+    described = {each.statement.rid.hex() for each in key.attempts.values()}
+    for rid in sorted(key.named_reshares - described - key.undealt.keys()):
+        yield Gap(f"the reshare {rid[:12]}, which it names")
+    for rid, line in key.undealt.items():
+        if rid not in described and not line.is_given_up:
+            yield Gap(f"the signed description of the reshare {rid[:12]}, which is {claimed(line.state)}")
+
+
+def _named_generations(key: Key) -> Iterator[Gap]:
+    """Yield the generations that only declarations, the ledger or kits name."""
+    used = _used_generations(key).keys()
+    dealt = used | {each.statement.gid_new for each in key.attempts.values()}
+    holdings = [(each.gid, each.kind, each.party) for each in key.declarations]
+    holdings += [(bytes.fromhex(each.gid), each.kind, bytes.fromhex(each.party)) for each in key.held]
+    named: dict[bytes, set[bytes]] = {}
+    for gid, kind, party in holdings:
+        if gid not in (dealt if kind == "parked" else used):
+            named.setdefault(gid, set()).add(party)
+    standing = {bytes.fromhex(each.gid) for each in key.held if each.is_old or each.lost_at}
+    for gid, parties in sorted(named.items()):
+        lacks = f"the reshares of generation {short(gid)}, which its ledger names"
+        yield Gap(lacks, parties, is_out_of_scope=key.is_excerpt and gid not in standing)
+    for kit in key.kits.values():
+        if kit.gid not in used:
+            lacks = f"the reshares of generation {short(kit.gid)}, which made the recovery kit {short(kit.id)}"
+            yield Gap(lacks, kit.parties, is_out_of_scope=key.is_excerpt or _joined_after(key, kit))
+
+
+def _joined_after(key: Key, kit: Header) -> bool:
+    """Return whether the writers joined the key after this kit was made. A reshare names the kits made before it."""
+    later = [each.statement.old.identities for each in key.completed if kit.id in each.statement.kits]
+    return bool(key.writers) and any(key.writers.isdisjoint((*kit.parties, *old)) for old in later)
+
+
+def _named_parties(key: Key, names: Names) -> Iterator[Gap]:
+    known = {party for each in key.attempts.values() for party in each.parties}
+    known |= {party for kit in key.kits.values() for party in kit.parties}
+    known |= {each.party for each in key.declarations} | {bytes.fromhex(each.party) for each in key.held}
+    if strangers := key.named_parties - known:
+        yield Gap(f"the reshares in which {names.listed(strangers)} took part")
