@@ -73,7 +73,7 @@ def _named_generations(key: Key) -> Iterator[Gap]:
     """Yield the generations that only declarations, the ledger or kits name."""
     used = _used_generations(key).keys()
     dealt = used | {each.statement.gid_new for each in key.attempts.values()}
-    holdings = [(each.gid, each.kind, each.party) for each in key.declarations]
+    holdings: list[tuple[bytes, str, bytes]] = [(each.gid, each.kind, each.party) for each in key.declarations]
     holdings += [(bytes.fromhex(each.gid), each.kind, bytes.fromhex(each.party)) for each in key.held]
     named: dict[bytes, set[bytes]] = {}
     for gid, kind, party in holdings:
