@@ -6,7 +6,7 @@ Ledger, pages, metrics, report and verifier all take it from here.
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Generic, Literal, Protocol, TypeVar
+from typing import Any, Generic, Literal, Protocol, TypeVar
 
 from audit.declarations import WHOLE_KEY
 
@@ -18,16 +18,17 @@ class Held(Protocol):
     whose reshare can still complete in time.
     """
 
+    # mypy doesn't resolve a model's fields when it checks the bound of `H`, so these can't have their real types.
     @property
-    def party(self) -> bytes | memoryview: ...
+    def party(self) -> Any: ...
     @property
-    def gid(self) -> bytes | memoryview: ...
+    def gid(self) -> Any: ...
     @property
-    def kind(self) -> str: ...
+    def kind(self) -> Any: ...
     @property
-    def threshold(self) -> int: ...
+    def threshold(self) -> Any: ...
     @property
-    def is_old(self) -> bool: ...
+    def is_old(self) -> Any: ...
 
 
 H = TypeVar("H", bound=Held)
@@ -53,7 +54,7 @@ class Remains(Generic[H]):
 
     @property
     def threshold(self) -> int:
-        return min(holding.threshold for holding in self.holdings)
+        return min(int(holding.threshold) for holding in self.holdings)
 
     @property
     def parties(self) -> int:

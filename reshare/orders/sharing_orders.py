@@ -64,7 +64,7 @@ def agree(
     """
     about = {"parties": sorted(parties), "restored": restored, "unsigned": sorted(unsigned)}
     SharingOrder.objects.update_or_create(
-        identity=identity, gid=gid, kind=Kind.AGREE, defaults={"actor": decision.decided_by, "about": about}
+        identity=identity, gid=gid, kind=Kind.AGREE, defaults={"actor": decision.decided_by or "", "about": about}
     )
 
 
