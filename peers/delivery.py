@@ -43,9 +43,9 @@ def _handle(received: Received) -> None:
             revived.record_answer(received, content)
         case WhichParties():
             parties.answer_question(received, content)
-            ledger.compare(received, content.ledger)
+            ledger.compare(received, content.ledger, drill_days=content.drill_days)
         case Accounts():
-            ledger.compare(received, content.digests, content.entries, turn=content.turn)
+            ledger.compare(received, content.digests, content.entries, turn=content.turn, drill_days=content.drill_days)
         case Parties():
             holds = parties.learn_answer(received, content)
             replies.record_parties(content.topic, peer.name, holds=bool(holds))

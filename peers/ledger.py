@@ -48,18 +48,21 @@ def sweep() -> None:
 def ledger_task(generations: list[tuple[str, str]]) -> None:
     """Send the digests of these keys' generations to their holders. Ask all peers about parties without a name."""
     digests, unnamed = defaultdict[str, dict[str, str]](dict), dict[bytes, bytes]()
+    drill_days = {}
     for key_id, gid in generations:
         account = Account(UUID(key_id), bytes.fromhex(gid))
         audience = account.audience()
         holders = {bytes(party): name for party, name in holders_of(audience)}
         _name_holders(account, holders)
         for name in filter(None, holders.values()):
-            digests[name][gid] = account.digest
+            digests[name][gid], drill_days[gid] = account.digest, account.drill_days
         shares = KeyShare.objects.filter(identity=account.key_id).exclude(chain_code=None)
         for code in shares.values_list("chain_code", flat=True)[:1] if audience - holders.keys() else ():
             unnamed |= dict.fromkeys(audience - holders.keys(), bytes(code or b""))
     for name in Peer.objects.values_list("name", flat=True) if unnamed else list(digests):
-        send_if_possible(name, msgspec.structs.replace(question_for(uuid4(), unnamed), ledger=digests[name]))
+        days = {gid: drill_days[gid] for gid in digests[name] if drill_days[gid]}
+        question = question_for(uuid4(), unnamed)
+        send_if_possible(name, msgspec.structs.replace(question, ledger=digests[name], drill_days=days))
 
 
 def _name_holders(account: Account, holders: Mapping[bytes, str | None]) -> None:
@@ -68,15 +71,22 @@ def _name_holders(account: Account, holders: Mapping[bytes, str | None]) -> None
         Holding.objects.filter(id=row.id).update(holder=holders[bytes(row.party)] or settings.VERTEX_NAME)
 
 
-def compare(received: Received, digests: Mapping[str, str], entries: Sequence[Entry] = (), *, turn: int = 0) -> None:
+def compare(
+    received: Received,
+    digests: Mapping[str, str],
+    entries: Sequence[Entry] = (),
+    *,
+    turn: int = 0,
+    drill_days: Mapping[str, str] = {},
+) -> None:
     """Store a peer's entries, and answer with this vertex's evidence about the generations that still differ."""
     work = 10 * len(digests) + sum(10 + len(each.receipts) + len(each.declarations) for each in entries)
-    work += sum(10 * len(each.kits) + len(each.drills) for each in entries)
+    work += sum(10 * len(each.kits) + len(each.drills) + 2 * len(each.dated_drills) for each in entries)
     if not work or not reconciled() or _is_flood(received.peer, work):
         return
     take_in_worker(entries, actor=received.peer.actor)
     if turn < _LAST_TURN:
-        for letter in _letters(_differences(received.peer, digests, turn), turn + 1):
+        for letter in _letters(_differences(received.peer, digests, drill_days, turn), turn + 1):
             received.answer(letter)
 
 
@@ -86,16 +96,20 @@ def _is_flood(peer: Peer, number: int) -> bool:
     return bool(read > _A_MINUTE)
 
 
-def _differences(peer: Peer, digests: Mapping[str, str], turn: int) -> Iterator[tuple[str, str, list[Entry]]]:
-    """Yield each generation that differs, with this vertex's digest and entries.
+def _differences(
+    peer: Peer, digests: Mapping[str, str], drill_days: Mapping[str, str], turn: int
+) -> Iterator[tuple[str, Account | None]]:
+    """Yield each generation that differs, with this vertex's account of it.
 
     A peer outside the key gets the same answer as for an unknown generation.
     """
     for gid, digest in digests.items():
         accounts = [each for each in accounts_of(bytes.fromhex(gid)) if _may_read(peer, each)]
         if not accounts and not turn:
-            yield gid, "", []
-        yield from ((gid, each.digest, list(each.entries())) for each in accounts if each.digest != digest)
+            yield gid, None
+        for each in accounts:
+            if each.digest != digest or drill_days.get(gid, each.drill_days) != each.drill_days:
+                yield gid, each
 
 
 def _may_read(peer: Peer, account: Account) -> bool:
@@ -103,17 +117,19 @@ def _may_read(peer: Peer, account: Account) -> bool:
     return bool(held_by(peer.name, account.audience())) or present_share(account.key_id).state in KeyShare.ENDED
 
 
-def _letters(differences: Iterator[tuple[str, str, list[Entry]]], turn: int) -> Iterator[Accounts]:
+def _letters(differences: Iterator[tuple[str, Account | None]], turn: int) -> Iterator[Accounts]:
     """Yield letters that are small enough. A generation's digest travels with its last entry."""
     letter, size = Accounts(turn), 0
-    for gid, digest, entries in differences:
-        for entry in entries:
+    for gid, account in differences:
+        for entry in account.entries() if account else ():
             length = len(msgspec.json.encode(entry))
             if letter.entries and (size + length > _LETTER_BYTES or len(letter.entries) == MAX_LISTED):
                 yield letter
                 letter, size = Accounts(turn), 0
             letter.entries.append(entry)
             size += length
-        letter.digests[gid] = digest
+        letter.digests[gid] = account.digest if account else ""
+        if account and account.drill_days:
+            letter.drill_days[gid] = account.drill_days
     if letter.digests:
         yield letter

@@ -1,5 +1,6 @@
 """The ledger's recovery kits, and their drills."""
 
+from datetime import UTC, date
 from functools import cached_property
 
 from django.db import models
@@ -31,12 +32,18 @@ class Kit(models.Model):
 
 
 class KitDrill(models.Model):
-    """A checked drill of one custodian. It proves nothing before enough custodians have drills with the same points."""
+    """A checked drill of one custodian. It proves nothing before enough custodians have drills with the same points.
+
+    `dated` is the newest `DatedDrill` with this number and these points, and `day` its day. Without one, `day` is the
+    earliest day on which another vertex has stored the drill, if one has stated that.
+    """
 
     id = models.CharField(primary_key=True, max_length=64, editable=False)  # a hash of all fields but the proof
     kit_id = models.CharField(max_length=64, db_index=True)
-    encoded = models.BinaryField()
-    since = models.DateTimeField()
+    encoded = models.BinaryField()  # without a date
+    since = models.DateTimeField()  # when this vertex stored it
+    dated = models.BinaryField(null=True)
+    day = models.DateField(null=True)
 
     class Meta:
         default_permissions = ()
@@ -47,3 +54,9 @@ class KitDrill(models.Model):
     @cached_property
     def drill(self) -> Drill:
         return decode(Drill, bytes(self.encoded))
+
+    @property
+    def counts_from(self) -> date:
+        """The day of the drill, or else the first day on which a vertex is known to have stored it."""
+        stored = self.since.astimezone(UTC).date()
+        return stored if self.day is None else self.day if self.dated is not None else min(self.day, stored)

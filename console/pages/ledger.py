@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from datetime import datetime
+from datetime import UTC, datetime, time, timedelta
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -27,7 +27,7 @@ from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
 from peers.models import KitFile
 from reshare.ledger.decisions import DESTROYED, HOLDER
-from reshare.ledger.kits import shares_with_kits
+from reshare.ledger.kits import NOTICE, lapsing_kits, shares_with_kits
 from reshare.ledger.losses import FOUND, LOST
 from reshare.ledger.selectors import KeyLedger, kits_of, ledgers_of, ledgers_of_keys
 from reshare.ledger.survival import Condition, Survival
@@ -192,6 +192,12 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
     if due := [each for each in holdings.totals() if each["state"] == "due" and each["kind"] in Holding.COPIES]:
         title = f"Old backups or whole keys still count: {sum(each['number'] for each in due)}"
         yield title, "Their holders must destroy them, and state that", min(each["oldest"] for each in due)
+    lapsing = [kit for _, kit in lapsing_kits()]
+    for protects, state in ((False, "too old, so they no longer count"), (True, "almost a year old")):
+        if days := [each.lapses_on for each in lapsing if each.lapses_on and each.protects == protects]:
+            title = f"The drills for the recovery kits of {len(days)} key{pluralize(len(days))} are {state}"
+            since = datetime.combine(min(days), time.min, UTC) - (NOTICE if protects else timedelta())
+            yield title, "Ask the custodians for new drills", since
 
 
 def losses() -> list[Loss]:

@@ -25,7 +25,7 @@ _WORDS = {
     ),
     Condition.LOST: (
         "can't sign, and is lost: too few shares and backups are left",
-        "Only a copy that gives the whole key, or a kit that was never drilled, could still bring it back.",
+        "Only a copy that gives the whole key, or a kit without recent drills, could still bring it back.",
         "the funds could be lost for ever",
     ),
 }
@@ -86,7 +86,8 @@ def _without_losses(found: Survival, *, has_kits: bool) -> tuple[str, str]:
         text, lost = f"{text} Backups can restore {found.backups} of them.", f"{lost} without a backup"
     if has_kits:
         return (
-            f"{text} Losing {lost} may lose the funds for ever, because too few custodians have drilled its kit.",
+            f"{text} Losing {lost} may lose the funds for ever, "
+            "because too few custodians have drilled its kit within a year.",
             "warn",
         )
     return f"{text} Losing {lost} loses the funds for ever. A recovery kit prevents that.", "warn"

@@ -53,10 +53,12 @@ def _parser(prog: str) -> ArgumentParser:
 
     each = add("drill", pieces.drill, "Prove that a custodian can open kits. This reveals nothing.", _kits, _own_key)
     each.add_argument("--out", **_FILE, help="new file for the proofs, which an operator adds at a vertex")
+    each.add_argument("--undated", action="store_true", help="write proofs without a date, for a vertex of 0.3.0")
 
     each = add("open", pieces.open_pieces, "Seal a custodian's pieces to the recovering machine.", _kits, _own_key, _to)
     each.add_argument("--out", **_FILE, help="new file for the sealed pieces")
     each.add_argument("--drill", action="store_true", help="do what the command `drill` does")
+    each.set_defaults(undated=False)
 
     each = add("recover", pieces.recover, "Combine custodians' pieces, and write the keys.", _kits, _own_key, _output)
     each.add_argument("--piece", **_FILE, **_REPEATED, required=True, help="result of `open`; repeat it for each")

@@ -3,6 +3,7 @@
 from argparse import Namespace
 from collections import defaultdict
 from collections.abc import Iterator
+from datetime import UTC, date, datetime
 
 from keys.kits.custodians import fingerprint
 from keys.kits.files import DRILL, PIECE, block, blocks_at
@@ -13,6 +14,7 @@ from keys.kits.whole_key import WholeKey
 from keys.kits.writing import check_new, write_new
 from mpc.errors import Malformed
 from mpc.kit import recovery
+from mpc.kit.parts import Kit
 from mpc.sealing import seal
 from mpc.wire import decode, encode
 from vertex_input.errors import InputError
@@ -25,6 +27,8 @@ def drill(options: Namespace) -> Iterator[str]:
     yield from _open(options, None)
     if options.out:
         yield f"The drill has passed. Give {options.out} to an operator. It contains no secret."
+        if not options.undated:
+            yield f"It is dated {_today()} by this machine's clock, and counts for a year from that day."
     else:
         yield "The drill has passed. A vertex counts it only with the proof that --out writes."
 
@@ -86,9 +90,20 @@ def _open(options: Namespace, machine: bytes | None) -> Iterator[str]:
             piece = recovery.open_piece(kit, key)
         notes = {"key": saved.title, "custodian": own}
         if machine is None:
-            blocks.append(block(DRILL, encode(recovery.prove_drill(kit, piece)), **notes))
+            blocks.append(_drill_block(kit, piece, None if options.undated else _today(), notes))
         else:
             blocks.append(block(PIECE, seal(machine, encode(piece), PURPOSE), **notes, machine=fingerprint(machine)))
         yield f"{saved.title}: opened as custodian {piece.number}"
     if options.out:
         write_new(options.out, "".join(blocks), secret=False)
+
+
+def _today() -> date:
+    return datetime.now(UTC).date()
+
+
+def _drill_block(kit: Kit, piece: recovery.Piece, day: date | None, notes: dict[str, str]) -> str:
+    if day is None:
+        return block(DRILL, encode(recovery.prove_drill(kit, piece)), **notes)
+    with faults_of("the drill can't be dated"):
+        return block(DRILL, encode(recovery.prove_dated_drill(kit, piece, day)), **notes, date=day.isoformat())

@@ -5,10 +5,12 @@ Each kit must come from `mpc.kit.parts.verified`.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable
+from datetime import date, timedelta
+from typing import Annotated
 
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+from msgspec import Meta
 
 from mpc import proofs
 from mpc.errors import Malformed
@@ -20,6 +22,8 @@ from mpc.protocol import SystemRng
 from mpc.secret import Secret
 from mpc.sharing import evaluate, lagrange
 from mpc.wire import Count, Hash, Message, Points, Proof, Scalar, SecretMessage
+
+_EPOCH = date(1970, 1, 1)
 
 
 class Piece(SecretMessage):
@@ -37,6 +41,18 @@ class Drill(Message):
     number: Count
     points: Points
     proof: Proof
+
+
+class DatedDrill(Message):
+    """A drill, and a second proof that also covers its day, `days` after 1970-01-01. 0.3.0 gets only `drill`."""
+
+    drill: Drill
+    days: Annotated[int, Meta(ge=0, le=(date.max - _EPOCH).days)]
+    proof: Proof
+
+    @property
+    def day(self) -> date:
+        return _EPOCH + timedelta(days=self.days)
 
 
 def open_piece(kit: Kit, key: X25519PrivateKey) -> Piece:
@@ -68,34 +84,53 @@ def recover(kit: Kit, pieces: Iterable[Piece]) -> Secret:
 
 def prove_drill(kit: Kit, piece: Piece) -> Drill:
     """Return the proof that a custodian has this piece."""
-    header, points, rng = kit.header, tuple(point.to_bytes() for point in kit.points), SystemRng()
-    rng.absorb(piece.value, header.id, *points)
+    points = tuple(point.to_bytes() for point in kit.points)
+    return Drill(
+        kit.header.id, piece.number, points, _prove(kit.header, piece, TH("kit/drill", kit.header.id, *points))
+    )
+
+
+def prove_dated_drill(kit: Kit, piece: Piece, day: date) -> DatedDrill:
+    """Return the proof that a custodian has this piece on this day (UTC). Raises Malformed for a day before 1970."""
+    if day < _EPOCH:
+        raise Malformed("the clock is before 1970")
+    drill, days = prove_drill(kit, piece), (day - _EPOCH).days
+    return DatedDrill(drill, days, _prove(kit.header, piece, _dated_subject(drill, days)))
+
+
+def _prove(header: Header, piece: Piece, subject: bytes) -> bytes:
+    rng = SystemRng()
+    rng.absorb(piece.value, subject)
     value, key = header.group.decode_scalar(piece.value), header.custodians[piece.number - 1].key
-    proof = proofs.prove_share(header.group, value, key, TH("kit/drill", header.id, *points), rng.draw)
-    return Drill(header.id, piece.number, points, proof)
+    return proofs.prove_share(header.group, value, key, subject, rng.draw)
+
+
+def _dated_subject(drill: Drill, days: int) -> bytes:
+    return TH("kit/dated-drill", drill.kit, days.to_bytes(4, "big"), *drill.points)
 
 
 def check_drill(header: Header, drill: Drill) -> None:
-    """Raise Malformed unless the drill proves a piece of the header's key. This needs no copy of the kit."""
-    _check_place(header, drill)
-    if len(drill.points) != header.threshold or drill.points[0] != header.public_key:
-        raise Malformed("the drill is for another key or threshold")
-    group, key = header.group, header.custodians[drill.number - 1].key
-    point = evaluate(group, list(map(group.decode, drill.points)), drill.number)
-    subject = TH("kit/drill", header.id, *drill.points)
-    if point.is_identity or not proofs.verify_share(group, point, key, subject, drill.proof):
-        raise Malformed(f"the proof in the drill of custodian {drill.number} is wrong")
-
-
-def drilled(drills: Iterable[Drill]) -> set[int]:
-    """Return the numbers of the most custodians whose checked drills of one kit have the same points.
+    """Raise Malformed unless the drill proves a piece of the header's key. This needs no copy of the kit.
 
     Invented points allow false drills for up to m − 1 custodians. But m drills with equal points need the private key.
     """
-    numbers = defaultdict(set)
-    for drill in drills:
-        numbers[drill.points].add(drill.number)
-    return max(numbers.values(), key=len, default=set())
+    _check_place(header, drill)
+    if len(drill.points) != header.threshold or drill.points[0] != header.public_key:
+        raise Malformed("the drill is for another key or threshold")
+    _check_proof(header, drill, TH("kit/drill", header.id, *drill.points), drill.proof)
+
+
+def check_dated_drill(header: Header, dated: DatedDrill) -> None:
+    """Do `check_drill`, and check that the custodian has chosen the day. The caller must refuse future days."""
+    check_drill(header, dated.drill)
+    _check_proof(header, dated.drill, _dated_subject(dated.drill, dated.days), dated.proof)
+
+
+def _check_proof(header: Header, drill: Drill, subject: bytes, proof: bytes) -> None:
+    group, key = header.group, header.custodians[drill.number - 1].key
+    point = evaluate(group, list(map(group.decode, drill.points)), drill.number)
+    if point.is_identity or not proofs.verify_share(group, point, key, subject, proof):
+        raise Malformed(f"the proof in the drill of custodian {drill.number} is wrong")
 
 
 def _check_place(header: Header, given: Piece | Drill) -> None:

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from audit.holdings import disputed, old_quorums
 from keys.models import KeyShare, Message, Stop
 from node.health import readiness
+from node.notices.drills import lapsing_drills
 from node.notices.notice import Notice
 from reshare.models import Reshare
 from vertex import metrics
@@ -41,6 +42,7 @@ class Alarms:
     def __init__(self) -> None:
         self._since: dict[tuple[str, str, str], datetime] = {}
         self._read_at: datetime | None = None
+        self._drills: list[Notice] = []
         self._totals: list[tuple[datetime, Counter[str]]] = []  # of signatures, by outcome
 
     def notices(self, now: datetime) -> Iterator[Notice]:
@@ -48,6 +50,8 @@ class Alarms:
         if self._read_at is None or abs(now - self._read_at) >= READ_EVERY:
             standing = [*_standing(), *([("failing", "", "")] if self._signatures_fail(now) else [])]
             self._since, self._read_at = {each: self._since.get(each, now) for each in standing}, now
+            self._drills = list(lapsing_drills())
+        yield from self._drills
         # A stop is read each time, because it can end between two readings of the others.
         stops = {("stopped", each.stopped_at.isoformat(), "keys/stop/"): self._read_at for each in Stop.objects.all()}
         for (name, about, page), since in (stops | self._since).items():

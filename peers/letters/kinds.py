@@ -116,6 +116,7 @@ class WhichParties(Letter, frozen=True, tag="which_parties"):
     cursor: Annotated[str, Meta(max_length=100)] = ""
     statements: Statements = []
     ledger: Digests = {}
+    drill_days: Digests = {}  # as in `Accounts`
 
 
 class Parties(Letter, frozen=True, tag="parties"):
@@ -130,12 +131,14 @@ class Parties(Letter, frozen=True, tag="parties"):
 class Accounts(Letter, frozen=True, tag="accounts"):
     """The sender's evidence about generations on which two ledgers differ, and its own digest for each, by `gid`.
 
-    An empty digest asks for the recipient's evidence. `turn` counts the letters of this exchange.
+    An empty digest asks for the recipient's evidence. `turn` counts the letters of this exchange. `drill_days` has
+    second digests, of the days from which drills count. Release 0.3.0 neither sends nor compares them.
     """
 
     turn: Annotated[int, Meta(ge=1)]
     digests: Digests = {}
     entries: Annotated[list[Entry], Meta(max_length=MAX_LISTED)] = []
+    drill_days: Digests = {}
 
 
 Content = Accounts | Invitation | Answer | Decided | Settled | WhichParties | Parties | Ask | Position | Start | End

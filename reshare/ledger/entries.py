@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import date
 from functools import cached_property
 from typing import Annotated
 from uuid import UUID
@@ -24,13 +25,14 @@ from keys.shares.kits import read_kits
 from mpc.hashing import TH
 from reshare.engine.snapshot import attempt_of, rule_receipts
 from reshare.evidence import preimages
-from reshare.ledger.kits import MAX_RECEIVED_DRILLS, StandingKit, with_drills
+from reshare.ledger.kits import StandingKit, with_drills
 from reshare.models import Reshare
 from reshare.rule import facts
 from vertex.errors import ApiError
 
 MAX_RECEIPT_BYTES = 300_000  # of one entry, so that no party can make it too large for a letter
 _DECISIVE = (receipts.DELETED, receipts.ABORTED, receipts.FAILED)
+_Days = Annotated[dict[str, date], Meta(max_length=receipts.MAX_RECEIPTS)]
 _Signed = Annotated[list[bytes], Meta(max_length=receipts.MAX_RECEIPTS)]
 
 
@@ -42,7 +44,9 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     receipts: _Signed = []
     declarations: _Signed = []
     kits: _Signed = []  # certificates
-    drills: _Signed = []
+    drills: _Signed = []  # without dates. Release 0.3.0 ignores the next two fields
+    dated_drills: _Signed = []
+    drills_stored_on: _Days = {}  # by `KitDrill.id`
 
 
 @dataclass(frozen=True)
@@ -108,8 +112,14 @@ class Account:
         rids = {row.rid for row in self.decided}
         signed = {(x.subject, x.party, x.kind) for x in self.signed if x.subject in rids and x.kind in _DECISIVE}
         declared = {(x.gid, x.party, x.kind, x.serial) for x in map(declarations.parse, self.declared)}
-        kits = sorted((kit.id, sorted(each.id for each in drills)) for kit, drills in self.kits)
+        kits = sorted((each.kit.id, sorted(drill.id for drill in each.drills)) for each in self.kits)
         return TH("account", msgspec.msgpack.encode([sorted(signed), sorted(declared), *kits])).hex()
+
+    @cached_property
+    def drill_days(self) -> str:
+        """A hash of the days from which drills count, or "" without drills. Release 0.3.0 computes only `digest`."""
+        days = sorted((x.id, x.dated is not None, x.counts_from) for each in self.kits for x in each.drills)
+        return TH("drill days", msgspec.msgpack.encode(days)).hex() if days else ""
 
     def entries(self) -> Iterator[Entry]:
         """Yield the evidence, in the order in which another vertex needs it.
@@ -120,9 +130,15 @@ class Account:
         yield from map(_entry_of, [*making.exclude(completed_at=None).defer("hellos"), *self.decided])
         if self.declared:
             yield Entry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
-        for kit, drills in self.kits:
-            encoded = [bytes(each.encoded) for each in drills[-MAX_RECEIVED_DRILLS:]]
-            yield Entry(self.gid, kits=[bytes(kit.certificate)], drills=encoded)
+        for standing in self.kits:
+            drills = standing.to_pass_on()
+            yield Entry(
+                self.gid,
+                kits=[bytes(standing.kit.certificate)],
+                drills=[bytes(each.encoded) for each in drills],
+                dated_drills=[bytes(each.dated) for each in drills if each.dated is not None],
+                drills_stored_on={each.id: each.counts_from for each in drills if each.dated is None},
+            )
 
     def audience(self) -> set[bytes]:
         """Return the parties that may learn this evidence: those of this generation, its attempts, and later ones."""

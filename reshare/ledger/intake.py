@@ -23,7 +23,6 @@ from keys.receipts.signed import ABORTED, Receipt
 from keys.shares.holdings import Generation, Source, store_declaration
 from mpc.errors import Malformed
 from mpc.kit.header import certified
-from mpc.kit.recovery import Drill
 from mpc.shares import chain_code_hash
 from mpc.statements import ReshareStatement
 from reshare.engine import holdings
@@ -31,7 +30,7 @@ from reshare.engine.executor import advance
 from reshare.engine.losses import wake_lost
 from reshare.evidence import preimages
 from reshare.ledger.entries import Account, Entry, accounts_of
-from reshare.ledger.kits import checked_drill, take_drills, take_kits
+from reshare.ledger.kits import CheckedDrill, checked_drills, take_drills, take_kits
 from reshare.models import Reshare
 from reshare.services.receive_receipts import check_receipt, parse_receipt, receive
 from vertex.errors import ApiError
@@ -44,7 +43,7 @@ class _Verified(NamedTuple):
     attempt: ReshareStatement | None
     declared: dict[bytes, Declaration]
     key_ids: set[UUID]
-    drills: list[Drill]
+    drills: list[CheckedDrill]
 
 
 def take(entries: Sequence[Entry], *, actor: str) -> int:
@@ -94,7 +93,8 @@ def _verify(entry: Entry, earlier: Sequence[_Verified]) -> _Verified:
         key_ids = set(KeyShare.objects.filter(public_key=header.public_key).values_list("identity", flat=True))
         if not key_ids:
             raise ApiError("bad_receipt", _OTHER_KEY)
-    return _Verified(entry, attempt, declared, key_ids, [checked_drill(each, headers) for each in entry.drills])
+    drills = checked_drills([*entry.drills, *entry.dated_drills], headers, entry.drills_stored_on)
+    return _Verified(entry, attempt, declared, key_ids, drills)
 
 
 def _check_agreed(attempt: ReshareStatement, signed: Sequence[Receipt]) -> None:

@@ -2,6 +2,10 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, date, timedelta
+from functools import cached_property
 from typing import NamedTuple
 
 from celery import shared_task
@@ -18,7 +22,8 @@ from keys.shares.kits import read_kits, record_kit, store_kit
 from mpc.errors import Malformed
 from mpc.hashing import TH
 from mpc.kit.header import Header
-from mpc.kit.recovery import Drill, check_drill, drilled
+from mpc.kit.recovery import DatedDrill, Drill, check_dated_drill, check_drill
+from mpc.shares import chain_code_hash
 from mpc.wire import decode, encode
 from vertex.celery import app
 from vertex.errors import ApiError
@@ -26,32 +31,99 @@ from vertex_input.errors import InputError
 
 # Anybody can invent drills for fewer than m custodians. Beyond this number for a kit, only operators add any.
 MAX_RECEIVED_DRILLS = 64
+DRILL_LIFE = timedelta(days=365)
+NOTICE = timedelta(days=30)  # the time before a kit lapses at which operators are warned
+_CLOCKS = timedelta(days=1)  # an offline machine may take its local time for UTC
 _TASK = "reshare.journal_kit"
 
 
-class StandingKit(NamedTuple):
-    """A kit with its drills."""
+@dataclass(frozen=True)
+class StandingKit:
+    """A kit with its drills, on the day `today`."""
 
     kit: Kit
     drills: list[KitDrill]
+    today: date
+
+    @cached_property
+    def agreeing(self) -> dict[int, KitDrill]:
+        """The drills that have the same points, by their custodians' numbers. Of several such sets, the best one.
+
+        Nobody can invent m drills with the same points, so invented ones never take the place of such a set.
+        """
+        sets = defaultdict[tuple[bytes, ...], dict[int, KitDrill]](dict)
+        for each in self.drills:
+            sets[each.drill.points][each.drill.number] = each
+        return max(sets.values(), key=lambda found: (self._end_of(found) or date.min, len(found)), default={})
+
+    def _end_of(self, drills: Mapping[int, KitDrill]) -> date | None:
+        days, needed = sorted(each.counts_from for each in drills.values()), self.kit.header.threshold
+        return days[-needed] + DRILL_LIFE if len(days) >= needed else None
 
     @property
     def drilled(self) -> set[int]:
-        """The numbers of the custodians whose drills agree."""
-        return drilled(each.drill for each in self.drills)
+        """The numbers of the custodians whose drills agree and still count."""
+        return {number for number, each in self.agreeing.items() if self.today < each.counts_from + DRILL_LIFE}
+
+    @property
+    def lapses_on(self) -> date | None:
+        """The first day on which too few drills count, or None if there have never been enough."""
+        return self._end_of(self.agreeing)
 
     @property
     def protects(self) -> bool:
-        """True if enough custodians have proved that they can open their copies."""
-        return len(self.drilled) >= self.kit.header.threshold
+        """True if enough custodians have proved within a year that they can open their copies."""
+        return self.lapses_on is not None and self.today < self.lapses_on
+
+    @property
+    def is_lapsing(self) -> bool:
+        """True if the kit has protected its key, and no longer does or soon won't."""
+        return self.lapses_on is not None and self.lapses_on <= self.today + NOTICE
+
+    def to_pass_on(self) -> list[KitDrill]:
+        """Return the drills that another vertex gets. The agreeing ones come first, so that the limit spares them."""
+        return sorted(self.drills, key=lambda each: each not in self.agreeing.values())[:MAX_RECEIVED_DRILLS]
+
+
+class CheckedDrill(NamedTuple):
+    """A drill with valid proofs. `stored_on` is another vertex's unsigned statement about a drill without a date."""
+
+    drill: Drill
+    dated: DatedDrill | None = None
+    stored_on: date | None = None
+
+    @property
+    def name(self) -> str:
+        """The id of its `KitDrill`."""
+        return TH("ledger drill", self.drill.kit, bytes((self.drill.number,)), *self.drill.points).hex()
+
+
+def _today() -> date:
+    return clock.now().astimezone(UTC).date()
 
 
 def with_drills(kits: Sequence[Kit]) -> list[StandingKit]:
     """Return these kits with their drills."""
-    drills = defaultdict(list)
+    drills, today = defaultdict(list), _today() if kits else date.min
     for each in KitDrill.objects.filter(kit_id__in=[kit.id for kit in kits]).order_by("since", "id"):
         drills[each.kit_id].append(each)
-    return [StandingKit(kit, drills[kit.id]) for kit in kits]
+    return [StandingKit(kit, drills[kit.id], today) for kit in kits]
+
+
+def lapsing_kits() -> list[tuple[KeyShare, StandingKit]]:
+    """Return the present share of each key whose protection by kits has ended or ends soon, with its best kit."""
+    oldest = clock.now() - DRILL_LIFE + NOTICE + timedelta(days=1)
+    aging = KitDrill.objects.filter(Q(day__lte=oldest.date()) | Q(since__lte=oldest)).values("kit_id")
+    present = KeyShare.objects.filter(state__in=KeyShare.SIGNING).defer("sealed_share")
+    public_keys = {bytes(kit.public_key) for kit in read_kits(Q(id__in=aging), user=None)}
+    kits = with_drills(read_kits(Q(public_key__in=public_keys), user=None))
+    best = {
+        (each.kit.header.public_key, each.kit.header.chain_code_hash): each
+        for each in sorted(kits, key=lambda each: each.lapses_on or date.min)
+    }
+    shares = present.filter(public_key__in=public_keys).order_by("created_at")
+    held = {(bytes(each.public_key or b""), chain_code_hash(bytes(each.chain_code or b""))): each for each in shares}
+    return [(held[key], each) for key, each in best.items() if key in held and each.is_lapsing]
 
 
 def shares_with_kits() -> QuerySet[KeyShare]:
@@ -75,13 +147,31 @@ def journal_kit_task(certificates: list[str]) -> None:
         record_kit(bytes.fromhex(each))
 
 
-def checked_drill(encoded: bytes, headers: Mapping[bytes, Header]) -> Drill:
-    """Return a drill of one of these kits, which are given by id. Raise Malformed."""
-    drill = decode(Drill, encoded)
-    if drill.kit not in headers:
-        raise Malformed(f"the kit {drill.kit.hex()[:12]} is not in this vertex's ledger")
-    check_drill(headers[drill.kit], drill)
-    return drill
+def _decoded(encoded: bytes) -> CheckedDrill:
+    """Return a drill with or without a date, not checked yet. Raise Malformed."""
+    with suppress(Malformed):
+        dated = decode(DatedDrill, encoded)
+        return CheckedDrill(dated.drill, dated)
+    return CheckedDrill(decode(Drill, encoded))
+
+
+def checked_drills(
+    encoded: Sequence[bytes], headers: Mapping[bytes, Header], stored_on: Mapping[str, date] = {}
+) -> list[CheckedDrill]:
+    """Return drills of these kits, which are given by id. `stored_on` has days by drills' names. Raise Malformed."""
+    found = list(map(_decoded, encoded))
+    for drill, dated, _ in found:
+        if drill.kit not in headers:
+            raise Malformed(f"the kit {drill.kit.hex()[:12]} is not in this vertex's ledger")
+        if dated is None:
+            check_drill(headers[drill.kit], drill)
+        else:
+            check_dated_drill(headers[drill.kit], dated)
+    latest = max((each.dated for each in found if each.dated), key=lambda dated: dated.days, default=None)
+    if latest is not None and latest.day > _today() + _CLOCKS:
+        whose = f"the drill of custodian {latest.drill.number}"
+        raise Malformed(f"{whose} has the future date {latest.day}: set that machine's clock, and repeat the drill")
+    return [each._replace(stored_on=stored_on.get(each.name)) for each in found]
 
 
 def add_drills(text: str, *, actor: str) -> int:
@@ -89,37 +179,54 @@ def add_drills(text: str, *, actor: str) -> int:
     check_permission(actor, PROPOSE)
     try:
         blocks = list(dict.fromkeys(files.blocks_in(text, files.DRILL, "the text")))
-        kits = read_kits(Q(id__in={decode(Drill, each).kit.hex() for each in blocks}), user=None)
-        headers = {kit.header.id: kit.header for kit in kits}
-        drills = [checked_drill(each, headers) for each in blocks]
+        kits = read_kits(Q(id__in={_decoded(each).drill.kit.hex() for each in blocks}), user=None)
+        drills = checked_drills(blocks, {kit.header.id: kit.header for kit in kits})
     except InputError as error:
         raise ApiError("bad_request_params", str(error)) from error
     except Malformed as error:
         raise ApiError("bad_request_params", f"a drill is not valid here: {error}") from error
-    return sum(_store_drill(each, actor) for each in drills)
+    return sum(_store_drill(each, actor) for each in _newest(drills))
 
 
-def take_drills(drills: Sequence[Drill], *, actor: str) -> int:
+def take_drills(drills: Sequence[CheckedDrill], *, actor: str) -> int:
     """Store checked drills from another vertex, and return the number of new ones.
 
-    A limit applies, except to a kit's m drills with equal points, which nobody can invent.
+    A limit applies, except to those that are stored and to a kit's m drills with equal points, which nobody can invent.
     """
-    agreeing = Counter((kit, points) for kit, points, _ in {(x.kit, x.points, x.number) for x in drills})
+    newest = _newest(drills)
+    stored = {x.id: x.drill for x in KitDrill.objects.filter(kit_id__in={each.drill.kit.hex() for each in newest})}
+    agreeing = Counter((x.kit, x.points) for x in (stored | {each.name: each.drill for each in newest}).values())
     fitting = (
-        x
-        for x in drills
-        if agreeing[x.kit, x.points] >= len(x.points)
-        or KitDrill.objects.filter(kit_id=x.kit.hex()).count() < MAX_RECEIVED_DRILLS
+        each
+        for each in newest
+        if each.name in stored
+        or agreeing[each.drill.kit, each.drill.points] >= len(each.drill.points)
+        or KitDrill.objects.filter(kit_id=each.drill.kit.hex()).count() < MAX_RECEIVED_DRILLS
     )
     return sum(_store_drill(each, actor) for each in fitting)
 
 
+def _newest(drills: Sequence[CheckedDrill]) -> list[CheckedDrill]:
+    """Return one drill of each name: the one with the latest date."""
+    return list({each.name: each for each in sorted(drills, key=lambda x: x.dated.days if x.dated else -1)}.values())
+
+
 @transaction.atomic
-def _store_drill(drill: Drill, actor: str) -> bool:
-    kit_id, now = drill.kit.hex(), clock.now()
-    name = TH("ledger drill", drill.kit, bytes((drill.number,)), *drill.points).hex()
-    fields = {"kit_id": kit_id, "encoded": encode(drill), "since": now}
-    if is_new := KitDrill.objects.get_or_create(id=name, defaults=fields)[1]:
-        Kit.objects.filter(id=kit_id).update(changed_at=now, due_at=now)
-        audit.record(action="kit.drilled", actor=actor, subject=kit_id, data={"number": drill.number})
+def _store_drill(checked: CheckedDrill, actor: str) -> bool:
+    """Store a drill unless a newer one has its name, and return whether it is new.
+
+    Only a later date renews a drill. A copy without its date never does, and `stored_on` can only make a drill older.
+    """
+    (drill, dated, stored_on), now = checked, clock.now()
+    fields = {"kit_id": drill.kit.hex(), "encoded": encode(drill), "since": now}
+    is_new = KitDrill.objects.get_or_create(id=checked.name, defaults=fields)[1]
+    row = KitDrill.objects.filter(id=checked.name)
+    if dated is not None:
+        is_new = bool(row.filter(Q(dated=None) | Q(day__lt=dated.day)).update(dated=encode(dated), day=dated.day))
+    elif stored_on is not None:
+        row.filter(Q(day=None) | Q(day__gt=stored_on), dated=None).update(day=stored_on)
+    if is_new:
+        Kit.objects.filter(id=drill.kit.hex()).update(changed_at=now, due_at=now)
+        data = {"number": drill.number} | ({"day": dated.day.isoformat()} if dated else {})
+        audit.record(action="kit.drilled", actor=actor, subject=drill.kit.hex(), data=data)
     return is_new

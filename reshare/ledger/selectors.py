@@ -102,6 +102,8 @@ def kits_of(ledger: KeyLedger) -> list[dict[str, Any]]:
             "since": each.kit.since,
             "threshold": each.kit.header.threshold,
             "protects": each.protects,
+            "lapses_on": each.lapses_on,
+            "is_lapsing": each.is_lapsing,
             "custodians": list(_custodians(each, ledger)),
         }
         for each in ledger.kits
@@ -112,6 +114,7 @@ def _custodians(standing: StandingKit, ledger: KeyLedger) -> Iterator[dict[str, 
     share = ledger.share
     present = set(share.parties) - ({bytes(share.identity.public).hex()} if share.state in KeyShare.ENDED else set())
     for number, each in enumerate(standing.kit.header.custodians, 1):
+        day = standing.agreeing[number].counts_from if number in standing.agreeing else None
         owner = None if each.owner == OUTSIDE else encode_keygen_id(each.owner)
         yield {
             "fingerprint": fingerprint(each.key),
@@ -119,6 +122,8 @@ def _custodians(standing: StandingKit, ledger: KeyLedger) -> Iterator[dict[str, 
             "holder": ledger.names.get(owner or ""),
             "has_left": owner is not None and each.owner.hex() not in present,
             "drilled": number in standing.drilled,
+            "drilled_on": day,
+            "drill_age": max(0, (standing.today - day).days) if day else None,
         }
 
 

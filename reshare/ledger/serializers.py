@@ -39,14 +39,18 @@ class LedgerCustodianAnswer(serializers.Serializer[Any]):
     keygen_id = KeygenId(allow_null=True, help_text="The party that is declared as its owner. Null for one outside.")
     holder = serializers.CharField(allow_null=True, help_text="The name of that party's vertex, if it is verified.")
     has_left = serializers.BooleanField()
-    drilled = serializers.BooleanField(help_text="This is only a claim until the kit `protects`.")
+    drilled = serializers.BooleanField(help_text="Within a year. This is only a claim until the kit `protects`.")
+    drilled_on = serializers.DateField(allow_null=True, help_text="The day of the newest drill, also of an older one.")
+    drill_age = serializers.IntegerField(allow_null=True, help_text="The days since then.")
 
 
 class LedgerKitAnswer(serializers.Serializer[Any]):
     kit_id = Hex(32)
     since = serializers.DateTimeField()
     threshold = serializers.IntegerField()
-    protects = serializers.BooleanField(help_text="Whether `threshold` custodians have drilled.")
+    protects = serializers.BooleanField(help_text="Whether `threshold` custodians have drilled within a year.")
+    lapses_on = serializers.DateField(allow_null=True, help_text="When it stops protecting. Null if it never has.")
+    is_lapsing = serializers.BooleanField(help_text="Whether that day has come, or comes within 30 days.")
     custodians = LedgerCustodianAnswer(many=True)
 
 

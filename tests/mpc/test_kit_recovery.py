@@ -1,18 +1,15 @@
 """Tests that any m custodians recover a key and fewer don't, and that a drill proves an opened piece."""
 
+from datetime import date
 from itertools import combinations
 
 import pytest
 from msgspec.structs import replace
 
-from mpc import proofs
 from mpc.errors import Malformed
-from mpc.group import SECP256K1 as G
-from mpc.hashing import TH
-from mpc.kit.recovery import Drill, check_drill, drilled, open_piece, prove_drill, recover
+from mpc.kit.recovery import check_dated_drill, check_drill, open_piece, prove_dated_drill, prove_drill, recover
 from mpc.sharing import lagrange
 from tests.mpc.kits import custodian_key, kit, small_kit
-from tests.mpc.pairs import Draws
 from tests.mpc.simulator import flipped
 
 pytestmark = pytest.mark.check
@@ -58,15 +55,25 @@ def test_changed_drill_is_refused(change, cause):
         check_drill(small_kit().header, change(prove_drill(small_kit(), pieces_of(small_kit())[0])))
 
 
-def test_invented_drill_does_not_complete_the_threshold():
-    header = small_kit().header
-    first, second = (prove_drill(small_kit(), piece) for piece in pieces_of(small_kit()))
-    points = (header.public_key, G.subtract(G.base_mul(7), G.decode(header.public_key)).to_bytes())
-    proof = proofs.prove_share(G, 7, header.custodians[0].key, TH("kit/drill", header.id, *points), Draws(""))
-    invented = Drill(header.id, 1, points, proof)
-    for each in (first, second, invented):
-        check_drill(header, each)
-    assert [len(drilled(each)) for each in ([], [invented, second], [invented, second, first])] == [0, 1, 2]
+DATED = {
+    "later day": (lambda d: replace(d, days=d.days + 1), "is wrong"),
+    "proof without the date": (lambda d: replace(d, proof=d.drill.proof), "is wrong"),
+    "dated proof in both places": (lambda d: replace(d, drill=replace(d.drill, proof=d.proof)), "is wrong"),
+    "other custodian": (lambda d: replace(d, drill=prove_drill(small_kit(), pieces_of(small_kit())[1])), "2 is wrong"),
+}
+
+
+@pytest.mark.parametrize(("change", "cause"), DATED.values(), ids=DATED)
+def test_changed_dated_drill_is_refused(change, cause):
+    dated = prove_dated_drill(small_kit(), pieces_of(small_kit())[0], date(1970, 1, 1))
+    check_dated_drill(small_kit().header, dated)
+    with pytest.raises(Malformed, match=cause):
+        check_dated_drill(small_kit().header, change(dated))
+
+
+def test_drill_before_1970_is_refused():
+    with pytest.raises(Malformed, match="before 1970"):
+        prove_dated_drill(small_kit(), pieces_of(small_kit())[0], date(1969, 12, 31))
 
 
 @pytest.mark.parametrize(

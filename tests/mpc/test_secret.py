@@ -77,7 +77,7 @@ PUBLIC = {
     "mpc.keygen": {"KeygenConfig", "KeygenStatement"},
     "mpc.kit.header": {"Certificate", "Consent", "Custodian", "Header"},
     "mpc.kit.making": {"AskConsent", "KitDigest", "KitFields", "KitRequest", "ReleasePart"},
-    "mpc.kit.recovery": {"Drill"},
+    "mpc.kit.recovery": {"DatedDrill", "Drill"},
     "mpc.protocol": {"Checkpoint", "Frame", "Release", "Rng", "Step", "SystemRng"},
     "mpc.quorums": {"ReshareConfig"},
     "mpc.reshare": {"Promises"},

@@ -5,6 +5,7 @@ No changed kit, piece or drill may pass. Parts are also signed again, as by a ch
 
 import random
 from contextlib import suppress
+from datetime import date
 
 import atheris
 import msgspec
@@ -15,7 +16,17 @@ from keys.kits.files import KIT, block, blocks_at, blocks_in
 from mpc.errors import Malformed
 from mpc.kit.header import certified
 from mpc.kit.parts import Part, check_part, verified
-from mpc.kit.recovery import Drill, Piece, check_drill, open_piece, prove_drill, recover
+from mpc.kit.recovery import (
+    DatedDrill,
+    Drill,
+    Piece,
+    check_dated_drill,
+    check_drill,
+    open_piece,
+    prove_dated_drill,
+    prove_drill,
+    recover,
+)
 from mpc.wire import decode, encode
 from tests.keys.kits.offline import frozen
 from tests.mpc.kits import custodian_key
@@ -68,6 +79,12 @@ def _drill(data, kit):
     assert (drill.number, drill.points) == (1, tuple(point.to_bytes() for point in kit.points))
 
 
+def _dated_drill(data, kit):
+    dated = decode(DatedDrill, data)
+    check_dated_drill(kit.header, dated)
+    assert (dated.drill.number, dated.day) == (1, date(2026, 12, 31))
+
+
 def _cases(kit):
     piece = PIECES[kit.header.id][0]
     yield _text, block(KIT, encode(kit)[:99], key="a note").encode() * 2
@@ -77,6 +94,7 @@ def _cases(kit):
     yield _part, encode(kit.parts[0])
     yield _piece, encode(piece)
     yield _drill, encode(prove_drill(kit, piece))
+    yield _dated_drill, encode(prove_dated_drill(kit, piece, date(2026, 12, 31)))
 
 
 CASES = [(reader, seed, kit) for kit in KITS for reader, seed in _cases(kit)]

@@ -4,6 +4,7 @@ import errno
 import json
 import os
 import shutil
+from datetime import UTC, date, datetime
 from functools import cache
 from pathlib import Path
 
@@ -12,7 +13,7 @@ import pytest
 from keys.kits import custodians, files, verifying
 from keys.kits.files import CHALLENGE, DRILL, KIT, PIECE, SECRET_KEY, block, blocks_at, blocks_in
 from mpc.kit.parts import MAX_KIT_BYTES
-from mpc.kit.recovery import Drill, check_drill, drilled
+from mpc.kit.recovery import DatedDrill, Drill, check_dated_drill, check_drill
 from mpc.schemes import SCHEMES
 from mpc.wire import decode
 from tests.keys.kits.offline import (
@@ -81,10 +82,18 @@ def test_only_named_keys_are_opened_and_recovered():
 def test_both_forms_of_a_drill_give_proofs_that_a_vertex_counts():
     ok("drill ecdsa.txt --key custodian-1.txt --out 1")
     ok("open ecdsa.txt --drill --key custodian-2.txt --out 2")
-    drills = [decode(Drill, *blocks_at(Path(name), DRILL)) for name in "12"]
-    for drill in drills:
-        check_drill(verified(DATA).header, drill)
-    assert drilled(drills) == {1, 2}
+    ok("drill ecdsa.txt --undated --key custodian-1.txt --out 3")
+    for name in "12":
+        check_dated_drill(verified(DATA).header, dated := decode(DatedDrill, *blocks_at(Path(name), DRILL)))
+        assert (dated.drill.number, abs(dated.day - datetime.now(UTC).date()).days <= 1) == (int(name), True)
+    check_drill(verified(DATA).header, decode(Drill, *blocks_at(Path("3"), DRILL)))
+
+
+def test_frozen_drills_are_valid():
+    [dated], [undated] = (blocks_at(CORPUS / name, DRILL) for name in ("drill-dated.txt", "drill-undated.txt"))
+    check_drill(verified(DATA).header, decode(Drill, undated))
+    check_dated_drill(verified(DATA).header, decode(DatedDrill, dated))
+    assert decode(DatedDrill, dated).day == date(2026, 12, 31)
 
 
 def test_new_key_answers_a_challenge():

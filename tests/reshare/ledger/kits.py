@@ -1,12 +1,14 @@
 """Recovery kits of the key of `Sites`, and their drills."""
 
+from datetime import UTC, datetime, timedelta
+
 from keys.kits import files
 from keys.shares.identities import identity_open
 from keys.shares.kits import record_kit
 from keys.shares.storage import share_open
 from mpc.kit.header import OUTSIDE, Custodian
 from mpc.kit.making import KitRequest, make_kit
-from mpc.kit.recovery import open_piece, prove_drill
+from mpc.kit.recovery import open_piece, prove_dated_drill, prove_drill
 from mpc.protocol import SystemRng
 from mpc.wire import encode
 from reshare.ledger.selectors import ledgers_of_keys
@@ -18,9 +20,14 @@ def certificate(kit):
     return encode(kit.certificate)
 
 
-def drills(kit, *numbers):
-    """Return the text of these custodians' drills."""
-    made = (prove_drill(kit, open_piece(kit, custodian_key(number))) for number in numbers)
+def today():
+    return datetime.now(UTC).date()
+
+
+def drills(kit, *numbers, age=None):
+    """Return the text of these custodians' drills, which are `age` days old or have no date."""
+    pieces = (open_piece(kit, custodian_key(number)) for number in numbers)
+    made = (prove_drill(kit, x) if age is None else prove_dated_drill(kit, x, today() - timedelta(age)) for x in pieces)
     return "".join(files.block(files.DRILL, encode(each)) for each in made)
 
 

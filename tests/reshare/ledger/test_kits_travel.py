@@ -1,15 +1,20 @@
 """Tests that crashes, restores and lying dealers hide no recovery kit, on vertices with databases of their own."""
 
 import json
+from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from django.db.models.functions import Now
 
-from audit.models import Kit
+from audit.models import Kit, KitDrill
 from keys.models import ProtocolSession, Receipt
 from keys.shares.kits import record_kit
+from peers import ledger
+from peers.models import Peer
 from reshare import verify_moves
 from reshare.ledger import files
+from reshare.ledger.entries import Account
 from reshare.ledger.intake import take
 from reshare.ledger.kits import add_drills
 from reshare.models import MovedKey, Reshare
@@ -20,7 +25,7 @@ from reshare.services.reconcile import reconcile
 from reshare.services.write_proof import proof_of
 from tests.decided import decide
 from tests.mpc.kits import kit as other_kit
-from tests.reshare.ledger.kits import certificate, drills, kits_at, new_kit
+from tests.reshare.ledger.kits import certificate, drills, kits_at, new_kit, today
 from tests.reshare.moves import ask
 from vertex.errors import ApiError
 
@@ -152,6 +157,30 @@ def test_letters_join_the_drills_and_bring_all_to_a_party_restored_from_a_backup
     assert knowing(sites) == "a"
     sites.write_letters(1)
     assert ([each.protects for each in kits_at(sites, "b")], knowing(sites)) == ([True], "ab")
+
+
+def test_letters_bring_the_days_of_drills_and_then_rest(sites):
+    def days(name):
+        return {number: (today() - x.counts_from).days for number, x in kits_at(sites, name)[0].agreeing.items()}
+
+    def answers(**changes):
+        """Return the number of letters with which b answers a's digests."""
+        account = Account(sites.key_ids["a"], gid := sites.at("a").share.gid)
+        asked = {"digests": {gid.hex(): account.digest}, "drill_days": {gid.hex(): account.drill_days}}
+        sites.become("b")
+        ledger.compare(received := Mock(peer=Peer.objects.get(name="a")), **asked | changes)
+        return received.answer.call_count
+
+    sites.generate("ab")
+    kit = new_kit(sites, known_at="a")
+    add_drills(drills(kit, 1) + drills(kit, 2, age=400), actor="admin")
+    KitDrill.objects.filter(dated=None).update(since=Now() - timedelta(days=300))
+    sites.write_letters(1)
+    assert days("b") == days("a") == {1: 300, 2: 400}
+    add_drills(drills(kit, 2, age=3), actor="admin")
+    assert (answers(), answers(drill_days={})) == (1, 0), "a peer of 0.3.0 sends no second digest"
+    sites.write_letters(1)
+    assert (days("b"), answers()) == ({1: 300, 2: 3}, 0)
 
 
 @pytest.mark.long

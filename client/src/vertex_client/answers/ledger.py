@@ -1,6 +1,6 @@
 """Answers about the ledger of old shares and copies."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 
@@ -43,17 +43,21 @@ class LedgerCustodian:
     holder: str | None
     has_left: bool
     drilled: bool
+    drilled_on: str | None = field(default=None, kw_only=True)  # the day of the newest drill, such as 2026-01-31
+    drill_age: int | None = field(default=None, kw_only=True)  # in days
 
 
 @dataclass(frozen=True)
 class LedgerKit:
-    """A recovery kit that may exist. It `protects` the key once `threshold` custodians have drilled."""
+    """A recovery kit that may exist. It `protects` the key while `threshold` custodians have drilled within a year."""
 
     kit_id: str
     since: datetime
     threshold: int
     protects: bool
     custodians: tuple[LedgerCustodian, ...]
+    lapses_on: str | None = field(default=None, kw_only=True)  # the day on which it stops protecting
+    is_lapsing: bool = field(default=False, kw_only=True)  # whether that has come, or comes within 30 days
 
 
 @dataclass(frozen=True)
