@@ -9,6 +9,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit import services as audit
+from audit.services.decisions import renewing
 from keys.calls import worker_calls
 from keys.models import Operation
 from keys.request_fields import PageSerializer
@@ -116,7 +117,8 @@ class ApproveMove(OperatorDecision):
         """Let the keys move, or continue a paused move. If two operators must decide, this call only proposes it."""
         move, fields = find_move(request, move_id), valid(MoveVoteSerializer, request.data)
         answer = operator_answer(request, fields, acknowledged=fields["exports_destroyed"])
-        audit.decide(kind=MoveKeys.name, subject=str(move.id), answer=answer)
+        with renewing(kind=MoveKeys.name, subject=str(move.id)):
+            audit.decide(kind=MoveKeys.name, subject=str(move.id), answer=answer)
         move.refresh_from_db()
         return Response(move_detail(move))
 

@@ -6,7 +6,8 @@ If `VERTEX_TWO_PERSON` is off, one operator or the admin token decides.
 
 import hmac
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, ClassVar, NamedTuple
@@ -65,6 +66,13 @@ class Question:
     involved: frozenset[str] = frozenset()
     condition: str = ""
     has_exports: bool = False
+
+
+class FactsChanged(ApiError):
+    """The error for an answer about other facts than the current ones."""
+
+    def __init__(self) -> None:
+        super().__init__("bad_request_params", "the facts have changed since you saw them: read the current ones")
 
 
 class AliasEvent(NamedTuple):
@@ -147,7 +155,7 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
     check_may(answer.actor, APPROVE if decision_kind.people == 1 else PROPOSE)
     current = statement_hash(question.statement)
     if answer.statement_hash is not None and not hmac.compare_digest(answer.statement_hash, current):
-        raise ApiError("bad_request_params", "the facts have changed since you saw them: read the current ones")
+        raise FactsChanged
     if question.condition and not answer.acknowledged:
         raise ApiError("bad_request_params", question.condition)
     if KIT_RISK in question.statement and not answer.accepts_kit_risk:
@@ -182,6 +190,21 @@ def request_decision(*, kind: str, subject: str, arguments: Mapping[str, Any], a
     signals.decision_proposed.send(sender=Decision, decision=decision)
     _record("decision.asked", decision, asked_by)
     return decision
+
+
+@contextmanager
+def renewing(*, kind: str, subject: str) -> Iterator[None]:
+    """If the `with` block finds that facts have changed, ask about the current ones, and name that decision.
+
+    Use this outside of transactions, for a request that no call repeats. Programs can read only stored statements.
+    """
+    try:
+        yield
+    except FactsChanged as error:
+        if (old := open_proposal(kind=kind, subject=subject)) is not None:
+            asked = request_decision(kind=kind, subject=subject, arguments=old.arguments, asked_by=old.asked_by)
+            error.decision_id = asked.id
+        raise
 
 
 def last_decision(*, kind: str, subject: str, aliases: Collection[str] = ()) -> Decision | None:

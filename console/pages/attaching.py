@@ -28,7 +28,7 @@ from console.pages.policy_pages import (
 )
 from console.toolkit.admins import ReadOnlyAdmin
 from console.toolkit.decision_form import actor_of
-from console.toolkit.policy_change import change_warnings, keys_in_open_moves
+from console.toolkit.policy_change import change_warnings, move_advice
 from console.toolkit.rule_sentences import book_for, policy_html
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.attaching import PolicyOfKey, PolicyOfUser, key_policy_set, user_policy_set
@@ -98,8 +98,9 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
             return changed
     present, then = (linked_policy(each) if each else "" for each in (holder.present, chosen))
     before, after = (content_of(each) if each else None for each in (holder.present, chosen))
-    moving = keys_in_open_moves([holder.row.pk])[str(holder.row.pk)]
-    warnings = list(change_warnings(before, after, of_key=isinstance(holder.row, KeyShare), moving=moving))
+    of_key = isinstance(holder.row, KeyShare)
+    warnings = list(change_warnings(before, after, of_key=of_key))
+    warnings += move_advice(before, after, holder=holder.row.pk, of_key=of_key)
     return page(form=form, present=present, chosen=then, warnings=warnings)
 
 

@@ -191,7 +191,8 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     return {
         "heading": reading.heading if asks else stated,
         "stakes": reading.stakes if is_open else "",
-        "warnings": [each for each in reading.warnings if is_open or each not in reading.case.prospects],
+        "warnings": reading.summary.warnings if reading.summary else (),
+        "advice": reading.advice() if is_open else (),
         "waits_for": "" if has_ended else missing_parties(parties, statement.deletions_required, names),
         "quorums": [quorum_text(each.threshold, list(map(names.get, each.parties))) for each in (old, new)],
         "ids": reading.facts()[1],

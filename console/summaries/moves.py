@@ -12,12 +12,13 @@ from django.utils.html import format_html, format_html_join
 from audit.names import uuids_in
 from console.summaries.words import policies_text
 from console.toolkit.day_totals import totals_of_move
-from console.toolkit.labels import Fact, Text, bold, counted, quoted, whole
+from console.toolkit.labels import Fact, Text, bold, counted, joined, quoted, whole
 from console.toolkit.parties import ClaimedName, change_text, is_verified, quorum_text, vertex_label
 from console.toolkit.summaries import Case, Summary
 from console.toolkit.vertices import Vertices, known_digits
 from reshare.models import Move, MovedKey
 from reshare.orders.kept_backups import waiting_decision
+from reshare.orders.move_decision import CHANGED_KEYS
 from reshare.services.move_keys import UNSIGNED
 
 _QUORUMS = re.compile(r"(\d+) × (\d+) of (.*) → (\d+) of (.*)")
@@ -78,9 +79,11 @@ def move_summary(case: Case) -> Summary:
     return Summary(
         format_html("{} {}: {}", verb, counted(statement["keys"], "key"), change),
         "The old shares are then erased, which can't be undone.",
-        list(_warnings(statement, joiners, len(changes))),
+        [*changed_warnings(statement), *_warnings(statement, joiners, len(changes))],
         _facts(case, changes, vertices),
-        replaces=["keys", "quorums", "vertices", "policies", "user", *_UNUSUAL],
+        changed_ids(statement),
+        replaces=["keys", "quorums", "vertices", "policies", "user", CHANGED_KEYS, *_UNUSUAL],
+        advice=left_out_advice(case.subject),
     )
 
 
@@ -121,18 +124,43 @@ def _facts(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterat
     if peers := [name for name in absent if name is not None]:
         yield "absent peers", ", ".join(sorted(peers))
     yield "owner", statement["user"]
-    yield from key_facts(case.subject)
+    yield from _keys(case)
     yield from ((entry.replace("_", " "), statement[entry]) for entry in _UNUSUAL if entry in statement)
     yield "policies", policies_text(statement["policies"])
 
 
-def key_facts(move_id: str) -> Iterator[Fact]:
-    """Yield the keys of a move by name, and those that it leaves out, with the reason. Make one query."""
+def changed_warnings(statement: Mapping[str, Any]) -> Iterator[Text]:
+    """Yield the warning about the keys that an approval leaves out."""
+    if changed := statement.get(CHANGED_KEYS):
+        text = "{} will not move: {}. Share, policies, copies or kits have changed since the request, so ask again."
+        yield format_html(text, counted(len(changed), "key"), joined(quoted(each["name"]) for each in changed))
+
+
+def changed_ids(statement: Mapping[str, Any]) -> Iterator[Fact]:
+    """Yield the ids of the keys that an approval leaves out."""
+    for each in statement.get(CHANGED_KEYS, ()):
+        yield format_html("key id of {}", quoted(each["name"])), whole(each["key_id"])
+
+
+def left_out_advice(move_id: str) -> Iterator[Text]:
+    """Yield the keys that a move has left out so far, with the reasons."""
+    keys = MovedKey.objects.filter(move=UUID(move_id)).exclude(refused="")
+    if rows := sorted(keys.values_list("facts__name", "facts__public_key", "refused"), key=str):
+        yield format_html("Left out {}", key_list(rows))
+
+
+def _keys(case: Case) -> Iterator[Fact]:
+    """Yield the keys of a move. The statement has their hash, and the number of those that are not left out.
+
+    A key that is left out never returns, so an equal number means the same keys. Otherwise list all of the request.
+    """
     columns = ("facts__name", "facts__public_key", "refused")
-    rows = sorted(MovedKey.objects.filter(move=UUID(move_id)).values_list(*columns), key=str)
-    for label, keys in (("keys", [row for row in rows if not row[2]]), ("left out", [row for row in rows if row[2]])):
-        if keys:
-            yield label, key_list(keys)
+    rows = sorted(MovedKey.objects.filter(move=UUID(case.subject)).values_list(*columns), key=str)
+    covered = [row for row in rows if not row[2]]
+    listed = covered if len(covered) == case.statement["keys"] else rows
+    if listed:
+        label = "keys" if len(listed) == case.statement["keys"] else "keys of the request"
+        yield label, key_list([(name, public_key, "") for name, public_key, _ in listed])
 
 
 def key_list(keys: Sequence[tuple[str, str, str]]) -> Text:

@@ -5,10 +5,10 @@ from datetime import datetime
 from typing import Any
 
 from django.urls import reverse
-from django.utils.html import format_html, format_html_join
+from django.utils.html import format_html
 
 from audit.names import uuids_in
-from console.summaries.moves import EXPORTED, key_facts
+from console.summaries.moves import EXPORTED, changed_ids, changed_warnings, key_list, left_out_advice
 from console.summaries.outlook import outlook_facts, outlook_warnings
 from console.summaries.words import merged_policies_text, policies_text
 from console.toolkit.labels import Fact, Text, bold, counted, whole
@@ -27,9 +27,9 @@ from console.toolkit.summaries import Case, Summary
 from console.toolkit.terms_form import in_console_words
 from peers.models import Plan
 from reshare.models import Move
+from reshare.orders.move_decision import CHANGED_KEYS
 
 Statement = Mapping[str, Any]
-_OPEN_KEYS = 20  # a longer list of keys is folded
 _UNUSUAL = {
     "keys_with_exported_copies": EXPORTED,
     "keys_that_a_policy_refuses_to_move": "A policy refuses the move",
@@ -81,10 +81,11 @@ def planned_move_summary(case: Case) -> Summary:
     return Summary(
         format_html("{} {}", "continue the paused move of" if paused else "move", change),
         _final(plan),
-        [*_warnings(case), *outlook_warnings(case.statement)],
+        [*changed_warnings(case.statement), *_warnings(case), *outlook_warnings(case.statement)],
         _facts(case),
         _ids(case),
-        replaces=(*_SHOWN, *_OF_MOVES),
+        replaces=(*_SHOWN, *_OF_MOVES, CHANGED_KEYS),
+        advice=left_out_advice(case.subject) if case.is_open else (),
         asked_by="" if paused else plan["asked_by"],
         until=None if paused else datetime.fromisoformat(plan["until"]),
     )
@@ -165,15 +166,9 @@ def _facts(case: Case) -> Iterator[Fact]:
     yield "quorum now", old_quorum(plan)
     yield "quorum afterwards", new_quorum(plan)
     yield from outlook_facts(statement)
-    lines = format_html_join("", "<li>{} {}</li>", ((bold(k["name"]), whole(k["public_key"])) for k in plan["keys"]))
-    keys = format_html('<ul class="vx-keys">{}</ul>', lines)
-    if len(plan["keys"]) > _OPEN_KEYS:
-        keys = format_html("<details><summary>{}</summary>{}</details>", counted(len(plan["keys"]), "key"), keys)
-    yield "keys", keys
+    yield "keys", key_list([(each["name"], each["public_key"], "") for each in plan["keys"]])
     if _NO_RULES in statement and statement["policies"]:
         yield "keys that come without rules" if plan["role"] == "joins" else "keys without rules", statement[_NO_RULES]
-    if case.is_open:
-        yield from (fact for fact in key_facts(case.subject) if fact[0] == "left out")
     yield from ((entry.replace("_", " "), statement[entry]) for entry in _UNUSUAL if entry in statement)
     if "terms" in statement:
         yield from _terms(statement)
@@ -233,6 +228,7 @@ def _progress(case: Case, page: str) -> Iterator[Fact]:
 
 def _ids(case: Case) -> Iterator[Fact]:
     yield "id of the request", whole(case.subject)
+    yield from changed_ids(case.statement)
     yield "hash of the request", whole(case.statement["plan"]["digest"])
     for name, digits in case.statement["vertices"].items():
         yield format_html("Digits of {}", vertex_label(name)), digits

@@ -1,15 +1,14 @@
 """Summaries of the decisions about policies, and about the tokens that they list."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Any
 from uuid import UUID
 
 from django.utils.html import format_html
 
-from audit.names import uuids_in
 from console.summaries.words import key_text, policies_text
 from console.toolkit.labels import Fact, Text, bold, counted, quoted, whole
-from console.toolkit.policy_change import change_warnings, keys_in_open_moves
+from console.toolkit.policy_change import change_warnings, move_advice
 from console.toolkit.rule_sentences import how_often, rule_sentences, sentences_html
 from console.toolkit.summaries import Case, Summary
 from transactions.amounts import smallest_units
@@ -18,11 +17,6 @@ from transactions.chains import chain_name
 _FINAL = "A policy can be changed again, but what is signed under it stays signed."
 _TOKEN = ("symbol", "chain", "contract", "decimals")
 _RECEIVED = "policies_of_the_old_quorum"
-
-
-def load_open_moves(cases: Sequence[Case]) -> Mapping[str, int]:
-    """Return how many keys of each open decision wait to move."""
-    return keys_in_open_moves(list(map(UUID, uuids_in([case.subject for case in cases if case.is_open]))))
 
 
 def policy_of_key_summary(case: Case) -> Summary:
@@ -48,11 +42,11 @@ def _change_summary(case: Case, holder: Text, noun: str) -> Summary:
     warnings: list[Text] = [f"With the new policy, {statement['waiver']}."] if "waiver" in statement else []
     if statement.get(_RECEIVED):
         warnings.append("The key then signs without the old quorum's rules, unless the new policy has them too.")
-    if case.is_open:
-        policies = statement["policy_now"], statement["policy_then"]
-        warnings += change_warnings(*policies, of_key="key_id" in statement, moving=case.loaded or 0)
+    policies, of_key = (statement["policy_now"], statement["policy_then"]), "key_id" in statement
+    warnings += change_warnings(*policies, of_key=of_key) if case.is_open else ()
+    advice = move_advice(*policies, holder=UUID(case.subject), of_key=of_key) if case.is_open else ()
     replaces = ["policy_now", "policy_then", "waiver", _RECEIVED]
-    return Summary(wish, _FINAL, warnings, _change_facts(statement), replaces=replaces)
+    return Summary(wish, _FINAL, warnings, _change_facts(statement), replaces=replaces, advice=advice)
 
 
 def _change_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:

@@ -11,7 +11,6 @@ from peers.models import Plan
 from peers.plans.decisions import NewKey, PlannedMove
 from peers.plans.progress import plan_detail
 from reshare.models import Move, MovedKey
-from reshare.orders.moves import changed_among
 
 KINDS_OF_REQUESTS = (NewKey.name, PlannedMove.name, MakeKit.name)
 _AT_A_JOINER = (
@@ -30,10 +29,7 @@ def notes_while_open(subject: str) -> dict[str, Any]:
     """Return the template's variables for a request that operators can approve now."""
     keys = MovedKey.objects.filter(move=UUID(subject), move__plan=None)
     joins = keys.exists() and not keys.exclude(facts__gid="").exists()
-    if joins:
-        return {"meaning": _AT_A_JOINER}
-    waiting = MovedKey.objects.filter(move=UUID(subject), move__state=Move.State.WAITING, refused="")
-    return {"changed_keys": len(changed_among([key for key in waiting if key.facts.get("gid")]))}
+    return {"meaning": _AT_A_JOINER} if joins else {}
 
 
 def notes_when_closed(subject: str, last: Decision | None) -> dict[str, Any]:

@@ -1,7 +1,6 @@
 """Warnings about what a key or an API user loses if another policy replaces its present one."""
 
-from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 from uuid import UUID
 
@@ -24,24 +23,23 @@ _NAMED_VALUES = 3
 _COMMITTED = (Reshare.State.COMMITTED, Reshare.State.COMPLETE, Reshare.State.CLEAN)
 
 
-def keys_in_open_moves(holders: Collection[UUID]) -> Counter[str]:
-    """Return how many keys wait to move, by the id of each of these keys and API users. Make one query."""
+def _keys_in_open_moves(holder: UUID) -> int:
+    """Return how many keys wait to move, given the id of one key or of an API user."""
     now = timezone.now()
     waits = Q(move__state=Move.State.WAITING, move__created_at__gt=now - PROPOSAL_LIFE)
     may_begin = Q(move__state__in=(Move.State.APPROVED, Move.State.PAUSED), move__approved_at__gt=now - LIFE)
     keys = MovedKey.objects.filter(
-        Q(share__in=holders) | Q(share__user__in=holders),
+        Q(share=holder) | Q(share__user=holder),
         waits | may_begin,
         refused="",
         move__plan__ended_at=None,
         share__state__in=(KeyShare.State.ACTIVE, KeyShare.State.RETIRING),
     )
-    rows = keys.exclude(facts__gid="").exclude(attempts__state__in=_COMMITTED).values_list("share", "share__user")
-    return Counter(str(holder) for row in set(rows) for holder in row)
+    return keys.exclude(facts__gid="").exclude(attempts__state__in=_COMMITTED).values("share").distinct().count()
 
 
-def change_warnings(now: Content | None, then: Content | None, *, of_key: bool, moving: int) -> Iterator[Text]:
-    """Yield the warnings about a change between two results of `content_of`. `moving` counts keys in open moves."""
+def change_warnings(now: Content | None, then: Content | None, *, of_key: bool) -> Iterator[Text]:
+    """Yield the warnings about a change between two results of `content_of`."""
     now, then = now or _NO_POLICY, then or _NO_POLICY
     yield from _ended_rules(now, then)
     if granted := set(then["allows"]) - set(now["allows"]):
@@ -57,7 +55,12 @@ def change_warnings(now: Content | None, then: Content | None, *, of_key: bool, 
     for peers, change in ((sorted(before - after), "no longer"), (sorted(after - before), "newly")):
         if peers:
             yield f"The peer{'s' * (len(peers) > 1)} {joined(peers)} can {change} ask for signatures under this policy."
-    if moving and _as_a_move_saw_it(now) != _as_a_move_saw_it(then):
+
+
+def move_advice(now: Content | None, then: Content | None, *, holder: UUID, of_key: bool) -> Iterator[Text]:
+    """Yield a sentence if this change would take keys of a key or an API user (`holder`) out of an open move."""
+    is_change = _as_a_move_saw_it(now or _NO_POLICY) != _as_a_move_saw_it(then or _NO_POLICY)
+    if is_change and (moving := _keys_in_open_moves(holder)):
         keys = "this key" if of_key else f"{counted(moving, 'key')} of this user"
         yield f"An open move names {keys}. A key whose policy changes is left out of it, so ask for the move again."
 

@@ -1,6 +1,7 @@
 """A decision in words: who asks, what happens, what can't be undone, and until when operators can decide.
 
 A summary is computed from a decision's statement when a page is shown. It is no part of the statement or of its hash.
+It may add names, and what can't change about the statement's ids. Anything else about the present is `advice`.
 The package `console.summaries` has a summariser for each kind of decision.
 """
 
@@ -68,9 +69,9 @@ class Summary:
     """A summariser's result. Make each HTML text with `format_html`; a plain `str` is escaped.
 
     `wish` continues "… asks to", without a full stop. `final` is a sentence about what can't be undone. `warnings` must
-    be read with them. Only the decision's own page reads `facts` and the folded `ids`, so generators may make queries
-    for them. That page also shows each entry of the statement that is not in `replaces`. `asked_by` replaces the case's
-    actor, and `until` can shorten its time.
+    be read with them. Only the decision's own page reads `facts`, `advice` and the folded `ids`, so generators may make
+    queries for them. That page also shows each entry of the statement that is not in `replaces`. `asked_by` replaces
+    the case's actor, and `until` can shorten its time.
     """
 
     wish: Text
@@ -81,6 +82,7 @@ class Summary:
     replaces: Collection[str] = ()
     asked_by: str = ""
     until: datetime | None = None
+    advice: Iterable[Text] = ()
 
 
 Summariser = Callable[[Case], Summary]
@@ -138,8 +140,12 @@ class Reading:
 
     @property
     def warnings(self) -> Sequence[Text]:
-        """The sentences that must be read with the heading."""
+        """The sentences that a list shows with the heading."""
         return [*self.case.prospects, *(self.summary.warnings if self.summary else ())]
+
+    def advice(self) -> list[Text]:
+        """Return the sentences about the present, which the statement doesn't bind. Call this once."""
+        return [*self.case.prospects, *(self.summary.advice if self.summary else ())]
 
     def facts(self) -> tuple[list[Fact], list[Fact]]:
         """Return the facts to read, and the ids to fold away. Together they cover the statement. Call this once."""

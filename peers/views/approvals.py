@@ -8,6 +8,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit import services as audit
+from audit.services.decisions import renewing
 from keys.serializers.people import ConfirmationSerializer
 from keys.views import decisions
 from keys.views.authentication import principal_in
@@ -46,7 +47,7 @@ class Approve(decisions.Approve):
         if decision.kind not in (NewKey.name, PlannedMove.name):
             return super().post(request, decision_id)
         fields = valid(ApproveSerializer, request.data)
-        with transaction.atomic(), audit.recorded_last():
+        with renewing(kind=decision.kind, subject=decision.subject), transaction.atomic(), audit.recorded_last():
             if terms := {name: fields[name] for name in Terms.__struct_fields__ if name in fields}:
                 seen, actor = fields.get("statement_hash"), principal_in(request).actor
                 decision = terms_set(subject=decision.subject, actor=actor, seen=seen, **terms)

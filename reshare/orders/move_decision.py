@@ -25,6 +25,7 @@ from vertex.errors import ApiError
 from vertex_input.repeated_rules import RepeatedRules
 
 _LISTED = 20  # maximum number of keys that a fact names
+CHANGED_KEYS = "keys_that_will_not_move"  # an entry of the statement
 State = Move.State
 _COMMITTED = (Reshare.State.COMMITTED, Reshare.State.COMPLETE, Reshare.State.CLEAN)
 _BEGUN = (Reshare.State.WAITING, Reshare.State.RUNNING, Reshare.State.VOTING, *_COMMITTED)
@@ -48,7 +49,10 @@ class MoveKeys(DecisionKind):
         keys = list(move.keys.order_by("id"))
         exported = any(key.facts["exports"] for key in keys if not key.refused)
         involved = audit.owner_actors(move.user.owner_name if move.user is not None else None)
-        return Question(statement_of(move, keys), move.user_id, involved, has_exports=exported)
+        statement = statement_of(move, keys)
+        if changed := _changed(move):
+            statement[CHANGED_KEYS] = [{"key_id": key.facts["key_id"], "name": key.facts["name"]} for key in changed]
+        return Question(statement, move.user_id, involved, has_exports=exported)
 
     @audit.recorded_last()
     def carry_out(self, decision: Decision) -> None:
@@ -62,7 +66,9 @@ class MoveKeys(DecisionKind):
 
     def prepare(self, move: Move, decision: Decision) -> None:
         """Settle which keys an approval covers, and give the joining ones their policies."""
-        _leave_out_changed(move)
+        named = [each["key_id"] for each in decision.statement.get(CHANGED_KEYS, ())]
+        move.keys.filter(refused="", facts__key_id__in=named).update(refused=moves.CHANGED)
+        moves.leave_out_changed(_undecided(move))
         if move.state == State.WAITING:
             _leave_in_one_move(move)
             _attach_policies(move, decision.decided_by or "")
@@ -87,15 +93,22 @@ def _settle_exports(move: Move, decision: Decision) -> None:
         moves.record_statement(move, dict(covered.values_list("share", "facts__exports")))
 
 
-def _leave_out_changed(move: Move) -> None:
-    """Leave out the keys that have changed since operators were shown them.
+def _changed(move: Move) -> list[MovedKey]:
+    """Return the keys whose old shares have changed since the request. An approval leaves them out."""
+    keys = [key for key in _undecided(move) if key.facts["gid"]]
+    changed = set(moves.changed_among(keys))
+    return [key for key in keys if key.pk in changed]
+
+
+def _undecided(move: Move) -> list[MovedKey]:
+    """Return the keys about which an approval decides.
 
     Committed reshares go on. If the move was paused, this vertex has no old share of the keys with which it joins, so
     operators have nothing to decide about them.
     """
     committed = Reshare.objects.filter(moved__move=move, state__in=_COMMITTED)
-    keys = move.keys.filter(refused="").exclude(attempts__in=committed)
-    moves.leave_out_changed([key for key in keys if move.state == State.WAITING or key.facts["gid"]])
+    keys = move.keys.filter(refused="").exclude(attempts__in=committed).order_by("id")
+    return [key for key in keys if move.state == State.WAITING or key.facts["gid"]]
 
 
 def _leave_in_one_move(move: Move) -> None:

@@ -290,3 +290,10 @@ def test_all_advice_is_about_existing_error_types() -> None:
 
     ours = {failures.UNREACHABLE, failures.NOT_WAITED_FOR, failures.BAD_ANSWER, failures.DISAGREEMENT}
     assert failures.NEXT_STEPS.keys() - ours <= ERROR_STATUS.keys()
+
+
+@pytest.mark.parametrize("field", ["exports_destroyed", "accept_kit_risk"])
+def test_error_names_the_option_instead_of_the_field(monkeypatch: pytest.MonkeyPatch, field: str) -> None:
+    refused = VertexError(status=400, err_type="bad_request_params", err_msg=f"if so, send {field}")
+    ran = Ran(monkeypatch, Scripted(find=refused), "sign", PUBLIC, "--message", "m")
+    assert f"if so, add --{field.replace('_', '-')}" in ran.err

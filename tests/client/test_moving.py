@@ -6,6 +6,7 @@ import httpx
 import pytest
 from vertex_client import AsyncQuorum, Key, QuorumError, Share
 from vertex_client.answers import MovedKey
+from vertex_client.cli.show import move_text
 from vertex_client.quorum.moving import MoveProgress, _why_not, has_moved
 
 from tests.client.vertices import DECISION, Cluster, planned_move, refusal
@@ -78,6 +79,16 @@ def test_reason_is_shown_while_a_key_waits_for_a_vertex_that_has_left_it_out() -
     *_, waiting, ended = cluster.run(move)
     assert waiting == MoveProgress([], {"stored": 1}, {}, {"02": "b: it has changed"})
     assert ended == MoveProgress([], {"moved": 1}, {}, {})
+
+
+def test_move_with_rooms_names_the_decision_about_backups_at_an_old_vertex() -> None:
+    async def move(quorum: AsyncQuorum) -> list[MoveProgress]:
+        return [each async for each in quorum.move([key("abc", "id-a", "id-b", "id-c")], "c", "d")]
+
+    a, b, c = (vertex_that_says("stored") for _ in "abc")
+    b["/moves/m"][0]["backups_decision"] = {"decision_id": "B", "until": "2033-05-18T03:33:20Z"}
+    *_, waiting, _ = Cluster(a=a, b=b, c=c, d=vertex_that_says("stored", "stored", "stored", "moved")).run(move)
+    assert move_text(waiting).endswith("b's old backups are destroyed (decision B, until 2033-05-18 03:33 UTC)")
 
 
 def vertex_with(*moves: dict[str, Any]) -> dict[str, Any]:

@@ -127,3 +127,14 @@ def test_watch_of_a_move_ends_with_the_move(states: list[Any]) -> None:
     answers: list[Any] = [*map(ok, states), refusal(404, "not_found")]
     moves = list(Memory(answers).client().watch_move("m"))
     assert (len(moves), asyncio.run(watch())) == (len(states), moves)
+
+
+def test_move_names_each_decision_about_backups_once_with_its_deadline() -> None:
+    own, other = ({"decision_id": each, "until": "2033-05-18T03:33:20Z"} for each in "AB")
+    vertices = [{"name": "a", "outcome": "ready", **own}, {"name": "b", "outcome": "ready", **other}]
+    move = planned_move("running", "stored", vertices=vertices) | {"backups_decision": own}
+    memory = Cluster(a={"/operations/O": operation(move_ids=["m"], **own), "/moves/m": move}).memories["a"]
+    assert next(iter(memory.client().watch("O"))).waiting_for.split("; ")[:-1] == [
+        f"the statement that {whose} old backups are destroyed (decision {each}, until 2033-05-18 03:33 UTC)"
+        for whose, each in (("this vertex's", "A"), ("b's", "B"))
+    ]

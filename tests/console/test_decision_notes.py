@@ -1,5 +1,6 @@
 """Tests of the notes above a decision: a refused answer, the end of a request, and what a change loses."""
 
+import re
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
@@ -130,7 +131,10 @@ def test_change_of_policy_warns_of_what_is_lost(operator: Client, scene: Scene, 
         cases.asked(f"policy_of_{holder}", subject, policy_id=str(policy.id))
         attach = operator.get(reverse(f"admin:keys_policy_of_{holder}", args=[subject]), {"policy": str(policy.pk)})
         decision = operator.get(decision_url(f"policy_of_{holder}", str(subject)))
-        return [visible(attach).partition(" Now ")[0], visible(decision).partition("Facts")[0]]
+        return [
+            visible(attach).partition(" Now ")[0],
+            re.sub("Facts.*?(?=As things stand now|$)", "", visible(decision)),
+        ]
 
     for top in pages(new):
         assert [each for each in LOST if each in top] == expected

@@ -244,7 +244,9 @@ def test_move_lists_its_keys_and_those_that_it_leaves_out(key: KeyShare) -> None
     erased = cases.new_key("<b>Old", gid=b"\x33" * 32, state="superseded")
     text = unfolded(page_of(cases.move([key, erased])))
     assert f"move 1 key: {CHANGE}" in text
-    assert f"Keys Hot wallet {PUBLIC_KEY} Left out <b>Old {PUBLIC_KEY} " in text
+    facts, _, advice = text.partition("As things stand now")
+    assert (f"Keys Hot wallet {PUBLIC_KEY} " in facts, "<b>Old" in facts) == (True, False)
+    assert f"Left out <b>Old {PUBLIC_KEY} " in advice
     assert "No rule limits what is signed: 1 key." in text
 
 

@@ -116,6 +116,22 @@ def test_aborted_reshare_withdraws_the_question_and_leaves_the_backup(vertex, ba
 
 
 @pytest.mark.check
+def test_reshare_that_supersedes_a_missed_deadline_asks_again(vertex, backed_up):
+    a, b, _ = backed_up
+    _, move = (approve(move_of(party, backed_up)) for party in (a, b))
+    hung = reshare(vertex, [a, b], [], 2)
+    Reshare.objects.update(began_at=F("began_at") - timedelta(days=8))
+    assert [row.state for row in run_all(vertex, hung)] == ["voting"] * 2
+    assert ("ABORTED" in signed_by(b), protecting(b)) == (True, 1)
+    for row in hung:
+        decide("supersede", row.id, "admin")
+    rows = reshare(vertex, [a, b], [], 2)
+    assert [each["rid"] for each in waiting().statement["exports"]] == [rows[1].attempt]
+    decide(KIND, move.id, "admin", acknowledged=True)
+    assert [row.state for row in run_all(vertex, rows)] == ["complete"] * 2
+
+
+@pytest.mark.check
 @pytest.mark.parametrize("release", ["this", "earlier"])
 def test_statement_in_the_approval_counts_at_once_and_the_move_asks_no_more(vertex, backed_up, release):
     a, b, _ = backed_up

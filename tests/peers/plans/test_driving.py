@@ -214,3 +214,12 @@ def test_initiator_names_the_joiner_that_will_not_sign_for_it(scene: Scene) -> N
     plan = scene.waiting("move", "initiator")
     scene.report(plan, "d", "ready", no_grant=True)
     assert progress.plan_detail(plan)["without_grant"] == ["d"]
+
+
+def test_operation_names_the_decision_about_backups_at_a_peer(scene: Scene) -> None:
+    plan, decision = scene.waiting("move", "initiator"), uuid4()
+    scene.approve(plan)
+    scene.report(plan, "cd", "ready")
+    scene.report(plan, "b", "ready", decision=decision, until=2_000_000_000)
+    expected = {"name": "b", "outcome": "ready", "decision_id": str(decision), "until": "2033-05-18T03:33:20Z"}
+    assert expected in progress.progress_of(plan.operation_id)["peers"]

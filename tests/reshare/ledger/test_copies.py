@@ -21,6 +21,7 @@ from reshare.engine import deletion_ledger
 from reshare.ledger.decisions import declare_task
 from reshare.ledger.entries import Entry
 from reshare.ledger.intake import take
+from reshare.ledger.selectors import ledgers_of
 from reshare.models import Reshare
 from reshare.services.decommission import why_kept
 from reshare.services.reconcile import reconcile
@@ -208,3 +209,13 @@ def test_share_restored_at_another_vertex_counts_until_that_vertex_erases_it(sit
     sites.down = set()
     sites.write_letters(2)
     assert sites.ledgers("ab") == []
+
+
+def test_stated_backup_protects_at_no_vertex_although_its_reshare_aborts(sites):
+    sites.generate("abc")
+    sites.back_up("b")
+    rows = sites.deal("abc")
+    sites.vote(rows, "b")
+    sites.vote(rows, "ac", abort)
+    sites.write_letters(1)
+    assert [ledgers_of([sites.at(name).share])[0].survival.backups for name in "abc"] == [0, 0, 0]
