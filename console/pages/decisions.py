@@ -282,7 +282,7 @@ def _notes(page: DecisionPage | None, decision: Decision | None) -> dict[str, An
     if decision is None:
         return {}
     if decision.kind not in KINDS_OF_REQUESTS:
-        has_ended = decision.state not in (State.PROPOSED, State.TAKEN) and (page is None or page.question is None)
+        has_ended = decision.state != State.TAKEN and (page is None or page.question is None)
         return {"meaning": ""} if has_ended else {}
     if current_question(DECISION_KINDS[decision.kind], decision.subject, {})[0] is not None:
         return {"meaning": "", "newer_url": decision_url(decision.kind, decision.subject)}

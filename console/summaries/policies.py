@@ -79,7 +79,7 @@ def schedule_summary(case: Case) -> Summary:
     words = quoted(now["name"]), counted(statement["keys"], "key"), how_often(changed["refresh_every_days"])
     wish = format_html("have the keys of the policy {} ({}) refreshed {}", *words)
     final = "The schedule can be changed again, but an erased share stays erased."
-    warnings = list(change_warnings(now, now | changed, of_key=True, moving=0))
+    warnings = list(change_warnings(now, now | changed, of_key=True))
     facts = _change_facts({"policy_now": now, "policy_then": now | changed})
     return Summary(wish, final, warnings, facts, replaces=[*changed, "policy"])
 

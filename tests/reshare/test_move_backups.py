@@ -253,9 +253,7 @@ def test_rejected_decision_is_not_repeated_but_the_page_offers_it(move, admin):
     admin.call(f"POST /decisions/{waiting().id}/reject", {})
     moves.go_on(move.id)
     assert (asked_about(), stated(), confirmed()) == ("", 0, 0)
-    assert "State that they are destroyed" in visible(
-        client_of("operator").get(f"/console/reshare/move/{move}/change/")
-    )
+    assert "See which backups to destroy" in visible(client_of("operator").get(f"/console/reshare/move/{move}/change/"))
 
 
 def test_one_mail_names_the_deadline_after_which_the_page_offers_to_supersede(move):
