@@ -34,6 +34,18 @@ class Held(Protocol):
 H = TypeVar("H", bound=Held)
 
 
+def as_listed(holdings: Iterable[H]) -> list[list[H]]:
+    """Return the holdings of each entry of a list for people, in their order.
+
+    Each entry has one holding, except for an import. A generation stems from at most one import, so that is one copy.
+    If its importer is unknown, it has a holding for each party that may have it, and it counts while any of these does.
+    """
+    entries = defaultdict[bytes | int, list[H]](list)
+    for number, holding in enumerate(holdings):
+        entries[bytes(holding.gid) if holding.kind == "import" else number].append(holding)
+    return list(entries.values())
+
+
 @dataclass(frozen=True)
 class Remains(Generic[H]):
     """The holdings of one generation that still count. Shares of different generations can't be combined."""

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from django.db.models import Case, Count, F, Min, QuerySet, Value, When
+from django.db.models import Case, Count, Exists, F, Min, OuterRef, Q, QuerySet, Value, When
 
 from audit import queries
 from audit.declarations import SHARE_COPIES, WHOLE_KEY
@@ -78,10 +78,11 @@ def keys_by_urgency() -> QuerySet[Holding, dict[str, Any]]:
 
 
 def totals() -> QuerySet[Holding, dict[str, Any]]:
-    """Return the `number` of holdings and the time `oldest`, for each `holder`, `kind` and `state`.
+    """Return the `number` of holdings and the time `oldest`, for each holder's `name`, `kind` and `state`.
 
     The state is `lost` if operators have recorded that, `disputed`, `waiting` for a new share, `present` for a backup
     of a present share, and else `due`. A present share is listed only if it is lost, as `present_lost`.
+    An import counts once, and has no name while several parties may have it.
     """
     state = Case(
         When(is_old=False, kind=Holding.Kind.SHARE, then=Value("present_lost")),
@@ -91,5 +92,9 @@ def totals() -> QuerySet[Holding, dict[str, Any]]:
         When(is_old=False, kind__in=SHARE_COPIES, then=Value("present")),
         default=Value("due"),
     )
-    groups: Any = standing().values("holder", "kind", state=state)
-    return groups.annotate(number=Count("pk"), oldest=Min("since")).order_by("holder", "kind", "state")
+    same = standing().filter(key_id=OuterRef("key_id"), gid=OuterRef("gid"), kind=Holding.Kind.IMPORT)
+    is_further = Q(Exists(same.filter(party__lt=OuterRef("party"))), kind=Holding.Kind.IMPORT)
+    has_further = Q(Exists(same.filter(party__gt=OuterRef("party"))), kind=Holding.Kind.IMPORT)
+    name = Case(When(has_further, then=Value("")), default="holder")
+    groups: Any = standing().exclude(is_further).values("kind", name=name, state=state)
+    return groups.annotate(number=Count("pk"), oldest=Min("since")).order_by("name", "kind", "state")

@@ -10,10 +10,11 @@ from django.core.paginator import Paginator
 from django.db.models import Count, Exists, Min, OuterRef, Q, Value
 from django.http import HttpRequest
 from django.template.defaultfilters import pluralize
+from django.utils.html import format_html_join
 
 from audit import holdings
 from audit.declarations import WHOLE_KEY
-from audit.exposure import Remains
+from audit.exposure import Remains, as_listed
 from audit.losses import SHARES, lost_among
 from audit.models import Holding, Kit
 from audit.names import names_of
@@ -106,12 +107,21 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
                 for kit in kits_of(ledger)
             ],
             "generations": [
-                (_title(each, ledger), each, [(row, _holder(row, names), actions.get(row.id)) for row in each.holdings])
+                (_title(each, ledger), each, [_line(rows, names, actions) for rows in as_listed(each.holdings)])
                 for each in ledger.exposure.generations
             ],
         }
         for ledger in ledgers
     ]
+
+
+def _line(
+    rows: list[Holding], names: dict[str, str], actions: dict[UUID, Action]
+) -> tuple[Holding, str, Action | None]:
+    """Return an entry's holding, the words for its possible holders, and what this vertex's operators can do."""
+    row = next((each for each in rows if each.id in actions or each.stated_at or each.dispute), rows[0])
+    holders = format_html_join(" or ", "{}", ((each,) for each in sorted(_holder(each, names) for each in rows)))
+    return row, holders, actions.get(row.id)
 
 
 def _holder(row: Holding, names: dict[str, str]) -> str:

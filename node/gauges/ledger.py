@@ -18,7 +18,7 @@ def holdings() -> Iterator[Metric]:
     yield gauge("vertex_recovery_kits", "Recovery kits in the ledger", Kit.objects.count())
     numbers = GaugeMetricFamily("vertex_holdings", "Old shares, unused new shares and copies", labels=_LABELS)
     ages = GaugeMetricFamily("vertex_oldest_holding_seconds", "Age of the oldest of them, or 0", labels=_LABELS)
-    found = {(x["holder"] or metrics.OTHER, x["kind"], x["state"]): (x["number"], x["oldest"]) for x in totals()}
+    found = {(x["name"] or metrics.OTHER, x["kind"], x["state"]): (x["number"], x["oldest"]) for x in totals()}
     empty = {(metrics.OTHER, kind, "due"): (0, None) for kind in Holding.Kind.values}
     for labels, (number, oldest) in (empty | found).items():
         numbers.add_metric(labels, number)

@@ -11,7 +11,7 @@ from audit import declarations
 from audit import services as audit
 from audit.holdings import standing
 from audit.models import Deletion, Event, Holding
-from keys.models import KeyShare, PartyIdentity, ShareExport, Stop
+from keys.models import KeyShare, PartyIdentity, ProtocolSession, ShareExport, Stop
 from keys.shares import copies
 from keys.shares.holdings import Generation, Source, store_declaration
 from keys.shares.storage import ShareUnusable
@@ -123,14 +123,32 @@ def _undeclared_recipients(share: KeyShare) -> set[bytes]:
 
 
 def _declare_imports() -> None:
-    """Declare the imports of an earlier release. It has not recorded the importer, so each party answers for itself."""
+    """Declare the imports of releases before 0.3.0, which have not recorded the importer.
+
+    Only a recipient's session can name it, until that row is deleted. Otherwise any party may be the importer.
+    """
     requests = Event.objects.filter(action="import.requested").values_list("subject", "data__session")
     failed = set(Event.objects.filter(action="import.failed").values_list("data__session", flat=True))
     declared = Holding.objects.filter(key_id=OuterRef("identity"), gid=OuterRef("gid"), kind="import")
     imported = _shares().filter(id__in={share_id for share_id, session in requests if session not in failed})
-    for share in imported.exclude(Exists(declared)).exclude(activated_at=None):
+    sessions = ProtocolSession.objects.filter(kind="import").exclude(state=ProtocolSession.State.FAILED)
+    named = {share_id: party for share_id, party in sessions.values_list("share", "params__importer") if party}
+    for share in imported.filter(~Exists(declared) | Q(id__in=named)).exclude(activated_at=None):
         with suppress(ShareUnusable):
-            copies.declare_copy(share, "import", made=share.activated_at)
+            _declare_import(share, bytes.fromhex(named[share.id]) if share.id in named else None)
+
+
+def _declare_import(share: KeyShare, importer: bytes | None) -> None:
+    """Give an import a holding for each party that may have the key. A known recipient ends its own."""
+    me, made = bytes(share.identity.public), share.activated_at or share.created_at
+    rows = Holding.objects.filter(key_id=share.identity_id, gid=share.gid, kind="import")
+    if not rows.exists():
+        copies.declare_copy(share, "import", made=made)
+    for party in [importer] if importer else map(bytes.fromhex, share.parties):
+        if not rows.filter(party=party).exists():
+            copies.declare_copy(share, "import", at=party, made=made)
+    for own in rows.filter(party=me, ended_at=None) if importer not in (None, me) else ():
+        copies.declare_destroyed(share.identity, own, at=made)
 
 
 def restore_outcomes() -> None:

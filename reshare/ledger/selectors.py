@@ -8,7 +8,7 @@ from uuid import UUID
 
 from django.db.models import OuterRef, Q, Subquery
 
-from audit.exposure import Exposure, Remains
+from audit.exposure import Exposure, Remains, as_listed
 from audit.holdings import exposures
 from audit.models import Holding, Kit
 from audit.names import uuids_in
@@ -134,8 +134,17 @@ def _generation(remains: Remains[Holding], ledger: KeyLedger) -> dict[str, Any]:
         "state": remains.state,
         "threshold": remains.threshold,
         "parties": remains.parties,
-        "holdings": [_holding(each, ledger) for each in remains.holdings],
+        "holdings": [_entry(each, ledger) for each in as_listed(remains.holdings)],
     }
+
+
+def _entry(rows: list[Holding], ledger: KeyLedger) -> dict[str, Any]:
+    """Return a holding. For an import that several parties may have, prefer this vertex's, and name no holder."""
+    first, *others = possible = sorted((_holding(row, ledger) for row in rows), key=lambda each: not each["here"])
+    if not others:
+        return first
+    holders = {each["keygen_id"]: each["holder"] for each in possible}
+    return first | {"holder": None, "possible_holders": holders, "disputed": any(row.dispute for row in rows)}
 
 
 def _holding(row: Holding, ledger: KeyLedger) -> dict[str, Any]:

@@ -17,6 +17,11 @@ class HoldingAnswer(serializers.Serializer[Any]):
     holding_id = serializers.UUIDField()
     keygen_id = KeygenId()
     holder = serializers.CharField(allow_null=True, help_text="The name of the party's vertex, if it is verified.")
+    possible_holders = serializers.DictField(
+        child=serializers.CharField(allow_null=True),
+        required=False,
+        help_text="For an import whose importer is unknown: the names of the parties that may have it, by keygen id.",
+    )
     here = serializers.BooleanField()
     kind = serializers.CharField(help_text=f"One of {', '.join(Holding.Kind.values)}.")
     count = serializers.IntegerField(help_text="The number of copies that were made.")

@@ -4,6 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 
 from audit.declarations import WHOLE_KEY
+from audit.exposure import as_listed
 from keys.kits.custodians import fingerprint
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
 from reshare.proofs import outcomes
@@ -50,7 +51,8 @@ class KeyReport:
             if not each.is_current and each not in self._lost:
                 holders[each.kind].add(each.party)
         for kind, parties in holders.items():
-            yield f"May still exist: {_KINDS[kind]} at {self.names.listed(parties)}."
+            where = "at one of" if kind == "import" and len(parties) > 1 else "at"
+            yield f"May still exist: {_KINDS[kind]} {where} {self.names.listed(parties)}."
         if holders.keys() & set(WHOLE_KEY):
             yield "A whole key signs without any quorum."
         for gid in open_quorums(self.key, self.standing):
@@ -93,10 +95,10 @@ class KeyReport:
 
     def standing_block(self) -> Block:
         """Return the table of the shares and copies that may still exist."""
-        rows = [
-            (self.names.of(each.party), _what(each), short(each.gid), _since(each), _basis(each))
-            for each in self.standing
-        ]
+        rows = []
+        for entry in as_listed(self.standing):
+            holders, first = " or ".join(self.names.of(each.party) for each in entry), entry[0]
+            rows.append((holders, _what(first), short(first.gid), _since(first), _basis(first)))
         return Block(f"Key {self.title}", (), ("Holder", "What", "Generation", "Since", "Basis"), rows)
 
     def kit_blocks(self) -> Iterator[Block]:

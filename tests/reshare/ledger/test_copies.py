@@ -6,26 +6,28 @@ import pytest
 
 from audit import declarations
 from audit.declarations import Declaration
+from audit.holdings import totals
 from audit.models import Deletion, Holding
 from audit.prospects import warnings_about
 from keys.backup_container import Container
-from keys.models import ShareExport
+from keys.models import ProtocolSession, ShareExport
 from keys.services.backup import parse_content
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keystore import keystore
-from mpc.identity import Identity
+from mpc.identity import Identity, decode_keygen_id
 from mpc.importing import ImportedKey
 from mpc.secret import Secret
 from reshare.engine import deletion_ledger
 from reshare.ledger.decisions import declare_task
 from reshare.ledger.entries import Entry
 from reshare.ledger.intake import take
-from reshare.ledger.selectors import ledgers_of
+from reshare.ledger.selectors import ledgers_of, ledgers_of_keys, to_data
 from reshare.models import Reshare
 from reshare.services.decommission import why_kept
 from reshare.services.reconcile import reconcile
 from tests.backups import restore
+from tests.console.pages import visible
 from tests.decided import abort, decide
 from tests.reshare.proofs.made import Made, public, verdict_on
 from vertex.errors import ApiError
@@ -151,13 +153,58 @@ def test_upgrade_finds_what_an_earlier_release_has_left(sites, monkeypatch):
         sites.become(name)
         forget_the_ledger()
         reconcile()
-    assert sites.ledgers("a") == ["a import", "b backup", "b parked"]
+    assert sites.ledgers("a") == ["a import", "b backup", "b import", "b parked"]
     assert all(each.is_old for each in sites.exposure("b").holdings)
     sites.state_destroyed("b", sites.holding("b", "b", "backup"))
     sites.write_letters()
     sites.become("a")
     reconcile()
     assert sites.ledgers("ab") == ["a import", "b import"]
+
+
+def listed_imports(sites, name):
+    """Return the holders of each import that the API, the key's page and the totals show. They must agree."""
+    sites.become(name)
+    [ledger] = ledgers_of_keys([sites.key_ids[name]])
+    entries = [each for generation in to_data(ledger)["generations"] for each in generation["holdings"]]
+    page = visible(sites.console(name).get(f"/console/keys/keyshare/{ledger.share.id}/change/"))
+    assert page.count("whole key, imported") == sum(each["number"] for each in totals()) == len(entries)
+    assert ledger.exposure.has_whole_key == bool(entries)
+    parties = [each.get("possible_holders", [each["keygen_id"]]) for each in entries]
+    return ["".join(sorted(sites.owners[decode_keygen_id(party)] for party in each)) for each in parties]
+
+
+@pytest.mark.parametrize("release", ["0.2.0", pytest.param("0.3.0", marks=pytest.mark.long)])
+def test_earlier_import_is_one_copy_until_each_party_that_may_have_it_has_stated_its_destruction(sites, release):
+    sites.generate("abc", imported=IMPORTED)
+    importer = sites.at("a").identity.hex()
+    for name in "abc":
+        share = sites.at(name).share
+        forget_the_ledger()
+        if release == "0.3.0":  # it has declared the key at each party
+            declare_copy(share, "import", made=share.activated_at)
+        if name == "b":  # only this recipient has named the importer
+            ProtocolSession.objects.update(params={"importer": importer})
+        reconcile()
+        reconcile()
+    assert [listed_imports(sites, x) for x in "bc"] == [["a"], ["abc" if release == "0.2.0" else "c"]]
+    sites.write_letters()
+    assert listed_imports(sites, "a") == ["ac"]
+    for name, left in (("c", ["a"]), ("a", [])):
+        sites.state_destroyed(name, sites.holding(name, name, "import"))
+        sites.write_letters()
+        assert [listed_imports(sites, each) for each in "bc"] == [left, left]
+
+
+@pytest.mark.long
+def test_import_that_names_its_importer_gets_no_further_holder_at_a_start(sites):
+    sites.generate("abc", imported=IMPORTED)
+    importer = sites.at("a").identity.hex()
+    for name, named in (("a", None), ("b", importer), ("c", None)):
+        sites.become(name)
+        ProtocolSession.objects.update(params={"importer": named})
+        reconcile()
+        assert list(Holding.objects.values_list("party", flat=True)) == [bytes.fromhex(importer)]
 
 
 def test_reader_of_a_backup_cannot_end_it_at_its_vertex_or_use_up_its_serials(sites):

@@ -9,7 +9,8 @@ class Holding:
     """A party's old `share`, `parked` share or `backup`, or the whole key after an `export` or `import` (`kind`).
 
     `holder` is None if the party's vertex is not verified. `here` is True if it is the vertex that answers.
-    `disputed` is True if its destruction was signed, but not by its vertex."""
+    `disputed` is True if its destruction was signed, but not by its vertex.
+    `possible_holders` has the name for each keygen id that may have an imported key, if its importer is unknown."""
 
     holding_id: str
     keygen_id: str
@@ -20,6 +21,7 @@ class Holding:
     since: datetime
     lost_at: datetime | None
     disputed: bool = False
+    possible_holders: dict[str, str | None] | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True)
