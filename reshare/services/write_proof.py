@@ -102,6 +102,12 @@ def _keys(scope: Scope, rows: Sequence[Reshare], moved: Sequence[MovedKey]) -> t
     shares = KeyShare.objects.filter(identity__in=[*public_keys, *asked, *scope.keys]).exclude(public_key=None)
     for share in shares.order_by("identity", "-created_at").distinct("identity").defer("sealed_share"):
         public_keys[share.identity_id], titles[_public_key(share)] = _public_key(share), share.title
+    # A vertex that has left a key and joined it again has two ledgers of it.
+    same = KeyShare.objects.filter(public_key__in=shares.values("public_key")).exclude(activated_at=None)
+    same = same if scope.user is None else same.filter(user=scope.user)
+    for key_id, scheme, public_key in same.values_list("identity", "scheme", "public_key").distinct():
+        if (named := public_key_hex(scheme, public_key) or "") in titles:
+            public_keys[key_id] = named
     return titles, public_keys
 
 

@@ -100,6 +100,17 @@ def test_joiner_and_returner_say_what_they_cannot_know(sites, run):
 
 
 @pytest.mark.long
+def test_vertex_that_joined_again_at_once_has_no_gap_in_the_proof_of_its_leaving(sites, run):
+    sites.generate("abc")
+    sites.reshare("ab", confirming="abc")
+    sites.reshare("abc", confirming="ab")
+    sites.back_up("c")
+    proof = only_reshare(sites, "c", 1)
+    status, printed = run(proof, ())
+    assert (reshares_in(proof), status, "Backups of the current shares exist: 1" in printed) == (2, 0, True), printed
+
+
+@pytest.mark.long
 def test_joiner_proves_an_inherited_loss_and_drops_it_once_it_is_erased(sites, run):
     sites.generate("abc")
     sites.down = {"c"}
