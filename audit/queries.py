@@ -111,13 +111,23 @@ def update_deletion_later(deletion: Deletion, fields: dict[str, Any]) -> None:
 
 
 def mark_replaced_later(key_id: UUID, *, gid: bytes, new_gid: bytes) -> None:
-    """Record that `new_gid` has replaced `gid`, so that its shares are not parked. Make the key's holdings due."""
+    """Record that `new_gid` has replaced `gid`, so that its shares are not parked. Make the key's holdings due.
+
+    A new share that is recorded as lost keeps its row, as a present share.
+    """
     query = """
-        WITH unparked AS (DELETE FROM audit_holding WHERE key_id = %s AND gid = %s AND kind = 'parked')
+        WITH kept AS (
+                UPDATE audit_holding AS new SET kind = 'share', origin = gid, is_old = false, due_at = NULL
+                 WHERE key_id = %s AND gid = %s AND kind = 'parked' AND lost_at IS NOT NULL AND ended_at IS NULL
+                   AND NOT EXISTS (SELECT FROM audit_holding AS later WHERE later.kind = 'share'
+                                      AND (later.key_id, later.gid, later.party) = (new.key_id, new.gid, new.party))
+                RETURNING id),
+             unparked AS (DELETE FROM audit_holding
+                           WHERE key_id = %s AND gid = %s AND kind = 'parked' AND id NOT IN (SELECT id FROM kept))
         UPDATE audit_holding SET is_old = is_old OR gid = %s, changed_at = now(), due_at = now()
          WHERE key_id = %s AND ended_at IS NULL AND gid <> %s
     """
-    execute_later(query, [key_id, new_gid, gid, key_id, new_gid])
+    execute_later(query, [key_id, new_gid, key_id, new_gid, gid, key_id, new_gid])
 
 
 def declarations_about(key_id: UUID, origin: bytes) -> list[bytes]:

@@ -4,7 +4,7 @@ A backup contains its party's identity key, so its reader can sign as that party
 holding of this vertex. Only the erasure of a share does, or a declaration from the journal.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from enum import Enum, auto
 from typing import NamedTuple
@@ -46,16 +46,24 @@ class Generation(NamedTuple):
     is_old: bool
 
 
-def store_shares(generation: Generation, *, rid: bytes, since: datetime, ends: Mapping[bytes, datetime | None]) -> None:
+def store_shares(
+    generation: Generation,
+    *,
+    rid: bytes,
+    since: datetime,
+    ends: Mapping[bytes, datetime | None],
+    stored: Collection[bytes] = (),
+) -> None:
     """Record the old or new shares of the attempt `rid`. `ends` has each party, with the time of its erasure or None.
 
-    A share that this vertex has not erased stays listed, whatever `ends` says. New shares are listed under `rid` until
-    their `gid` is known, so this replaces such rows.
+    A share that this vertex has not erased stays listed, whatever `ends` or an earlier statement says. The new parties
+    in `stored` have signed STORED, which outranks their FAILED. New shares are listed under `rid` until their `gid` is
+    known, so this replaces such rows.
     """
     kind = Holding.Kind.SHARE if generation.gid == generation.origin else Holding.Kind.PARKED
     provisional = None if generation.gid == rid else rid
     queries.upsert_held_shares_later(
-        generation, kind.value, replaces=provisional, since=since, ends=ends, pause=SHORTEST_PAUSE
+        generation, kind.value, replaces=provisional, since=since, ends=ends, stored=stored, pause=SHORTEST_PAUSE
     )
 
 
@@ -111,13 +119,12 @@ def _admit(declared: Declaration, row: Holding) -> bool:
     """Return whether a received declaration counts. One about this vertex's party can only add to `row`."""
     ahead = declared.serial - int(clock.now().timestamp() * 1_000)
     own = _own_rows(declared.party, declared.gid, declared.kind).filter(ended_at=None).first()
-    if declared.destroyed_at is None:
-        if own is not None:
-            row.count, row.since = max(row.count, own.count), min(row.since, own.since)
-        is_local = own is not None or PartyIdentity.objects.filter(public=declared.party).exists()
-        return ahead < (0 if is_local else _COPY_AHEAD)  # the journal's next serial must be higher
-    if own is None or not _is_here(own):
-        return ahead < _DESTRUCTION_AHEAD
+    is_local = own is not None or PartyIdentity.objects.filter(public=declared.party).exists()
+    if declared.destroyed_at is None and own is not None:
+        row.count, row.since = max(row.count, own.count), min(row.since, own.since)
+    if declared.destroyed_at is None or own is None or not _is_here(own):
+        most_ahead = _COPY_AHEAD if declared.destroyed_at is None else _DESTRUCTION_AHEAD
+        return ahead < (0 if is_local else most_ahead)  # the journal's next serial must be higher
     # A declaration from the future can't be outranked yet, so one answer to it is enough for now.
     if declared.serial > own.serial and (ahead < 0 or not own.dispute):
         standing().filter(id=own.id).update(dispute=Holding.Dispute.DUE)

@@ -1,6 +1,6 @@
 """The SQL for key shares, their states for oblivious transfers (`PairState`), and their holdings in the ledger."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -124,6 +124,10 @@ def sessions_that_carried(key_id: UUID, predecessor_id: UUID | None) -> Sequence
 _HOLDING = "key_id, gid, origin, threshold, is_old, party, kind, since, ended_at, id, changed_at, due_at"
 
 
+_IS_HERE = """EXISTS (SELECT FROM keys_keyshare AS share JOIN keys_partyidentity AS own ON own.id = identity_id
+                       WHERE (own.public, share.gid) = ({}) AND share.erased_at IS NULL)"""
+
+
 def upsert_held_shares_later(
     generation: Sequence[Any],
     kind: str,
@@ -131,12 +135,14 @@ def upsert_held_shares_later(
     replaces: bytes | None,
     since: datetime,
     ends: Mapping[bytes, datetime | None],
+    stored: Collection[bytes],
     pause: float,
 ) -> None:
     """Insert or update a holding for each party of `ends`, with the transaction's next statement.
 
-    `generation` has the first five columns of `_HOLDING`. The rows with the `gid` that it `replaces` are deleted. No
-    holding ends while this vertex has its share. One that is not old, or ends within `pause` seconds, is never due.
+    `generation` has the first five columns of `_HOLDING`. The rows with the `gid` that it `replaces` are deleted.
+    A holding counts again if this vertex has its share, or if a receipt had ended it and its party is in `stored`.
+    One that is not old, or ends within `pause` seconds, is never due.
     """
     query = f"""
         WITH new (key_id, gid, origin, threshold, is_old) AS (
@@ -146,37 +152,44 @@ def upsert_held_shares_later(
         SELECT new.*, party, %s, %s, ended_at, gen_random_uuid(), now(),
                CASE WHEN ended_at IS NULL AND is_old THEN now() + %s * interval '1 second' END
           FROM new, unnest(%s::bytea[], %s::text[]) AS given (party, ended), LATERAL (
-               SELECT CASE WHEN NOT EXISTS (
-                   SELECT FROM keys_keyshare AS share JOIN keys_partyidentity AS own ON own.id = identity_id
-                    WHERE own.public = party AND share.gid = new.gid AND share.erased_at IS NULL)
-               THEN nullif(ended, '')::timestamptz END) AS checked (ended_at)
+               SELECT CASE WHEN NOT {_IS_HERE.format("party, new.gid")} THEN nullif(ended, '')::timestamptz END
+               ) AS checked (ended_at)
          ORDER BY party
         ON CONFLICT (key_id, gid, party, kind) DO UPDATE
            SET ended_at = excluded.ended_at, is_old = excluded.is_old, changed_at = now(),
-               due_at = coalesce(excluded.due_at, CASE WHEN known.compared THEN now() END)
-         WHERE known.ended_at IS NULL AND (excluded.ended_at IS NOT NULL OR known.is_old <> excluded.is_old)
+               due_at = coalesce(excluded.due_at, CASE WHEN known.compared THEN now() END),
+               dispute = CASE WHEN known.ended_at IS NOT NULL AND known.declaration IS NOT NULL THEN 'due'
+                              ELSE known.dispute END
+         WHERE CASE WHEN known.ended_at IS NULL THEN excluded.ended_at IS NOT NULL OR known.is_old <> excluded.is_old
+                    ELSE {_IS_HERE.format("known.party, known.gid")}
+                         OR (known.declaration IS NULL AND known.party = ANY(%s::bytea[])) END
     """  # noqa: S608 - all parts are constants
     times = [each.isoformat() if each else "" for each in ends.values()]
-    execute_later(query, [*generation, replaces, kind, since, pause, list(ends), times])
+    execute_later(query, [*generation, replaces, kind, since, pause, list(ends), times, list(stored)])
 
 
 def upsert_declared(generation: Sequence[Any], row: Holding, *, is_own: bool) -> bool:
     """Store what a declaration or receipt states about a holding. Return False if a later statement is stored.
 
-    Of two rows of which one has no declaration, the one that counts more copies holds, unless the new one `is_own`.
+    Of two rows of which one has no declaration, the one that counts more copies holds. A declaration that `is_own`
+    also replaces a destruction, and one from the future, because the journal alone knows this vertex's copies.
     """
     query = f"""
         INSERT INTO audit_holding AS known ({_HOLDING}, count, declaration, serial, holder, dispute)
         VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, gen_random_uuid(), now(), now(), %s, %s, %s, %s, %s)
         ON CONFLICT (key_id, gid, party, kind) DO UPDATE
            SET since = excluded.since, ended_at = excluded.ended_at, count = excluded.count, stated_at = NULL,
-               declaration = excluded.declaration, serial = greatest(known.serial, excluded.serial), lost_at = NULL,
+               declaration = excluded.declaration, lost_at = NULL,
+               serial = CASE WHEN excluded.declaration IS NULL THEN known.serial ELSE excluded.serial END,
                is_old = known.is_old OR excluded.is_old, changed_at = now(), due_at = now(),
                dispute = CASE WHEN excluded.ended_at IS NULL AND excluded.dispute = '' THEN known.dispute
                               ELSE excluded.dispute END
          WHERE CASE WHEN excluded.declaration IS NULL THEN known.count < excluded.count
+                    WHEN %s THEN known.declaration IS DISTINCT FROM excluded.declaration AND (
+                         known.serial < excluded.serial OR (known.ended_at IS NOT NULL AND excluded.ended_at IS NULL)
+                         OR known.serial > extract(epoch FROM clock_timestamp()) * 1000)
                ELSE known.serial < excluded.serial
-                    AND (known.declaration IS NOT NULL OR known.count <= excluded.count OR %s) END
+                    AND (known.declaration IS NOT NULL OR known.count <= excluded.count) END
     """  # noqa: S608 - all parts are constants
     held = row.party, row.kind, row.since, row.ended_at
     declared = row.count, row.declaration, row.serial, row.holder, row.dispute

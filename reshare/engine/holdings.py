@@ -45,6 +45,17 @@ def _has_released_deal(row: Reshare, state: Reshare.State) -> bool:
     return state != State.RUNNING and listed.exists()
 
 
+def awaits_failures(row: Reshare, snapshot: Snapshot) -> bool:
+    """Return whether a party that is not lost may have a new share of an attempt without a description.
+
+    Only the attempt's room can bring that party's FAILED, because letters and files need the description.
+    """
+    if row.new_gid is not None:
+        return False
+    listed = standing().filter(key_id=row.identity_id, gid=row.rid, lost_at=None).values_list("party", flat=True)
+    return bool(parties_with_new_shares(bytes(row.rid or b""), map(bytes, listed), snapshot.signed))
+
+
 def store_old_shares(key_id: UUID, row: Reshare, signed: Iterable[receipts.Receipt], *, now: datetime) -> None:
     """Record the old shares of a complete attempt, and the copies that their DELETED receipts name.
 
@@ -71,13 +82,15 @@ def new_generation(key_id: UUID, row: Reshare, *, is_waiting: bool) -> Generatio
 
 
 def store_new_shares(
-    key_id: UUID, row: Reshare, signed: Iterable[receipts.Receipt], *, now: datetime, is_waiting: bool
+    key_id: UUID, row: Reshare, signed: Collection[receipts.Receipt], *, now: datetime, is_waiting: bool
 ) -> None:
     """Record the new shares of an attempt that is not complete. Unless they are waiting, they are parked."""
     rid, parties = bytes(row.rid or b""), list(map(bytes.fromhex, row.new_parties))
     holders = parties_with_new_shares(rid, parties, signed)
     ends = {party: None if party in holders else now for party in parties}
-    store_shares(new_generation(key_id, row, is_waiting=is_waiting), rid=rid, since=row.began_at or now, ends=ends)
+    stored = {receipt.party for receipt in signed if (receipt.kind, receipt.subject) == (receipts.STORED, rid)}
+    generation = new_generation(key_id, row, is_waiting=is_waiting)
+    store_shares(generation, rid=rid, since=row.began_at or now, ends=ends, stored=stored)
 
 
 def _declare_discarded(row: Reshare, snapshot: Snapshot) -> None:

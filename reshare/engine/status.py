@@ -10,7 +10,7 @@ from mpc.identity import encode_keygen_id
 from reshare import webhook_events
 from reshare.engine import deletion_ledger, queries
 from reshare.engine.alarms import alarms_of
-from reshare.engine.holdings import update_holdings
+from reshare.engine.holdings import awaits_failures, update_holdings
 from reshare.engine.losses import Losses, losses_of, report_change
 from reshare.engine.snapshot import Snapshot
 from reshare.engine.suspension import update_suspension
@@ -133,7 +133,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
             "completed_at": attempt.rid in snapshot.view.facts.completed,
             "clean_at": state == State.CLEAN,
             "lost_at": losses.is_final,
-            "ended_at": _is_over(state, attempt, snapshot.view, losses),
+            "ended_at": _is_over(state, attempt, snapshot.view, losses) and not awaits_failures(row, snapshot),
         }
         changes |= {field: now for field, holds in reached.items() if holds and getattr(row, field) is None}
         if row.lost_at is not None and not losses.is_final:

@@ -24,7 +24,9 @@ from reshare.ledger.decisions import AT_ONCE, HOLDER, HoldingDecision
 from reshare.models import Reshare
 from reshare.orders.wake import wake_worker
 
-_IS_OWN = Exists(PartyIdentity.objects.filter(public=OuterRef("party")))
+# An own party can have had a share at another vertex, before or after a restore. Only that one can be lost.
+_IS_OWN_COPY = Exists(PartyIdentity.objects.filter(public=OuterRef("party"))) & Q(kind__in=Holding.COPIES)
+_IS_HERE = Exists(KeyShare.objects.filter(identity__public=OuterRef("party"), gid=OuterRef("gid"), erased_at=None))
 
 
 class VertexLost(HoldingDecision):
@@ -39,7 +41,7 @@ class VertexLost(HoldingDecision):
     refusal = "this is no share or copy of another vertex that still counts, or it is recorded as lost already"
 
     def candidates(self) -> QuerySet[Holding]:
-        return standing().filter(~_IS_OWN, lost_at=None)
+        return standing().filter(~_IS_OWN_COPY, ~_IS_HERE, lost_at=None)
 
     def of_holders(self) -> QuerySet[Holding]:
         """Leave out whole keys and the backups of present shares, because people keep them outside the vertex."""

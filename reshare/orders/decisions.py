@@ -115,9 +115,8 @@ class Agree(AttemptDecisionKind):
         row = _locked(decision.subject)
         parties = [decode_keygen_id(party).hex() for party in equivocating_parties(row)]
         gid = bytes(row.gid or b"")
-        unsigned = {*row.unsigned, *sharing_orders.agreed_unsigned(row)}
         sharing_orders.agree(
-            decision, identity=row.identity, gid=gid, parties=parties, restored=suspended(row), unsigned=unsigned
+            decision, identity=row.identity, gid=gid, parties=parties, restored=suspended(row), unsigned=row.unsigned
         )
         wake_worker(row)
 

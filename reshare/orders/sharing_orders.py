@@ -60,9 +60,16 @@ def agree(
 ) -> None:
     """Store the operators' decision to go on although `parties` equivocate or the keystore was restored.
 
-    It also ends the alarm about `unsigned` parties (keygen ids). It replaces an earlier agreement about these shares.
+    It also ends the alarm about `unsigned` parties (keygen ids). An earlier agreement about these shares keeps what it
+    says about such parties and about a restore.
     """
-    about = {"parties": sorted(parties), "restored": restored, "unsigned": sorted(unsigned)}
+    earlier = SharingOrder.objects.select_for_update().filter(identity=identity, gid=gid, kind=Kind.AGREE).first()
+    before = earlier.about if earlier is not None else {}
+    about = {
+        "parties": sorted(parties),
+        "restored": restored or before.get("restored", False),
+        "unsigned": sorted({*unsigned, *before.get("unsigned", ())}),
+    }
     SharingOrder.objects.update_or_create(
         identity=identity, gid=gid, kind=Kind.AGREE, defaults={"actor": decision.decided_by or "", "about": about}
     )

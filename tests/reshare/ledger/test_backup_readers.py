@@ -7,10 +7,12 @@ import time
 
 import msgspec
 import pytest
+from django.db.models.functions import Now
 
 from audit import declarations
 from audit.declarations import MAX_COUNT, Declaration
 from audit.holdings import disputed
+from audit.models import Holding
 from keys.backup_container import Container
 from keys.receipts import receipts, vertex_signatures
 from keys.services.backup import parse_content
@@ -197,6 +199,51 @@ def test_destruction_from_the_future_outranks_no_later_backup(sites):
         reader.declare("ab", destroyed_at=2, serial=int(time.time() * 1e3) + 86_400_000)
     sites.write_letters()
     assert (sites.ledgers("ab"), alarms(sites, "b")) == (["a backup"], {"disputed"})
+
+
+@pytest.mark.parametrize("stored_by_earlier_release", [False, True])
+def test_destruction_that_precedes_a_backup_does_not_hide_it(sites, monkeypatch, stored_by_earlier_release):
+    sites.generate("ab")
+    reader = Reader(sites)
+    sites.state_destroyed("a", sites.holding("a", "a", "backup"))
+    with monkeypatch.context() as earlier:
+        if stored_by_earlier_release:
+            earlier.setattr("keys.shares.holdings._admit", lambda *_: True)
+        reader.declare("a", destroyed_at=2, serial=int(time.time() * 1e3) + 280_000)
+    sites.back_up("a")
+    assert sites.ledgers("a") == ["a backup"]
+
+
+def test_new_share_that_was_ended_too_early_counts_again(sites):
+    sites.generate("ab")
+    Reader(sites)
+    sites.deal("ab")
+    for name, declaration, alarm in (("a", b"destroyed", {"disputed"}), ("b", None, set())):
+        early = Holding.objects.filter(id=sites.holding(name, "a", "parked").id)
+        early.update(ended_at=Now(), declaration=declaration and sites.holding(name, "a", "backup").declaration)
+        apply_rule()
+        assert (sites.exposure(name).could_sign, alarms(sites, name)) == (True, alarm)
+
+
+def test_dispute_about_an_erased_share_can_be_recorded_as_lost(sites):
+    sites.generate("ab")
+    reader = Reader(sites)
+    sites.reshare("ab", confirming="b")
+    reader.declare("a", kind="restored", disputes=True)
+    assert alarms(sites, "a") == {"disputed"}
+    assert decide("vertex_lost", sites.holding("a", "a", "restored").id, "admin", acknowledged=True)
+    assert alarms(sites, "a") == set()
+
+
+def test_end_of_the_alarm_keeps_the_agreement_to_a_restore(sites):
+    sites.generate("ab")
+    reader = Reader(sites)
+    sites.restore_share("b", sites.back_up("b"))
+    rows = sites.deal("ab")
+    reader.sign("b", "CONFIRMED")
+    assert decide("agree", rows["b"], "admin")
+    apply_rule()
+    assert (sites.at("b").share.suspended, "unsigned_receipt" in alarms(sites, "b")) == ("", False)
 
 
 def test_vertex_starts_with_a_journal_that_an_earlier_release_has_spoiled(sites):

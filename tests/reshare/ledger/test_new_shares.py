@@ -9,16 +9,17 @@ from django.utils import timezone
 
 from audit.holdings import old_quorums
 from audit.models import Holding
+from mpc.errors import Abort
 from node.notices.alarms import Alarms
 from reshare.engine.executor import advance
 from reshare.ledger.selectors import ledgers_of_keys, to_data
 from reshare.models import MovedKey, Reshare
 from reshare.protocol.session import ReshareHandler
 from reshare.services.proof_scopes import Scope
+from reshare.services.receive_receipts import bundle_of, receive
 from reshare.services.write_proof import proof_of, report_about
-from tests.decided import abort
+from tests.decided import abort, decide
 from tests.reshare.ledger.test_answers import samples
-from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
 
@@ -91,7 +92,7 @@ def test_party_that_fails_after_its_deal_counts_the_shares_of_the_others(sites, 
     def fail_at_c(handler, session, lease, result):
         if session.reshare.role == "departing":
             sites.down = {"c"}
-            raise ApiError("internal", "c fails before it has stored the digest")
+            raise Abort("c fails before it has stored the digest")
         finish(handler, session, lease, result)
 
     with monkeypatch.context() as failing:
@@ -105,3 +106,40 @@ def test_party_that_fails_after_its_deal_counts_the_shares_of_the_others(sites, 
     sites.run()
     sites.write_letters()
     assert [answer(sites, name) for name in "abcd"] == [(False, False, [])] * 4
+
+
+def test_loss_of_a_waiting_share_outlasts_the_completion(sites):
+    sites.generate("abc")
+    rows = sites.deal("abd")
+    sites.down = {"d"}
+    assert decide("vertex_lost", sites.holding("a", "d", "parked").id, "admin", acknowledged=True)
+    sites.vote(rows, "abc")
+    sites.become("a")
+    survives = to_data(ledgers_of_keys([sites.key_ids["a"]])[0])["survives"]
+    assert (survives["recorded_lost"], survives["by_shares"]) == (1, 0)
+
+
+def test_attempt_without_a_description_ends_only_with_the_failure_of_each_new_party(sites, monkeypatch):
+    def fail(handler, session, lease, result):
+        raise Abort("the party fails before it has stored the digest")
+
+    def stay_silent(handler, session):
+        return handle_failure(handler, session) and session.reshare.role != "joining"
+
+    sites.generate("abc")
+    handle_failure = ReshareHandler.handle_failure
+    with monkeypatch.context() as failing:
+        failing.setattr(ReshareHandler, "finish", fail)
+        failing.setattr(ReshareHandler, "handle_failure", stay_silent)
+        rows = sites.deal("abd")
+    sites.down = {"d"}
+    sites.reshare("abc", confirming="abc")
+    assert (sites.ledgers("a"), Reshare.objects.get(id=rows["a"]).ended_at) == (["d parked"], None)
+    sites.become("d")
+    row = Reshare.objects.get()
+    advance(bytes(row.identity.public), bytes(row.gid))
+    bundle = bundle_of(row.rid)
+    sites.become("a")
+    receive(rid=row.rid, bundle=bundle, actor="admin")
+    advance(sites.at("a").identity, bytes(row.gid))
+    assert (sites.ledgers("a"), Reshare.objects.get(id=rows["a"]).ended_at is None) == ([], False)
