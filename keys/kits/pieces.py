@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from datetime import UTC, date, datetime
 
 from keys.kits.custodians import fingerprint
+from keys.kits.days import days_at
 from keys.kits.files import DRILL, PIECE, block, blocks_at
 from keys.kits.key_files import confirmed_machine, read_key, unsealed
 from keys.kits.outputs import Output
@@ -106,4 +107,4 @@ def _drill_block(kit: Kit, piece: recovery.Piece, day: date | None, notes: dict[
     if day is None:
         return block(DRILL, encode(recovery.prove_drill(kit, piece)), **notes)
     with faults_of("the drill can't be dated"):
-        return block(DRILL, encode(recovery.prove_dated_drill(kit, piece, day)), **notes, date=day.isoformat())
+        return block(DRILL, encode(recovery.prove_dated_drill(kit, piece, days_at(day))), **notes, date=day.isoformat())

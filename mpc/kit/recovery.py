@@ -6,7 +6,6 @@ Each kit must come from `mpc.kit.parts.verified`.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import date, timedelta
 from typing import Annotated
 
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
@@ -23,7 +22,7 @@ from mpc.secret import Secret
 from mpc.sharing import evaluate, lagrange
 from mpc.wire import Count, Hash, Message, Points, Proof, Scalar, SecretMessage
 
-_EPOCH = date(1970, 1, 1)
+_LAST_DAY = 100_000  # in the year 2243
 
 
 class Piece(SecretMessage):
@@ -47,12 +46,8 @@ class DatedDrill(Message):
     """A drill, and a second proof that also covers its day, `days` after 1970-01-01. 0.3.0 gets only `drill`."""
 
     drill: Drill
-    days: Annotated[int, Meta(ge=0, le=(date.max - _EPOCH).days)]
+    days: Annotated[int, Meta(ge=0, le=_LAST_DAY)]
     proof: Proof
-
-    @property
-    def day(self) -> date:
-        return _EPOCH + timedelta(days=self.days)
 
 
 def open_piece(kit: Kit, key: X25519PrivateKey) -> Piece:
@@ -90,11 +85,11 @@ def prove_drill(kit: Kit, piece: Piece) -> Drill:
     )
 
 
-def prove_dated_drill(kit: Kit, piece: Piece, day: date) -> DatedDrill:
-    """Return the proof that a custodian has this piece on this day (UTC). Raises Malformed for a day before 1970."""
-    if day < _EPOCH:
-        raise Malformed("the clock is before 1970")
-    drill, days = prove_drill(kit, piece), (day - _EPOCH).days
+def prove_dated_drill(kit: Kit, piece: Piece, days: int) -> DatedDrill:
+    """Return the proof that a custodian has this piece, `days` after 1970-01-01. Raises Malformed for a wrong day."""
+    if not 0 <= days <= _LAST_DAY:
+        raise Malformed("the date is out of range: set this machine's clock")
+    drill = prove_drill(kit, piece)
     return DatedDrill(drill, days, _prove(kit.header, piece, _dated_subject(drill, days)))
 
 

@@ -17,6 +17,7 @@ from audit.models import Kit, KitDrill
 from audit.services.people import PROPOSE, check_permission
 from keys import clock
 from keys.kits import files
+from keys.kits.days import day_of
 from keys.models import KeyShare
 from keys.shares.kits import read_kits, record_kit, store_kit
 from mpc.errors import Malformed
@@ -168,9 +169,9 @@ def checked_drills(
         else:
             check_dated_drill(headers[drill.kit], dated)
     latest = max((each.dated for each in found if each.dated), key=lambda dated: dated.days, default=None)
-    if latest is not None and latest.day > _today() + _CLOCKS:
+    if latest is not None and day_of(latest) > _today() + _CLOCKS:
         whose = f"the drill of custodian {latest.drill.number}"
-        raise Malformed(f"{whose} has the future date {latest.day}: set that machine's clock, and repeat the drill")
+        raise Malformed(f"{whose} has the future date {day_of(latest)}: set that machine's clock, and repeat the drill")
     return [each._replace(stored_on=stored_on.get(each.name)) for each in found]
 
 
@@ -222,11 +223,12 @@ def _store_drill(checked: CheckedDrill, actor: str) -> bool:
     is_new = KitDrill.objects.get_or_create(id=checked.name, defaults=fields)[1]
     row = KitDrill.objects.filter(id=checked.name)
     if dated is not None:
-        is_new = bool(row.filter(Q(dated=None) | Q(day__lt=dated.day)).update(dated=encode(dated), day=dated.day))
+        older = row.filter(Q(dated=None) | Q(day__lt=day_of(dated)))
+        is_new = bool(older.update(dated=encode(dated), day=day_of(dated)))
     elif stored_on is not None:
         row.filter(Q(day=None) | Q(day__gt=stored_on), dated=None).update(day=stored_on)
     if is_new:
         Kit.objects.filter(id=drill.kit.hex()).update(changed_at=now, due_at=now)
-        data = {"number": drill.number} | ({"day": dated.day.isoformat()} if dated else {})
+        data = {"number": drill.number} | ({"day": day_of(dated).isoformat()} if dated else {})
         audit.record(action="kit.drilled", actor=actor, subject=drill.kit.hex(), data=data)
     return is_new

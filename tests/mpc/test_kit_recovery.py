@@ -1,6 +1,5 @@
 """Tests that any m custodians recover a key and fewer don't, and that a drill proves an opened piece."""
 
-from datetime import date
 from itertools import combinations
 
 import pytest
@@ -65,15 +64,16 @@ DATED = {
 
 @pytest.mark.parametrize(("change", "cause"), DATED.values(), ids=DATED)
 def test_changed_dated_drill_is_refused(change, cause):
-    dated = prove_dated_drill(small_kit(), pieces_of(small_kit())[0], date(1970, 1, 1))
+    dated = prove_dated_drill(small_kit(), pieces_of(small_kit())[0], 0)
     check_dated_drill(small_kit().header, dated)
     with pytest.raises(Malformed, match=cause):
         check_dated_drill(small_kit().header, change(dated))
 
 
-def test_drill_before_1970_is_refused():
-    with pytest.raises(Malformed, match="before 1970"):
-        prove_dated_drill(small_kit(), pieces_of(small_kit())[0], date(1969, 12, 31))
+@pytest.mark.parametrize("days", [-1, 100_001])
+def test_day_out_of_range_is_refused(days):
+    with pytest.raises(Malformed, match="out of range"):
+        prove_dated_drill(small_kit(), pieces_of(small_kit())[0], days)
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,6 @@ No changed kit, piece or drill may pass. Parts are also signed again, as by a ch
 
 import random
 from contextlib import suppress
-from datetime import date
 
 import atheris
 import msgspec
@@ -82,7 +81,7 @@ def _drill(data, kit):
 def _dated_drill(data, kit):
     dated = decode(DatedDrill, data)
     check_dated_drill(kit.header, dated)
-    assert (dated.drill.number, dated.day) == (1, date(2026, 12, 31))
+    assert (dated.drill.number, dated.days) == (1, 20_818)
 
 
 def _cases(kit):
@@ -94,7 +93,7 @@ def _cases(kit):
     yield _part, encode(kit.parts[0])
     yield _piece, encode(piece)
     yield _drill, encode(prove_drill(kit, piece))
-    yield _dated_drill, encode(prove_dated_drill(kit, piece, date(2026, 12, 31)))
+    yield _dated_drill, encode(prove_dated_drill(kit, piece, 20_818))
 
 
 CASES = [(reader, seed, kit) for kit in KITS for reader, seed in _cases(kit)]

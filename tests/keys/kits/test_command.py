@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from keys.kits import custodians, files, verifying
+from keys.kits.days import day_of
 from keys.kits.files import CHALLENGE, DRILL, KIT, PIECE, SECRET_KEY, block, blocks_at, blocks_in
 from mpc.kit.parts import MAX_KIT_BYTES
 from mpc.kit.recovery import DatedDrill, Drill, check_dated_drill, check_drill
@@ -85,7 +86,7 @@ def test_both_forms_of_a_drill_give_proofs_that_a_vertex_counts():
     ok("drill ecdsa.txt --undated --key custodian-1.txt --out 3")
     for name in "12":
         check_dated_drill(verified(DATA).header, dated := decode(DatedDrill, *blocks_at(Path(name), DRILL)))
-        assert (dated.drill.number, abs(dated.day - datetime.now(UTC).date()).days <= 1) == (int(name), True)
+        assert (dated.drill.number, abs(day_of(dated) - datetime.now(UTC).date()).days <= 1) == (int(name), True)
     check_drill(verified(DATA).header, decode(Drill, *blocks_at(Path("3"), DRILL)))
 
 
@@ -93,7 +94,7 @@ def test_frozen_drills_are_valid():
     [dated], [undated] = (blocks_at(CORPUS / name, DRILL) for name in ("drill-dated.txt", "drill-undated.txt"))
     check_drill(verified(DATA).header, decode(Drill, undated))
     check_dated_drill(verified(DATA).header, decode(DatedDrill, dated))
-    assert decode(DatedDrill, dated).day == date(2026, 12, 31)
+    assert day_of(decode(DatedDrill, dated)) == date(2026, 12, 31)
 
 
 def test_new_key_answers_a_challenge():

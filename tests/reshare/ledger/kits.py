@@ -1,8 +1,9 @@
 """Recovery kits of the key of `Sites`, and their drills."""
 
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 from keys.kits import files
+from keys.kits.days import days_at
 from keys.shares.identities import identity_open
 from keys.shares.kits import record_kit
 from keys.shares.storage import share_open
@@ -27,7 +28,7 @@ def today():
 def drills(kit, *numbers, age=None):
     """Return the text of these custodians' drills, which are `age` days old or have no date."""
     pieces = (open_piece(kit, custodian_key(number)) for number in numbers)
-    made = (prove_drill(kit, x) if age is None else prove_dated_drill(kit, x, today() - timedelta(age)) for x in pieces)
+    made = (prove_drill(kit, x) if age is None else prove_dated_drill(kit, x, days_at(today()) - age) for x in pieces)
     return "".join(files.block(files.DRILL, encode(each)) for each in made)
 
 
