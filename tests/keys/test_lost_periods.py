@@ -1,14 +1,16 @@
 """Tests that each restore of the database is recorded once, with the period that it has lost, and is shown."""
 
+from importlib import import_module
 from unittest.mock import Mock, patch
 
 import pytest
+from django.apps import apps
 from django.core.management import call_command
 from django.db import transaction
 
 from audit.models import Event
 from audit.services import record
-from keys import host_changes, lost_periods
+from keys import host_changes, lost_periods, stopping
 from keys.models import LostPeriod, Stop
 from keys.receipts import audit_heads
 from keystore import KeystoreUnavailable, keystore
@@ -96,3 +98,10 @@ def test_pages_api_doctor_and_a_mail_name_the_period(operators, admin, monkeypat
     LostPeriod.objects.update(found_at=(long_ago := kept.time - 2 * lost_periods.RECENT))
     Stop.objects.update(stopped_at=long_ago)
     assert (text in visible(browser.get("/console/"))) == stops, "only a stop keeps it on the overview"
+
+
+def test_upgrade_records_the_restores_that_an_earlier_release_has_noticed():
+    kept, cut = happen(), happen("audit.cut")
+    stopping.stop(actor="system", reason="the database was restored: it may have older rules and decisions")
+    import_module("keys.migrations.0034_lost_periods").record_earlier_restores(apps, None)
+    assert list(LostPeriod.objects.values_list("since", "until")) == [(kept.time, cut.time)]
