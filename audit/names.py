@@ -5,6 +5,7 @@ Each app registers a function that knows the names of its own objects.
 
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Self
 
 from audit.models import Decision, Deletion
 from audit.services.decisions import DECISION_KINDS
@@ -16,6 +17,19 @@ _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 class TypedName(str):
     """A party's name that an operator typed. Pages mark it, so that it can't pass for the verified name of a peer."""
+
+
+class ReportedName(TypedName):
+    """The name of an absent party's vertex, which only the peer `reporter` vouches for."""
+
+    reporter: str
+
+    @classmethod
+    def of(cls, name: str, reporter: str) -> Self:
+        """Return the name that a peer reports."""
+        made = cls(name)
+        made.reporter = reporter
+        return made
 
 
 def uuids_in(ids: Collection[str]) -> list[str]:

@@ -9,7 +9,7 @@ from django.db import transaction
 
 from audit import peer_names
 from audit import services as audit
-from audit.names import TypedName, uuids_in
+from audit.names import ReportedName, TypedName, uuids_in
 from keys.models import ApiUser, KeyShare, PartyName, Policy, Rule, WebhookEndpoint
 from mpc.identity import PUBLIC_BYTES, decode_keygen_id
 
@@ -26,8 +26,8 @@ def names(ids: Collection[str]) -> dict[str, str]:
         found |= {str(share.pk): share.title for share in shares}
     parties = {each: public for each in ids if (public := _public_of(each)) is not None}
     if parties:
-        rows = PartyName.objects.filter(party__in=list(parties.values())).values_list("party", "name")
-        typed = {bytes(party): TypedName(name) for party, name in rows}
+        rows = PartyName.objects.filter(party__in=list(parties.values())).values_list("party", "name", "reported_by")
+        typed = {bytes(party): ReportedName.of(name, by) if by else TypedName(name) for party, name, by in rows}
         found |= {each: typed[public] for each, public in parties.items() if public in typed}
     return found | verified_names(parties)
 
@@ -63,7 +63,14 @@ def party_name(*, keygen_id: str, name: str, actor: str) -> None:
     if name == (row.name if row is not None else ""):
         return
     if name:
-        PartyName.objects.update_or_create(party=party, defaults={"name": name})
+        PartyName.objects.update_or_create(party=party, defaults={"name": name, "reported_by": ""})
     elif row is not None:
         row.delete()
     audit.record(action="party.named", actor=actor, subject=keygen_id, data={"name": name})
+
+
+def store_reported_name(parties: Iterable[str], name: str, *, reporter: str) -> None:
+    """Store the name that a peer reports for the vertex of these keygen ids. An earlier name stays."""
+    if len(name) <= (PartyName._meta.get_field("name").max_length or 0):
+        rows = [PartyName(party=decode_keygen_id(each), name=name, reported_by=reporter) for each in sorted(parties)]
+        PartyName.objects.bulk_create(rows, ignore_conflicts=True)

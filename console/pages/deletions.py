@@ -26,13 +26,13 @@ from audit.statement import DeletionStatement
 from console.pages import ledger
 from console.pages.decisions import DecisionPage
 from console.pages.receipts import urls as receipt_urls
-from console.summaries.reshares import deletion_change, with_signed
+from console.summaries.reshares import deletion_change, party_names, with_signed
 from console.summaries.words import key_text
 from console.toolkit.admins import names_on
 from console.toolkit.deletion_filters import REMAINING, CompanyFilter, RemainingFilter, held_by, reasons_of
 from console.toolkit.exporting import ExportingAdmin, plain
 from console.toolkit.labels import badge
-from console.toolkit.parties import is_verified, quorum_text, vertex_label
+from console.toolkit.parties import UNVERIFIED, is_verified, quorum_text, vertex_label
 from console.toolkit.period import CreationFilter
 from console.toolkit.progress import PartyRow, missing_parties
 from console.toolkit.sentences import actor_name
@@ -95,16 +95,17 @@ class DeletionAdmin(ExportingAdmin):
 
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         found = super().get_changelist_instance(request)
-        reasons = reasons_of(found.result_list)
+        reasons, holders = reasons_of(found.result_list), _holders(found.result_list)
         for row in found.result_list:
-            row.remaining = reasons.get(row.pk)
+            row.remaining, row.holder = reasons.get(row.pk), holders.get(row.keygen_id)
         return found
 
     def csv_rows(self, rows: list[Any]) -> Iterable[Sequence[object]]:
         names, reasons = names_of(each for row in rows for each in self.ids_in(row)), reasons_of(rows)
+        holders = _holders(rows)
         for row in rows:
-            row.names, name = names, settings.VERTEX_NAME if row.own else names.get(row.keygen_id)
-            company = name if is_verified(name) else plain(vertex_label(name))
+            row.names, name = names, settings.VERTEX_NAME if row.own else holders.get(row.keygen_id)
+            company = name if is_verified(name) else plain(vertex_label(name, unknown=UNVERIFIED))
             key = self.key(row), row.statement["key"]["public_key"], self.generation(row)
             yield *key, company, reasons.get(row.pk), row.attempt, *(getattr(row, each) for each in _EXPORTED)
 
@@ -135,9 +136,8 @@ class DeletionAdmin(ExportingAdmin):
         return str(deletion.statement["key"]["generation"])
 
     @display(description="held by")
-    def whose(self, deletion: Deletion) -> SafeString | str:
-        name = names_on(deletion).get(deletion.keygen_id)
-        return badge("this vertex", "busy") if deletion.own else vertex_label(name)
+    def whose(self, deletion: Any) -> SafeString | str:
+        return badge("this vertex", "busy") if deletion.own else vertex_label(deletion.holder, unknown=UNVERIFIED)
 
     @display(description="decided by")
     def decided(self, deletion: Deletion) -> SafeString | str:
@@ -165,6 +165,11 @@ class DeletionAdmin(ExportingAdmin):
             **(page.context() if page is not None else {}),
         }
         return TemplateResponse(request, "console/deletion.html", context)
+
+
+def _holders(rows: Sequence[Deletion]) -> dict[str, str]:
+    reshares = Reshare.objects.filter(rid__in={bytes.fromhex(row.attempt) for row in rows})
+    return party_names((row.keygen_id for row in rows), reshares)
 
 
 def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:

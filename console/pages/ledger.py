@@ -17,12 +17,11 @@ from audit.declarations import WHOLE_KEY
 from audit.exposure import Remains, as_listed
 from audit.losses import SHARES, lost_among
 from audit.models import Holding, Kit
-from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
-from console.summaries.reshares import signed_names
+from console.summaries.reshares import party_names
 from console.toolkit.kit_links import download_urls
-from console.toolkit.parties import vertex_label
+from console.toolkit.parties import UNVERIFIED, vertex_label
 from console.toolkit.survival import outlook_of, state_of, survival_note, tone_of
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
@@ -89,9 +88,8 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
     rows = [row for ledger in ledgers for row in ledger.exposure.holdings]
     actions = _actions(rows) if rows and request.user.has_perm(PROPOSE) else {}
     unnamed = [row for row in rows if row.keygen_id not in ledgers[0].names]
-    claimed = signed_names(Reshare.objects.filter(gid__in=[row.origin for row in unnamed])).values()
-    names = {party: name for each in claimed for party, name in each.items()}
-    names |= names_of(row.keygen_id for row in unnamed) if unnamed else {}
+    reshares = Reshare.objects.filter(gid__in=[row.origin for row in unnamed])
+    names = party_names((row.keygen_id for row in unnamed), reshares) if unnamed else {}
     names |= ledgers[0].names if ledgers else {}
     kit_ids = [each.kit.id for ledger in ledgers for each in ledger.kits]
     unfinished = set(KitFile.objects.filter(id__in=kit_ids, data=None).values_list("id", flat=True))
@@ -125,8 +123,7 @@ def _line(
 
 
 def _holder(row: Holding, names: dict[str, str]) -> str:
-    """Return the words for a holder. An absent peer can't prove its parties, so an unverified one may be a peer."""
-    return vertex_label(names.get(row.keygen_id), unknown="an unverified vertex")
+    return vertex_label(names.get(row.keygen_id), unknown=UNVERIFIED)
 
 
 def _title(remains: Remains[Holding], ledger: KeyLedger) -> str:

@@ -1,6 +1,6 @@
 """Console pages about moves: what each waits for, the progress of its keys, and the orders of one operator."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -16,6 +16,8 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
+from audit.names import names_of
+from audit.peer_names import keygen_ids_in
 from audit.services.people import PROPOSE
 from console.pages import plans
 from console.pages.decisions import decision_url
@@ -36,7 +38,7 @@ from reshare.models import Move, MovedKey, Reshare
 from reshare.orders import kept_backups, moves
 from reshare.orders.decisions import HOLDING, Supersede
 from reshare.orders.move_decision import MoveKeys
-from reshare.services.move_keys import move_detail
+from reshare.services.move_keys import UNSIGNED, move_detail
 from vertex.errors import ApiError
 
 _SHOWN = 200  # maximum number of keys that the page lists
@@ -60,11 +62,12 @@ class MoveAdmin(GrowingAdmin):
         about = (Subquery(first.values_list(KeyTransform(each, "facts"))[:1]) for each in ("old", "new", "name"))
         rows = Move.objects.filter(id__in=[row.id for row in found.result_list]).values_list("pk", "plan__stop", *about)
         changes = {pk: {"old": old, "new": new, "name": name, "stop": stop} for pk, stop, old, new, name in rows}
-        known = known_digits()
+        known, names = known_digits(), names_of(keygen_ids_in(changes))
         for row in found.result_list:
             key = changes.get(row.id, {})
             row.key_name, row.stop = key.get("name"), key.get("stop")
-            row.change = _change([key], Vertices(row.vertices, known)) if key.get("old") and key.get("new") else ""
+            is_known = key.get("old") and key.get("new")
+            row.change = _change([key], Vertices(row.vertices, known), names.get) if is_known else ""
         return found
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Move]:
@@ -123,13 +126,17 @@ def _order(request: HttpRequest, move: Move, plan: Plan | None) -> None:
         raise PermissionDenied
 
 
-def _change(keys: Sequence[Mapping[str, Any]], vertices: Vertices) -> SafeString:
-    """Return who leaves and who joins, given the facts of a move's keys."""
+def _change(keys: Sequence[Mapping[str, Any]], vertices: Vertices, name_of: Callable[[str], str | None]) -> SafeString:
+    """Return who leaves and who joins, given the facts of a move's keys. `name_of` names a party without a list."""
 
     def only_in(one: str, other: str) -> list[str | None]:
         pairs = ((key[one], key[other]["parties"]) for key in keys)
-        names = {name for quorum, others in pairs for party, name in quorum["parties"].items() if party not in others}
-        return list(map(vertices.name_of, sorted(names.union(*(key[one].get("joining", ()) for key in keys)))))
+        listed = {
+            party: name for quorum, others in pairs for party, name in quorum["parties"].items() if party not in others
+        }
+        names = {*listed.values()}.union(*(key[one].get("joining", ()) for key in keys)) - {UNSIGNED}
+        absent = dict.fromkeys(name_of(party) for party, name in listed.items() if name == UNSIGNED)
+        return [*map(vertices.name_of, sorted(names)), *absent]
 
     # Until all vertices have checked a plan, the facts lack the parties that stay.
     if any("joining" in key["new"] and not key["new"]["parties"] for key in keys):
@@ -196,7 +203,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     if state is not None:
         live |= plans.progress_of(state, missing) | _of_plan(state, about, live)
         return live | _of_skipped(state, live) if live["phase"] == plan_words.SKIPPED else live
-    change = _change([key["facts"] for key in keys], vertices)
+    change = _change([key["facts"] for key in keys], vertices, shown.name)
     waits = ["the approval of this vertex's operators"] if live["decide"] and unfinished else []
     return live | {
         "change": change,

@@ -1,6 +1,6 @@
 """Summaries of the decisions about one reshare: the deletion of an old share, and the orders for one that hangs."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Any
 
@@ -8,7 +8,7 @@ from django.db.models import F, QuerySet
 from django.utils.html import format_html
 
 from audit.models import Deletion
-from audit.names import uuids_in
+from audit.names import names_of, uuids_in
 from audit.statement import DeletionStatement
 from console.summaries.words import key_text
 from console.toolkit.labels import Fact, Text, facts, joined, whole
@@ -61,6 +61,12 @@ def signed_names(reshares: QuerySet[Reshare]) -> dict[str, dict[str, str]]:
 def with_signed(names: Mapping[str, str], signed: Mapping[str, str]) -> dict[str, str]:
     """Return `names` with those of `signed_names`. A verified name stays."""
     return {**names, **{party: name for party, name in signed.items() if not is_verified(names.get(party))}}
+
+
+def party_names(parties: Iterable[str], reshares: QuerySet[Reshare]) -> dict[str, str]:
+    """Return the best name for each keygen id: a verified one, one from these reshares' moves, or a stored one."""
+    signed = {party: name for each in signed_names(reshares).values() for party, name in each.items()}
+    return with_signed(names_of(parties), signed)
 
 
 def load_deletions(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:

@@ -7,7 +7,7 @@ from typing import Any
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from audit.names import TypedName
+from audit.names import ReportedName, TypedName
 
 Text = SafeString | str  # HTML, or plain text that templates escape
 Fact = tuple[Text, Text]  # a label and a value
@@ -118,11 +118,15 @@ def name_and_id(value: str, names: Mapping[str, str]) -> SafeString:
 def plain_name(value: str, names: Mapping[str, str]) -> str:
     """Return the name for an id as plain text, or the id if it has no name."""
     name = names.get(value, value)
-    return f"{name} ({_TYPED})" if isinstance(name, TypedName) else name
+    return f"{name} ({_source(name)})" if isinstance(name, TypedName) else name
 
 
 def _remark(name: str) -> SafeString | str:
-    return format_html(' <small class="vx-soft">({})</small>', _TYPED) if isinstance(name, TypedName) else ""
+    return format_html(' <small class="vx-soft">({})</small>', _source(name)) if isinstance(name, TypedName) else ""
+
+
+def _source(name: TypedName) -> str:
+    return f"as {name.reporter} reports" if isinstance(name, ReportedName) else _TYPED
 
 
 def facts(

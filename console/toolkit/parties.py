@@ -7,11 +7,12 @@ from django.conf import settings
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from audit.names import TypedName
+from audit.names import ReportedName, TypedName
 from console.toolkit.labels import Fact, Text, bold, joined, whole
 from mpc.identity import encode_keygen_id
 
 NO_PEER = "a vertex that is no peer"
+UNVERIFIED = "an unverified vertex"  # for an old share: an absent peer can't prove its parties, so it may be a peer's
 
 
 class ClaimedName(TypedName):
@@ -33,6 +34,8 @@ def vertex_label(name: str | None, number: int = 1, *, unknown: str = NO_PEER) -
     if name is None:
         return _marked(unknown if number == 1 else f"{number} vertices that are no peers")
     times = f" with {number} shares" if number > 1 else ""
+    if isinstance(name, ReportedName):
+        return format_html("{}{}", _marked(f"{name} (as {name.reporter} reports)"), times)
     if isinstance(name, TypedName):
         remark = f"it calls itself “{name}”" if isinstance(name, ClaimedName) else f"“{name}”, unverified"
         return format_html("{}{}", _marked(f"{unknown} ({remark})"), times)

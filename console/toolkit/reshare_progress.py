@@ -4,18 +4,17 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from django.conf import settings
 from django.urls import reverse
 from django.utils.html import format_html, format_html_join
 
 from audit.models import Deletion
 from audit.names import names_of
-from audit.peer_names import holders_of
 from console.toolkit.labels import Text, badge, joined
-from console.toolkit.parties import parties_text, vertex_labels
+from console.toolkit.parties import is_verified, parties_text, vertex_labels
 from console.toolkit.vertices import Vertices
 from reshare import selectors
 from reshare.models import Move, Reshare
+from reshare.services.move_keys import UNSIGNED
 
 _TONES = {"moved": "good", "refused": "bad", "moving": "busy", "stored": "busy", "committed": "busy"}
 _LOST = "lost"
@@ -59,13 +58,14 @@ class MovedKeys:
             for each in ("old", "new")
             for party, name in key["facts"][each]["parties"].items()
         }
-        self._peers = holders_of({*self._signed, *(party for key in keys for party in key["keygen_ids"])})
+        self._names = names_of({*self._signed, *(party for key in keys for party in key["keygen_ids"])})
 
     def name(self, party: str) -> str | None:
         """Return the name of a party's vertex, as `console.toolkit.parties` takes it."""
-        if party in self._peers:
-            return self._peers[party] or str(settings.VERTEX_NAME)
-        return self._vertices.name_of(self._signed[party]) if party in self._signed else None
+        name = self._names.get(party)
+        if is_verified(name) or party not in self._signed:
+            return name
+        return self._vertices.name_of(self._signed[party]) or name
 
     def lines(self) -> list[dict[str, Any]]:
         """Return each key with its stage and the state of its old shares."""
@@ -99,7 +99,7 @@ class MovedKeys:
             for key in self._keys
             if key["stage"] in ("stored", "committed", "moved") and not unstored.get(key["rid"]) and not key["lost"]
             for party in key["waits_for_parties"]
-            if self.name(party) not in away
+            if self.name(party) not in away and not (away and self._signed.get(party) == UNSIGNED)
         }
         parts = {
             "new shares at {}": {party for parties in unstored.values() for party in parties},

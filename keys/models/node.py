@@ -90,10 +90,14 @@ class LostPeriod(models.Model):
 
 
 class PartyName(models.Model):
-    """The name that an operator gave to the vertex behind a party of a key. It is only for display."""
+    """The name that an operator gave to the vertex behind a party of a key. It is only for display.
+
+    With `reported_by`, the name comes from the peer that has asked for a move without that vertex.
+    """
 
     party = models.BinaryField(max_length=32, unique=True)
     name = models.CharField(max_length=100)
+    reported_by = models.CharField(max_length=64, db_default="", blank=True)
 
     class Meta:
         default_permissions = ("view",)

@@ -144,6 +144,7 @@ class PlannedMove(MoveKeys):
         with changing(move.id) as state:
             if state is not None and state.joins and move.state == Move.State.WAITING:
                 _accept(state, decision)
+                facts.name_absent_parties(state)
                 move.user = state.plan.owner
                 return
         super().prepare(move, decision)

@@ -9,6 +9,7 @@ import msgspec
 
 from audit.peer_names import holders_of
 from keys.models import KeyShare, Scheme
+from keys.names import store_reported_name
 from keys.policies.check import refusal_now
 from keys.services.party_lists import digits_of
 from mpc.identity import encode_keygen_id
@@ -118,3 +119,16 @@ def _public_facts(state: PlanState, key: KeyState, holders: Mapping[str, str | N
         "old": {"threshold": plan.old_threshold, "parties": old},
         "new": {"threshold": plan.new_threshold, "parties": staying, "joining": members.names(plan.joining)},
     }
+
+
+def name_absent_parties(state: PlanState) -> None:
+    """Store the initiator's word on the absent vertices. A joiner can't verify their parties, because they are silent.
+
+    The plan doesn't say which party is at which of them, so each gets all names.
+    """
+    about = quorums_of(state)
+    if set(about["absent"]) <= {STRANGER}:
+        return
+    quorums = MovedKey.objects.filter(move=state.plan.move, refused="").values_list("facts__old__parties", flat=True)
+    parties = {party for quorum in quorums for party, name in quorum.items() if name == UNSIGNED}
+    store_reported_name(parties, " or ".join(sorted(set(about["absent"]))), reporter=about["initiator"])

@@ -11,9 +11,10 @@ from django.db.models import OuterRef, Q, Subquery
 from audit.exposure import Exposure, Remains, as_listed
 from audit.holdings import exposures
 from audit.models import Holding, Kit
-from audit.names import uuids_in
+from audit.names import ReportedName, uuids_in
 from keys.kits.custodians import fingerprint
 from keys.models import ApiUser, KeyShare
+from keys.names import names as party_names
 from keys.names import verified_names
 from keys.selectors import fields_of, public_key_hex
 from keys.shares.generations import present_share
@@ -33,6 +34,7 @@ class KeyLedger(NamedTuple):
     numbers: dict[str, int]
     names: dict[str, str]  # the verified name of each party's vertex, by keygen id
     kits: list[StandingKit]
+    reported: dict[str, ReportedName]  # the names that a peer reports for the other parties
 
     @property
     def survival(self) -> Survival | None:
@@ -63,10 +65,12 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
         kits[bytes(each.kit.public_key)].append(each)
         parties.update(map(encode_keygen_id, each.kit.header.parties))
     names = {row.keygen_id: row.holder for row in rows if row.holder} | verified_names(parties)
+    unverified = party_names({row.keygen_id for row in rows} - names.keys())
+    reported = {party: name for party, name in unverified.items() if isinstance(name, ReportedName)}
     known = KeyShare.objects.filter(identity__in=list(found), gid__in={bytes(row.gid) for row in rows})
     numbers = {bytes(gid or b"").hex(): number for gid, number in known.values_list("gid", "generation")}
     return [
-        KeyLedger(share, found[share.identity_id], numbers, names, kits[bytes(share.public_key or b"")])
+        KeyLedger(share, found[share.identity_id], numbers, names, kits[bytes(share.public_key or b"")], reported)
         for share in shares
     ]
 
@@ -148,9 +152,12 @@ def _entry(rows: list[Holding], ledger: KeyLedger) -> dict[str, Any]:
 
 
 def _holding(row: Holding, ledger: KeyLedger) -> dict[str, Any]:
+    reported = ledger.reported.get(row.keygen_id)
     return {
         "holding_id": str(row.id),
         "holder": ledger.names.get(row.keygen_id),
+        "reported_holder": reported and str(reported),
+        "reported_by": reported and reported.reporter,
         "here": bytes(row.party) == bytes(ledger.share.identity.public),
         "disputed": bool(row.dispute),
         **fields_of(row, "keygen_id", "kind", "count", "since", "lost_at"),

@@ -17,6 +17,8 @@ class HoldingAnswer(serializers.Serializer[Any]):
     holding_id = serializers.UUIDField()
     keygen_id = KeygenId()
     holder = serializers.CharField(allow_null=True, help_text="The name of the party's vertex, if it is verified.")
+    reported_holder = serializers.CharField(allow_null=True, help_text="Otherwise its name as `reported_by` claims it.")
+    reported_by = serializers.CharField(allow_null=True, help_text="The peer that has asked for a move without it.")
     possible_holders = serializers.DictField(
         child=serializers.CharField(allow_null=True),
         required=False,

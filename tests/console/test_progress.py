@@ -8,7 +8,8 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from audit.models import Deletion, Event
+from audit.models import Deletion, Event, Holding
+from audit.names import names_of
 from console.pages.plans import progress_url
 from console.pages.policy_pages import page_url
 from keys.models import KeyShare
@@ -17,7 +18,7 @@ from peers.models import Plan
 from peers.plans import facts
 from reshare.engine.deletion_ledger import open_row
 from reshare.models import Move, MovedKey, Reshare
-from reshare.services.move_keys import move_detail
+from reshare.services.move_keys import UNSIGNED, move_detail
 from tests.audit.console import client_of
 from tests.console.at_a import decision_page, operator, progress_text
 from tests.console.pages import visible
@@ -199,3 +200,25 @@ def test_skipped_leaver_is_warned_until_its_share_is_erased(operator: Client, sc
     assert "moved without this vertex" in visible(operator.get("/console/reshare/move/"))
     KeyShare.objects.filter(id=share.id).update(state="erased", sealed_share=None, data_key=None)
     assert not any(warned())
+
+
+def test_joiner_names_an_absent_leaver_as_reported(operator: Client, scene: Scene, admin: Any) -> None:
+    key = scene.key("bcd")
+    plan = scene.asked(scene.content("move", "bcd", "abc", [key]), absent="d")
+    party, claim = key.parties["d"].public, "d (as b reports)"
+    assert names_of([party.hex()]) == {}
+    scene.approve(plan)
+    moved = MovedKey.objects.get()
+    moved.share = scene.key("abc").share
+    moved.share.parties = key.stated.parties
+    reshared(moved, "complete", {"b": "erased", "c": "erased", UNSIGNED: "pending"})
+    Reshare.objects.update(new_parties=[key.parties[name].public.hex() for name in "bc"])
+    held = {"gid": moved.share.gid, "origin": moved.share.gid, "threshold": 2, "since": timezone.now()}
+    Holding.objects.create(**held, key_id=moved.share.identity_id, is_old=True, party=party, kind="share")
+    assert f"pending at {claim}" in progress_text(operator, plan)
+    for page, times in {"audit/deletion/": 2, "reshare/move/": 1, "reshare/reshare/": 1, "changes/": 0}.items():
+        text = visible(operator.get(f"/console/{page}"))
+        assert (text.count(claim), "no peer" in text, "unverified vertex" in text) == (times, False, False), page
+    [shown] = admin.call(f"GET /keys/{moved.share.id}/ledger").json()["generations"][0]["holdings"]
+    assert (shown["holder"], shown["reported_holder"], shown["reported_by"]) == (None, "d", "b")
+    assert admin.call("POST /ledger/lost", {"holder": "d"}).status_code == 400

@@ -8,7 +8,8 @@ from datetime import datetime
 class Holding:
     """A party's old `share`, `parked` share or `backup`, or the whole key after an `export` or `import` (`kind`).
 
-    `holder` is None if the party's vertex is not verified. `here` is True if it is the vertex that answers.
+    `holder` is None if the party's vertex is not verified. `reported_holder` is then only the claim of the peer
+    `reported_by`. `here` is True if it is the vertex that answers.
     `disputed` is True if its destruction was signed, but not by its vertex.
     `possible_holders` has the name for each keygen id that may have an imported key, if its importer is unknown."""
 
@@ -21,6 +22,8 @@ class Holding:
     since: datetime
     lost_at: datetime | None
     disputed: bool = False
+    reported_holder: str | None = None
+    reported_by: str | None = None
     possible_holders: dict[str, str | None] | None = field(default=None, kw_only=True)
 
 
