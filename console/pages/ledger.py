@@ -69,7 +69,9 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
         return "A copy of the whole key could sign. No reshare revokes it.", "bad"
     quorums = {generation.state: generation for generation in exposure.generations if generation.is_quorum}
     sentences = ["The custodians of a recovery kit could sign, and no reshare revokes that."] if ledger.kits else []
-    if "present" in quorums:
+    if "present" in quorums and any(row.lost_at for row in quorums["present"].holdings):
+        sentences.append("What is lost could sign, alone or with the backups listed here, if somebody finds it.")
+    elif "present" in quorums:
         sentences.append(
             "So could the backups of the present shares."
             if ledger.kits

@@ -69,7 +69,7 @@ def survival_of(share: KeyShare, rows: Collection[Holding], names: Mapping[str, 
     parties, threshold = set(map(bytes.fromhex, share.parties)), share.threshold or 0
     usable = [row for row in rows if row.lost_at is None and row.stated_at is None]
     backed_up = {bytes(row.party) for row in usable if row.kind == Holding.Kind.BACKUP}
-    restored = {bytes(row.party) for row in usable if row.kind == Holding.Kind.RESTORED}
+    restored = {bytes(row.party) for row in usable if row.kind == Holding.Kind.RESTORED and not row.dispute}
     quorum = _Quorum(len(parties), threshold, backed_up, restored if share.scheme == Scheme.ECDSA else set(), by_kit)
     left, vertices = parties - lost_among(rows), defaultdict[str | bytes, set[bytes]](set)
     for party in parties:

@@ -45,7 +45,12 @@ def test_survival_after_losses(case):
     threshold, parties, held, expected = SURVIVALS[case]
     share = KeyShare(scheme="ecdsa", threshold=threshold, parties=hexes(parties))
     rows = [
-        Holding(party=PARTIES[name], kind=KINDS[what], lost_at=timezone.now() if what.startswith("lost") else None)
+        Holding(
+            party=PARTIES[name],
+            kind=KINDS[what],
+            dispute="",
+            lost_at=timezone.now() if what.startswith("lost") else None,
+        )
         for what, names in held.items()
         for name in names
     ]
@@ -176,3 +181,33 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
     assert (sites.ledgers("abc"), ending_at(sites, "a")) == ([], ("clean", "", []))
     events = WebhookDelivery.objects.order_by("created_at").values_list("event", flat=True)
     assert list(events) == ["reshare.lost", "reshare.found"] * 2
+
+
+@pytest.mark.check
+def test_aborted_reshare_ends_when_its_last_parked_share_is_lost(sites):
+    sites.generate("abc")
+    rows = sites.deal("abd")
+    sites.down = {"d"}
+    record(sites, "a", encode_keygen_id(sites.at("d").identity))
+    assert ending_at(sites, "a") == ("voting", "polled", [])
+    sites.vote(rows, "abc", abort)
+    sites.write_letters(1)
+    sites.run()
+    assert (sites.ledgers("ab"), ending_at(sites, "b")) == (["d parked"], ("aborted", "polled", []))
+    assert ending_at(sites, "a") == ("aborted", "lost", [])
+    sites.down = set()
+    sites.run()
+    sites.write_letters()
+    sites.run()
+    assert (sites.ledgers("a"), ending_at(sites, "a")) == ([], ("aborted", "polled", []))
+
+
+@pytest.mark.check
+def test_loss_during_a_reshare_carries_over_to_the_new_share(sites):
+    sites.generate("abc")
+    rows = sites.deal("abd")
+    sites.down = {"d"}
+    record(sites, "a", encode_keygen_id(sites.at("d").identity))
+    sites.vote(rows, "abc")
+    assert (survival_at(sites, "a"), ending_at(sites, "a")) == ((1, 0, "works"), ("clean", "", []))
+    assert not selectors.reshare_detail(Reshare.objects.get())["known_by_all"]
