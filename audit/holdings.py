@@ -1,8 +1,9 @@
 """The readers of the ledger's holdings. `audit.exposure` computes what they could sign."""
 
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime
+from types import MappingProxyType
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -15,13 +16,14 @@ from audit.models import Holding
 
 # Seconds between two comparisons of a holding with peers. Most old shares are erased before the first one.
 SHORTEST_PAUSE, LONGEST_PAUSE = 4.0, 3_600.0
+# Each `Key` has its own row about a holding, so a vertex with several parties has several. The first one counts.
+_BEST_FIRST = ("lost_at", "stated_at", "-dispute", "-is_old", "-holder", "since", "id")
 
 
 class OldQuorum(NamedTuple):
     """An old or parked generation that could still sign."""
 
     since: datetime
-    key_id: UUID
     gid: str
 
 
@@ -35,29 +37,35 @@ def disputed() -> QuerySet[Holding]:
     return standing().filter(dispute__gt="", lost_at=None)
 
 
-def exposures(key_ids: Collection[UUID]) -> dict[UUID, Exposure[Holding]]:
-    """Return what remains of each of these keys, the oldest first. Make one query."""
-    found = _exposures(standing().filter(key_id__in=key_ids))
-    return {key_id: found.get(key_id, Exposure([])) for key_id in key_ids}
+def exposures(
+    key_ids: Collection[UUID], later_keys: Mapping[UUID, UUID] = MappingProxyType({})
+) -> dict[UUID, Exposure[Holding]]:
+    """Return what remains of each of these keys, the oldest first. Make one query.
+
+    `later_keys` has the key that stands for each one which this vertex has left and joined again. They have one ledger.
+    """
+    ledgers = {key_id: later_keys.get(key_id, key_id) for key_id in key_ids}
+    wanted, by_key = set(ledgers.values()), defaultdict(list)
+    earlier = [key_id for key_id, later in later_keys.items() if later in wanted]
+    for row in standing().filter(key_id__in=[*wanted, *earlier]).order_by(*_BEST_FIRST):
+        by_key[later_keys.get(row.key_id, row.key_id)].append(row)
+    return {key_id: _exposure(by_key[ledger]) for key_id, ledger in ledgers.items()}
 
 
-def _exposures(rows: QuerySet[Holding]) -> dict[UUID, Exposure[Holding]]:
-    by_key = defaultdict(list)
-    for row in rows.order_by("since", "party", "kind"):
-        by_key[row.key_id].append(row)
-    return {key_id: Exposure.of(holdings) for key_id, holdings in by_key.items()}
+def _exposure(rows: Iterable[Holding]) -> Exposure[Holding]:
+    """Return the exposure of the first row about each holding, the oldest first."""
+    first: dict[tuple[bytes, bytes, str], Holding] = {}
+    for row in rows:
+        first.setdefault(row.place, row)
+    return Exposure.of(sorted(first.values(), key=lambda row: (row.since, bytes(row.party), row.kind)))
 
 
 def old_quorums() -> list[OldQuorum]:
     """Return the old quorums of all keys, the oldest first. Read only the generations with enough rows for one."""
     sizes: Any = standing().filter(is_old=True).values("gid").annotate(rows=Count("pk"), needed=Min("threshold"))
     rows = standing().filter(gid__in=sizes.filter(rows__gte=F("needed")).values("gid"))
-    return sorted(
-        OldQuorum(generation.holdings[0].since, key_id, generation.gid)
-        for key_id, exposure in _exposures(rows).items()
-        for generation in exposure.generations
-        if generation.is_old_quorum
-    )
+    generations = _exposure(rows.order_by(*_BEST_FIRST)).generations
+    return sorted(OldQuorum(each.holdings[0].since, each.gid) for each in generations if each.is_old_quorum)
 
 
 def take_due(limit: int) -> list[tuple[UUID, bytes]]:
@@ -65,16 +73,17 @@ def take_due(limit: int) -> list[tuple[UUID, bytes]]:
     return queries.take_due_holdings(limit=limit, shortest=SHORTEST_PAUSE, longest=LONGEST_PAUSE)
 
 
-def keys_by_urgency() -> QuerySet[Holding, dict[str, Any]]:
-    """Return the `key_id` of each key with holdings: first old quorums, then whole keys, then old generations."""
+def keys_by_urgency(later_keys: Mapping[UUID, UUID]) -> QuerySet[Holding, dict[str, Any]]:
+    """Return the `key` of each ledger with holdings: first old quorums, then whole keys, then old generations."""
     rank = Case(
-        When(key_id__in=[quorum.key_id for quorum in old_quorums()], then=0),
+        When(gid__in=[bytes.fromhex(quorum.gid) for quorum in old_quorums()], then=0),
         When(kind__in=WHOLE_KEY, then=1),
         When(is_old=True, then=2),
         default=3,
     )
-    keys: Any = standing().values("key_id").annotate(rank=Min(rank), oldest=Min("since"))
-    return keys.order_by("rank", "oldest", "key_id")
+    key = Case(*(When(key_id=earlier, then=Value(later)) for earlier, later in later_keys.items()), default=F("key_id"))
+    keys: Any = standing().values(key=key).annotate(rank=Min(rank), oldest=Min("since"))
+    return keys.order_by("rank", "oldest", "key")
 
 
 def totals() -> QuerySet[Holding, dict[str, Any]]:
@@ -92,9 +101,10 @@ def totals() -> QuerySet[Holding, dict[str, Any]]:
         When(is_old=False, kind__in=SHARE_COPIES, then=Value("present")),
         default=Value("due"),
     )
-    same = standing().filter(key_id=OuterRef("key_id"), gid=OuterRef("gid"), kind=Holding.Kind.IMPORT)
+    once = standing().order_by("gid", "party", "kind", *_BEST_FIRST).distinct("gid", "party", "kind")
+    same = standing().filter(origin=OuterRef("origin"), kind=Holding.Kind.IMPORT)
     is_further = Q(Exists(same.filter(party__lt=OuterRef("party"))), kind=Holding.Kind.IMPORT)
     has_further = Q(Exists(same.filter(party__gt=OuterRef("party"))), kind=Holding.Kind.IMPORT)
     name = Case(When(has_further, then=Value("")), default="holder")
-    groups: Any = standing().exclude(is_further).values("kind", name=name, state=state)
+    groups: Any = standing().filter(id__in=once.values("id")).exclude(is_further).values("kind", name=name, state=state)
     return groups.annotate(number=Count("pk"), oldest=Min("since")).order_by("name", "kind", "state")

@@ -29,7 +29,7 @@ from peers.models import KitFile
 from reshare.ledger.decisions import DESTROYED, HOLDER
 from reshare.ledger.kits import NOTICE, lapsing_kits, shares_with_kits
 from reshare.ledger.losses import FOUND, LOST
-from reshare.ledger.selectors import KeyLedger, kits_of, ledgers_of, ledgers_of_keys
+from reshare.ledger.selectors import KeyLedger, kits_of, ledgers_of, ledgers_of_keys, rejoined_keys
 from reshare.ledger.survival import Condition, Survival
 from reshare.models import Reshare
 from reshare.orders.decisions import Discard
@@ -158,7 +158,7 @@ def _actions_by_holder() -> Iterator[Action]:
         title = f"State the destruction of all {each['n']} old backups here"
         yield Action(title, decision_url(DESTROYED.name, HOLDER + each["holder"]))
     old = LOST.of_holders().filter(is_old=True).exclude(holder="")
-    for each in old.values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
+    for each in old.values("holder").annotate(n=Count("gid", distinct=True)).filter(n__gt=1).order_by("holder"):
         yield Action(f"Record all at {each['holder']} as lost", decision_url(LOST.name, HOLDER + each["holder"]))
 
 
@@ -169,16 +169,19 @@ def card_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
 
 def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
     """Return the totals by company, and one page of keys. The most urgent keys come first."""
-    only_kits = shares_with_kits().exclude(identity__in=holdings.standing().values("key_id")).values("identity")
-    last: Any = only_kits.annotate(rank=Value(4), oldest=Min("created_at")).order_by()
-    keys: Any = holdings.keys_by_urgency().order_by().union(last)
-    page = Paginator(keys.order_by("rank", "oldest", "key_id"), _SHOWN).get_page(number)
+    later = rejoined_keys()
+    merged = holdings.standing().filter(key_id__in=list(later)).values_list("key_id", flat=True)
+    only_kits = shares_with_kits().exclude(identity__in=holdings.standing().values("key_id"))
+    only_kits = only_kits.exclude(identity__in=[*later, *(later[key_id] for key_id in merged)])
+    last: Any = only_kits.values("identity").annotate(rank=Value(4), oldest=Min("created_at")).order_by()
+    keys: Any = holdings.keys_by_urgency(later).order_by().union(last)
+    page = Paginator(keys.order_by("rank", "oldest", "key"), _SHOWN).get_page(number)
     totals = list(holdings.totals())
     return {
         "page": page,
         "waiting": sum(each["number"] for each in totals if each["state"] == "waiting"),
         "kits": Kit.objects.count(),
-        "cards": _cards(request, ledgers_of_keys([each["key_id"] for each in page])),
+        "cards": _cards(request, ledgers_of_keys([each["key"] for each in page])),
         "totals": [
             each | {"what": _what(each["kind"], each["state"])} for each in totals if each["state"] != "waiting"
         ],

@@ -58,6 +58,24 @@ def share_standing_for(named: KeyShare) -> KeyShare:
     return max([share, *present_shares(others)], key=precedence)
 
 
+def later_keys(shares: QuerySet[KeyShare]) -> dict[UUID, UUID]:
+    """Return the `Key` that stands for each one which this vertex has left and joined again for the same user.
+
+    Search only the public keys of these shares. Make one query.
+    """
+    same = KeyShare.objects.filter(public_key=OuterRef("public_key"), scheme=OuterRef("scheme"), user=OuterRef("user"))
+    twice = shares.filter(Exists(same.exclude(identity=OuterRef("identity"))), predecessor=None).values("public_key")
+    rows = KeyShare.objects.filter(public_key__in=twice).defer("sealed_share", "parties")
+    lines = {share.identity_id: share for share in sorted(rows, key=precedence)}.values()
+    best = {_owned_key(share): share.identity_id for share in sorted(lines, key=precedence)}
+    left = (share for share in lines if share.state in (*KeyShare.ENDED, State.PARKED))
+    return {x.identity_id: best[_owned_key(x)] for x in left if best[_owned_key(x)] != x.identity_id}
+
+
+def _owned_key(share: KeyShare) -> tuple[bytes, str, UUID]:
+    return bytes(share.public_key or b""), share.scheme, share.user_id
+
+
 def present_shares(shares: QuerySet[KeyShare]) -> QuerySet[KeyShare]:
     """Return those shares that stand for their keys. A key that this vertex has left and joined again has one."""
     rank = Case(*(When(state=state, then=value) for state, value in _RANKS.items()))

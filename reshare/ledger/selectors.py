@@ -9,15 +9,15 @@ from uuid import UUID
 from django.db.models import OuterRef, Q, Subquery
 
 from audit.exposure import Exposure, Remains, as_listed
-from audit.holdings import exposures
+from audit.holdings import exposures, standing
 from audit.models import Holding, Kit
 from audit.names import ReportedName, uuids_in
 from keys.kits.custodians import fingerprint
-from keys.models import ApiUser, KeyShare
+from keys.models import ApiUser, KeyShare, PartyIdentity
 from keys.names import names as party_names
 from keys.names import verified_names
 from keys.selectors import fields_of, public_key_hex
-from keys.shares.generations import present_share
+from keys.shares.generations import later_keys, present_share
 from keys.shares.kits import read_kits
 from mpc.identity import encode_keygen_id
 from mpc.kit.header import OUTSIDE
@@ -35,6 +35,7 @@ class KeyLedger(NamedTuple):
     names: dict[str, str]  # the verified name of each party's vertex, by keygen id
     kits: list[StandingKit]
     reported: dict[str, ReportedName]  # the names that a peer reports for the other parties
+    earlier_parties: set[bytes]  # those of this vertex from before it joined the key again
 
     @property
     def survival(self) -> Survival | None:
@@ -58,7 +59,8 @@ def _keygen_ids(share: KeyShare) -> list[str]:
 
 def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[KeyLedger]:
     """Return the ledger of each share's key, as operators or this API user see it."""
-    found = exposures([share.identity_id for share in shares])
+    later = later_keys(KeyShare.objects.filter(public_key__in=[share.public_key for share in shares]))
+    found = exposures([share.identity_id for share in shares], later)
     rows = [row for each in found.values() for row in each.holdings]
     kits, parties = defaultdict(list), {row.keygen_id for row in rows}.union(*map(_keygen_ids, shares))
     for each in with_drills(read_kits(Q(public_key__in=[share.public_key for share in shares]), user=user)):
@@ -67,12 +69,30 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
     names = {row.keygen_id: row.holder for row in rows if row.holder} | verified_names(parties)
     unverified = party_names({row.keygen_id for row in rows} - names.keys())
     reported = {party: name for party, name in unverified.items() if isinstance(name, ReportedName)}
-    known = KeyShare.objects.filter(identity__in=list(found), gid__in={bytes(row.gid) for row in rows})
+    known = KeyShare.objects.filter(identity__in=[*found, *later], gid__in={bytes(row.gid) for row in rows})
     numbers = {bytes(gid or b"").hex(): number for gid, number in known.values_list("gid", "generation")}
+    earlier = PartyIdentity.objects.filter(id__in=list(later)).values_list("id", "public")
+    own = defaultdict(set)
+    for key_id, party in earlier:
+        own[later[key_id]].add(bytes(party))
     return [
-        KeyLedger(share, found[share.identity_id], numbers, names, kits[bytes(share.public_key or b"")], reported)
+        KeyLedger(
+            share=share,
+            exposure=found[share.identity_id],
+            numbers=numbers,
+            names=names,
+            kits=kits[bytes(share.public_key or b"")],
+            reported=reported,
+            earlier_parties=own[share.identity_id],
+        )
         for share in shares
     ]
+
+
+def rejoined_keys() -> dict[UUID, UUID]:
+    """Return the `later_keys` of all keys with holdings or kits."""
+    listed = Q(identity__in=standing().values("key_id")) | Q(public_key__in=Kit.objects.values("public_key"))
+    return later_keys(KeyShare.objects.filter(listed))
 
 
 def ledgers_of_keys(key_ids: Collection[UUID], user: ApiUser | None = None) -> list[KeyLedger]:
@@ -114,20 +134,20 @@ def kits_of(ledger: KeyLedger) -> list[dict[str, Any]]:
     ]
 
 
-def _custodians(standing: StandingKit, ledger: KeyLedger) -> Iterator[dict[str, Any]]:
+def _custodians(listed: StandingKit, ledger: KeyLedger) -> Iterator[dict[str, Any]]:
     share = ledger.share
     present = set(share.parties) - ({bytes(share.identity.public).hex()} if share.state in KeyShare.ENDED else set())
-    for number, each in enumerate(standing.kit.header.custodians, 1):
-        day = standing.agreeing[number].counts_from if number in standing.agreeing else None
+    for number, each in enumerate(listed.kit.header.custodians, 1):
+        day = listed.agreeing[number].counts_from if number in listed.agreeing else None
         owner = None if each.owner == OUTSIDE else encode_keygen_id(each.owner)
         yield {
             "fingerprint": fingerprint(each.key),
             "keygen_id": owner,
             "holder": ledger.names.get(owner or ""),
             "has_left": owner is not None and each.owner.hex() not in present,
-            "drilled": number in standing.drilled,
+            "drilled": number in listed.drilled,
             "drilled_on": day,
-            "drill_age": max(0, (standing.today - day).days) if day else None,
+            "drill_age": max(0, (listed.today - day).days) if day else None,
         }
 
 
@@ -148,7 +168,8 @@ def _entry(rows: list[Holding], ledger: KeyLedger) -> dict[str, Any]:
     if not others:
         return first
     holders = {each["keygen_id"]: each["holder"] for each in possible}
-    return first | {"holder": None, "possible_holders": holders, "disputed": any(row.dispute for row in rows)}
+    unnamed = dict.fromkeys(("holder", "reported_holder", "reported_by"))
+    return first | unnamed | {"possible_holders": holders, "disputed": any(row.dispute for row in rows)}
 
 
 def _holding(row: Holding, ledger: KeyLedger) -> dict[str, Any]:
@@ -158,7 +179,7 @@ def _holding(row: Holding, ledger: KeyLedger) -> dict[str, Any]:
         "holder": ledger.names.get(row.keygen_id),
         "reported_holder": reported and str(reported),
         "reported_by": reported and reported.reporter,
-        "here": bytes(row.party) == bytes(ledger.share.identity.public),
+        "here": bytes(row.party) in {bytes(ledger.share.identity.public), *ledger.earlier_parties},
         "disputed": bool(row.dispute),
         **fields_of(row, "keygen_id", "kind", "count", "since", "lost_at"),
     }

@@ -15,6 +15,7 @@ from keys.selectors import key_seen_by, seen_by
 from keys.serializers.answers import ReceivedAnswer
 from keys.serializers.decisions import DecisionDetailAnswer
 from keys.serializers.people import DecisionSerializer
+from keys.shares.generations import share_standing_for
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, operator_answer, paged, parse_key_id, valid
 from keys.views.decisions import decision_answer
@@ -45,7 +46,11 @@ class Ledger(ApiView):
         after = valid(PageSerializer, request.query_params.dict()).get("after")
         listed = Q(id__in=standing().values("key_id")) | Q(id__in=[after] if after else [])
         listed |= Q(id__in=shares_with_kits().values("identity"))
-        page = paged(request, Key.objects.filter(listed, Exists(seen)), lambda key: {"id": key.id})
+        later = selectors.rejoined_keys()
+        keys = Key.objects.filter(listed | Q(id__in=list(later.values())), Exists(seen)).exclude(
+            id__in=later.keys() - {after}
+        )
+        page = paged(request, keys, lambda key: {"id": key.id})
         ledgers = selectors.ledgers_of_keys([each["id"] for each in page.data["results"]], principal_in(request).user)
         # A key's last holding may have ended between the two queries.
         page.data["results"] = [selectors.to_data(each) for each in ledgers if each.exposure.generations or each.kits]
@@ -60,7 +65,9 @@ class KeyLedger(ApiView):
     def get(self, request: Request, key_id: str) -> Response:
         """Get the old shares and copies of a key that still count."""
         share = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
-        return Response(selectors.to_data(*selectors.ledgers_of_keys([share.identity_id], principal_in(request).user)))
+        return Response(
+            selectors.to_data(*selectors.ledgers_of([share_standing_for(share)], principal_in(request).user))
+        )
 
 
 class KeyReceiptsFile(ApiView):

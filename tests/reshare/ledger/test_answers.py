@@ -1,13 +1,16 @@
 """Tests that pages, API and metrics give one answer to the question what could still sign."""
 
+from itertools import product
+
 import pytest
+from django.utils import timezone
 
 from audit.models import Holding
-from keys.models import ShareExport
+from keys.models import ApiUser, PartyIdentity, ShareExport
 from node.gauges.ledger import holdings
 from tests.api import error_of
 from tests.audit.console import client_of
-from tests.console.cases import GID, holding, learn_peers, move, new_key
+from tests.console.cases import GID, PARTIES, changed, hexes, holding, learn_peers, move, new_key
 from tests.console.pages import visible
 
 OLD, OLDER = b"\x33" * 32, b"\x44" * 32
@@ -63,3 +66,29 @@ def test_approvers_of_a_move_see_what_could_remain(operators, admin, worker):
     [warning] = admin.call(f"GET /decisions/{decision.id}").json()["ledger_warnings"]
     assert warning.endswith("2 old shares could remain, and signing takes 2: beta has a backup; gamma has a backup.")
     assert warning in visible(client_of("approver").get(f"/console/audit/decision/about/move/{decision.subject}/"))
+
+
+@pytest.mark.parametrize("is_same_user", [True, False])
+def test_key_that_was_joined_twice_is_counted_once(operators, admin, bob, is_same_user):
+    first = new_key("Treasury", state="erased", sealed_share=None, data_key=None, gid=OLDER)
+    learn_peers()
+    holding(first, "a", "backup", OLDER)
+    again = {"identity": PartyIdentity.objects.create(public=b"\x77" * 32), "user": first.user}
+    again |= {} if is_same_user else {"user": ApiUser.objects.get(name="bob")}
+    second = changed(new_key("Treasury", parties=["77" * 32, *hexes("bd")]), **again)
+    for key, name in product((first, second), "gx"):
+        holding(key, name, "share")
+    Holding.objects.filter(key_id=first.identity_id, party=PARTIES["g"]).update(lost_at=timezone.now())
+    entries = admin.call("GET /ledger").json()["results"]
+    rows = {x["key_id"]: [row for each in x["generations"] for row in each["holdings"]] for x in entries}
+    sizes = {str(second.id): 3} if is_same_user else {str(first.id): 3, str(second.id): 2}
+    assert {key_id: len(each) for key_id, each in rows.items()} == sizes
+    assert (samples("vertex_old_quorums"), sum(samples("vertex_holdings").values())) == ({(): 1}, 3)
+    text = visible(client_of("viewer").get("/console/audit/deletion/"))
+    assert (text.count("gamma: old share"), "2 × old share" in text) == (len(sizes), False)
+    if is_same_user:
+        assert admin.call(f"GET /keys/{first.id}/ledger").json() == entries[0]
+        held = [(row["here"], bool(row["lost_at"])) for row in rows[str(second.id)]]
+        assert sorted(held) == [(False, False), (False, True), (True, False)]
+    seen = [row["kind"] for x in bob.call("GET /ledger").json()["results"] for row in x["generations"][0]["holdings"]]
+    assert seen == ([] if is_same_user else ["share", "share"])

@@ -6,6 +6,7 @@ from django.utils import timezone
 from audit.models import Decision, Holding
 from keys import clock
 from keys.models import KeyShare, ProtocolSession, WebhookDelivery, WebhookEndpoint
+from mpc.identity import encode_keygen_id
 from node.gauges import work
 from peers.models import Activity
 from reshare import selectors
@@ -18,7 +19,7 @@ from tests.api import error_of
 from tests.audit.console import client_of
 from tests.console.cases import GID, IDS, PARTIES, hexes, holding, learn_peers, move, new_key
 from tests.console.pages import visible
-from tests.decided import decide
+from tests.decided import abort, decide
 from tests.reshare.console import submit_decision
 from tests.reshare.ledger.test_answers import samples
 
@@ -183,7 +184,7 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
     assert list(events) == ["reshare.lost", "reshare.found"] * 2
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_aborted_reshare_ends_when_its_last_parked_share_is_lost(sites):
     sites.generate("abc")
     rows = sites.deal("abd")
@@ -202,7 +203,7 @@ def test_aborted_reshare_ends_when_its_last_parked_share_is_lost(sites):
     assert (sites.ledgers("a"), ending_at(sites, "a")) == ([], ("aborted", "polled", []))
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_loss_during_a_reshare_carries_over_to_the_new_share(sites):
     sites.generate("abc")
     rows = sites.deal("abd")
@@ -211,3 +212,20 @@ def test_loss_during_a_reshare_carries_over_to_the_new_share(sites):
     sites.vote(rows, "abc")
     assert (survival_at(sites, "a"), ending_at(sites, "a")) == ((1, 0, "works"), ("clean", "", []))
     assert not selectors.reshare_detail(Reshare.objects.get())["known_by_all"]
+
+
+@pytest.mark.long
+def test_vertex_that_joins_again_has_one_ledger_and_keeps_its_record(sites):
+    sites.generate("abc")
+    sites.down = {"c"}
+    sites.reshare("abd", confirming="ab")
+    record(sites, "d", encode_keygen_id(sites.at("c").identity))
+    sites.reshare("ab", confirming="abd")
+    sites.reshare("abd", confirming="ab")
+    text = visible(sites.console("d").get("/console/audit/deletion/"))
+    assert (Holding.objects.filter(ended_at=None).count(), text.count("1 × old share"), text.count("Record as")) == (
+        2,
+        1,
+        1,
+    )
+    assert "Record as found" in text
