@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.core.paginator import Paginator
-from django.db.models import Count, Exists, Min, OuterRef, Q, Value
+from django.db.models import Count, Min, Q, Value
 from django.http import HttpRequest
 from django.template.defaultfilters import pluralize
 from django.utils.html import format_html_join
@@ -35,7 +35,7 @@ from reshare.models import Reshare
 from reshare.orders.decisions import Discard
 
 PAGE = "keys"  # the query's parameter for the page of keys
-_SHOWN = 10
+_SHOWN, _READ = 10, 1_000  # keys
 _TITLES = {
     "present": "The present generation",
     "waiting": "A reshare under way",
@@ -213,9 +213,13 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
 
 
 def losses() -> list[Loss]:
-    """Return the keys that have lost a present holder, in groups with the same survival. The worst come first."""
-    lost = holdings.standing().filter(key_id=OuterRef("identity"), gid=OuterRef("gid"), kind__in=SHARES)
-    shares = KeyShare.objects.filter(Exists(lost.exclude(lost_at=None)), state__in=KeyShare.SIGNING)
+    """Return the keys that have lost a present holder, in groups with the same survival. The worst come first.
+
+    Read only the keys with the most losses, because a lost vertex may have had very many.
+    """
+    lost = holdings.standing().filter(kind__in=SHARES, is_old=False).exclude(lost_at=None)
+    worst: Any = lost.values("gid").annotate(parties=Count("party", distinct=True)).order_by("-parties", "gid")
+    shares = KeyShare.objects.filter(gid__in=worst.values("gid")[:_READ], state__in=KeyShare.SIGNING)
     groups = defaultdict[Survival, dict[bytes, KeyShare]](dict)
     for ledger in ledgers_of(list(shares.defer("sealed_share").order_by("created_at"))):
         if (found := ledger.survival) is not None and found.recorded_lost:
