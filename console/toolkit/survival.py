@@ -19,9 +19,9 @@ _WORDS = {
         "it could still sign, but no longer reshare",
     ),
     Condition.NEEDS_RECOVERY: (
-        "can't sign now, but backups or a recovery kit can bring it back",
+        "can't sign now, but {means} can bring it back",
         "Keep all backups, and follow the manual's “Recovery from a loss”.",
-        "it might not sign until backups or a recovery kit bring it back",
+        "it might need {means} to sign again",
     ),
     Condition.LOST: (
         "can't sign, and is lost: too few shares and backups are left",
@@ -48,7 +48,7 @@ def survival_note(ledger: KeyLedger) -> tuple[str, str] | None:
 
 def state_of(found: Survival) -> str:
     """Return the words after "This key"."""
-    return _WORDS[found.condition][0]
+    return _WORDS[found.condition][0].format(means=_means(found))
 
 
 def outlook_of(found: Survival) -> str:
@@ -59,7 +59,7 @@ def outlook_of(found: Survival) -> str:
     more = f"{found.lost_vertices} more {pluralize(found.lost_vertices, 'vertex,vertices')}"
     survives = f"It survives the loss of {more}" if found.lost_vertices else "It survives no further loss"
     if found.lost_vertices > found.by_shares:
-        survives += f", but only {'with its recovery kit' if found.by_kit else 'with backups'}"
+        survives += f", but only with {_means(found)}"
     return f"{survives}. {_next_loss(found)} {advice}"
 
 
@@ -69,7 +69,11 @@ def tone_of(found: Survival) -> str:
 
 
 def _next_loss(found: Survival) -> str:
-    return f"After one more loss, {_WORDS[found.after_next_loss][2]}."
+    return f"After one more loss, {_WORDS[found.after_next_loss][2].format(means=_means(found))}."
+
+
+def _means(found: Survival) -> str:
+    return "its recovery kit" if found.by_kit else "its backups"
 
 
 def _without_losses(found: Survival, *, has_kits: bool) -> tuple[str, str]:
