@@ -15,7 +15,18 @@ from vertex_client.config import load, token_files
 
 from keys.cards.signed import parse_card
 from reshare.proofs.card_files import read_cards
-from tests.client.vertices import ADMIN_TOKEN, API_KEY, Cluster, Memory, accepted, key_share, ok, operation, refusal
+from tests.client.vertices import (
+    ADMIN_TOKEN,
+    API_KEY,
+    DECISION,
+    Cluster,
+    Memory,
+    accepted,
+    key_share,
+    ok,
+    operation,
+    refusal,
+)
 from tests.peers.made import new_keys
 
 PUBLIC = "02" + "11" * 32
@@ -322,3 +333,12 @@ def test_peer_is_not_changed_after_a_no_or_with_empty_digits(run: Any) -> None:
 def test_unknown_peer_is_reported_with_advice(run: Any) -> None:
     ran = run(Cluster(a={"/peers/x/suspend": refusal(404, "not_found")}), "peers", "suspend", "x")
     assert (ran.exit_code, ran.stderr.splitlines()[1][:16]) == (failures.FAILED, "→ check the name")
+
+
+@pytest.mark.parametrize("word", ["lost", "found"])
+@pytest.mark.parametrize(("state", "printed"), [("taken", "c is recorded as"), ("proposed", "another operator must")])
+def test_holder_is_recorded_only_when_the_decision_is_taken(word: str, state: str, printed: str, run: Any) -> None:
+    cluster = Cluster(a={f"/ledger/{word}": DECISION | {"state": state}})
+    ran = run(cluster, "peers", word, "c", "--reason", "fire")
+    assert (ran.exit_code, ran.stdout[: len(printed)]) == (0, printed)
+    assert cluster.memories["a"].bodies == [{"holder": "c", "reason": "fire"}]
