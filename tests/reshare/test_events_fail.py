@@ -584,6 +584,9 @@ def test_call_changes_nothing_if_its_event_cannot_be_written(
 TESTED_ELSEWHERE = {
     "authority.refused",  # tested in tests/keys/views/test_refusals.py
     "database.restored",  # tested in test_lost_periods.py
+    # Recorded in the transaction of reshare.alarms. See tests/reshare/ledger/test_losses.py.
+    "reshare.lost",
+    "reshare.found",
     "audit.cut",  # tested in test_audit_heads.py
     # The tests here require that no table changes, but Django stores the time of a login before the event is written.
     # So tests/keys/accounts/test_logins.py tests these events.

@@ -3,7 +3,7 @@
 import pytest
 from django.utils import timezone
 
-from audit.models import Decision, Holding
+from audit.models import Decision, Event, Holding
 from keys import clock
 from keys.models import KeyShare, ProtocolSession, WebhookDelivery, WebhookEndpoint
 from mpc.identity import encode_keygen_id
@@ -181,7 +181,8 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
     sites.run()
     assert (sites.ledgers("abc"), ending_at(sites, "a")) == ([], ("clean", "", []))
     events = WebhookDelivery.objects.order_by("created_at").values_list("event", flat=True)
-    assert list(events) == ["reshare.lost", "reshare.found"] * 2
+    logged = Event.objects.filter(action__in=set(events)).order_by("seq").values_list("action", flat=True)
+    assert list(events) == list(logged) == ["reshare.lost", "reshare.found"] * 2
 
 
 @pytest.mark.long
