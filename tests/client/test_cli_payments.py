@@ -56,6 +56,17 @@ def test_failure_has_advice_about_paying_anew(err_type, advice, run):
     assert (result.exit_code, advice in result.stderr) == (1, True)
 
 
+def test_history_warns_of_a_lost_period_and_reads_all_pages(run):
+    lost = {"since": TIME, "until": TIME, "found_at": "2026-11-25T14:00:00+00:00"}
+    pages = {
+        "/payments": {"results": [], "next": "/more", "lost_periods": [lost]},
+        "/more": {"results": [], "next": None},
+    }
+    result = run(cluster := Cluster(a=pages), "--json", "payments", "history")
+    assert "restored, so payments from 2026-11-25 12:00 to 2026-11-25 14:00 UTC may be missing" in result.stderr
+    assert (json.loads(result.stdout), [each.url.path for each in cluster.memories["a"].requests]) == ([], [*pages])
+
+
 def test_hash_may_be_bytes_and_a_speed_up_is_not_retried():
     call = Vertex.speed_up_payment(b"\xab")
     assert (call.path, call.repeatable) == (f"{PATH}/ab/speed-up", False)
