@@ -22,7 +22,7 @@ from reshare.orders.move_decision import CHANGED_KEYS
 from reshare.services.move_keys import UNSIGNED
 
 _QUORUMS = re.compile(r"(\d+) × (\d+) of (.*) → (\d+) of (.*)")
-_COMMA = re.compile(r", (?![^()]*\))")  # not one in a remark such as "(user x, y)"
+_COMMA = re.compile(r", (?![^()]*\))")  # not one in a remark such as "(x, y)"
 _OPEN_KEYS = 20  # a longer list of keys is folded
 EXPORTED = "This vertex's shares have backups, which you need not destroy before the new shares are stored"
 _UNUSUAL = {

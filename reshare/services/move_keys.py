@@ -87,8 +87,8 @@ def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Seque
     received, own_lists = list(map(read_list, party_lists)), _own_parties(keys, shares.values())
     vertices = _vertices([*received, *(each for each in own_lists if each.user == user.name)])
     names = {party: each.vertex for each in received for party in each.parties}
-    for each in own_lists:  # operators must notice if a key would go to another user
-        label = each.vertex if each.user == user.name else f"{each.vertex} (user {each.user})"
+    for each in own_lists:  # operators must notice another user, whose name the caller must not learn
+        label = each.vertex if each.user == user.name else f"{each.vertex} (another user)"
         names |= dict.fromkeys(each.parties, label)
     own = own_facts(shares)
     joining = [key for key in keys if shares[key["key_id"]].gid is None]

@@ -38,7 +38,7 @@ def test_approved_key_moves_without_further_decisions(vertex: Vertex) -> None:
     assert {row.state for row in rows} == {"complete"}
     assert stages(asked[0]) == stages(asked[2]) == ["moved"]
     [key] = move_detail(asked[0])["keys"]
-    assert key["waits_for"] == [f"{configured.VERTEX_NAME} (user c)"], "the share of C still exists"
+    assert key["waits_for"] == [f"{configured.VERTEX_NAME} (another user)"], "the share of C still exists"
     confirmed = Event.objects.filter(action="deletion.confirmed").order_by("seq")
     assert [event.data["reason"] for event in confirmed] == [f"move {move.id}" for move in asked[:2]]
 

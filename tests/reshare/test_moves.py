@@ -42,7 +42,7 @@ def test_operators_see_that_a_key_would_go_to_another_user(vertex: Vertex) -> No
     old, thief = vertex.keygen("ab", 2), vertex.party("eve")
     move = ask(old[0], wanted(old[0], old, [old[0], thief]))
     [quorums] = statement_of(move, list(move.keys.all()))["quorums"]
-    assert quorums.endswith(f"(user {thief.user.name})")
+    assert quorums.endswith("(another user)")
 
 
 def test_move_of_keys_that_are_all_refused_is_rejected_at_once(vertex: Vertex) -> None:
