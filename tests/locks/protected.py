@@ -17,7 +17,7 @@ class Fact(NamedTuple):
 
     sql: str
     function: str
-    authority: str
+    authority: str | None  # None if several kinds of decisions lead to the function, and its callers check them
     others: dict[str, str] = {}
 
 
@@ -31,7 +31,7 @@ def deletes(table):
 
 
 _POLICIES = "keys.policies."
-_HOLDINGS = "audit.services.holdings:"
+_HOLDINGS = "keys.shares.holdings:"
 _ABOUT_HOLDINGS = "reshare.ledger.decisions:HoldingDecision.carry_out"
 _REMOVE_GRANTS = {f"{_POLICIES}editing:grants_remove": "it only takes grants away"}
 
@@ -87,6 +87,20 @@ FACTS = {
         f"{_POLICIES}schedules:_store",
         "Authority",
         _REMOVE_GRANTS,
+    ),
+    "the end of a holding": Fact(
+        rf"INSERT INTO audit_holding\b|{sets('audit_holding', 'ended_at')}|{deletes('audit_holding')}",
+        f"{_HOLDINGS}store_declaration",
+        "Source",
+        {
+            f"{_HOLDINGS}store_shares": "its statement ends no holding while this vertex has the share",
+            f"{_HOLDINGS}store_undeclared": "it only adds copies",
+            "audit.queries:mark_replaced_later": "the parked shares that it deletes have become the present ones",
+            _ABOUT_HOLDINGS: "it adds or deletes the row of another vertex's present share, to record its loss",
+        },
+    ),
+    "the statement that copies are destroyed": Fact(
+        r"^UPDATE audit_holding SET\b((?! WHERE ).)* stated_at = ", "reshare.orders.destruction:state_destroyed", None
     ),
     "the loss of a holding": Fact(
         r"^UPDATE audit_holding SET\b((?! WHERE ).)* lost_at = ", _ABOUT_HOLDINGS, "Decision"

@@ -5,6 +5,7 @@ import pkgutil
 
 import pytest
 from django.db import transaction
+from django.db.models.functions import Now
 
 from audit.models import Decision, Holding, Kit
 from keys.models import ApiUser, KeyShare, PairState, Policy, Stop
@@ -26,6 +27,8 @@ STATEMENTS = {
     "a policy's rules": lambda: Policy.rules.through.objects.all().delete(),
     "a policy's grants": lambda: Policy.objects.update(allows=["export"]),
     "a policy's refreshes": lambda: Policy.objects.update(refresh_every_days=None),
+    "the end of a holding": lambda: Holding.objects.update(ended_at=Now()),
+    "the statement that copies are destroyed": lambda: Holding.objects.update(stated_at=Now()),
     "the loss of a holding": lambda: Holding.objects.update(lost_at=None),
     "a ban": lambda: PairState.objects.update(banned_at=None),
     "the stop": lambda: execute("DELETE FROM keys_stop"),
@@ -38,8 +41,9 @@ STATEMENTS = {
 def test_one_function_takes_the_authority_and_any_other_is_a_fault(db, lock_faults, monkeypatch, name):
     fact = FACTS[name]
     function, *_ = map(pkgutil.resolve_name, (fact.function, *fact.others))
-    authority = eval(fact.authority, inspect.unwrap(function).__globals__)
-    assert authority in inspect.get_annotations(function, eval_str=True).values()
+    if fact.authority is not None:
+        authority = eval(fact.authority, inspect.unwrap(function).__globals__)
+        assert authority in inspect.get_annotations(function, eval_str=True).values()
     with monkeypatch.context() as patch, transaction.atomic():
         patch.setattr(watching, "_callers", lambda: ["keys.views:another"])
         STATEMENTS[name]()
