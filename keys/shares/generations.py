@@ -1,9 +1,11 @@
 """The generations of a key (`Key`), and the choice of the share that stands for the key now."""
 
+from collections.abc import Iterable
 from datetime import datetime, timedelta
+from typing import Any
 from uuid import UUID
 
-from django.db.models import Case, Exists, OuterRef, Q, QuerySet, When
+from django.db.models import Case, Count, Exists, OuterRef, Q, QuerySet, When
 from django.db.models.functions import Now
 
 from keys.models import KeyShare
@@ -13,6 +15,7 @@ State = KeyShare.State
 # The errors of a share that is a generation ahead or behind.
 REPLACED, BEHIND = ("share_superseded", "share_erased"), "reshare_not_complete"
 OTHER_GENERATION = (*REPLACED, BEHIND)
+_LEFT = (*KeyShare.ENDED, State.PARKED)  # if a key's present share has such a state, this vertex is no holder
 # The share with the highest rank stands for its key. Among equals, the newest one does.
 _RANKS: dict[str, int] = {
     State.ACTIVE: 5,
@@ -52,23 +55,29 @@ def other_lines(share: KeyShare) -> Q:
 def share_standing_for(named: KeyShare) -> KeyShare:
     """Return the present share of a share's key, also if this vertex has left the key and joined it again."""
     share = present_share(named.identity_id)
-    if share.state not in (*KeyShare.ENDED, State.PARKED):
+    if share.state not in _LEFT:
         return share
     others = KeyShare.objects.filter(other_lines(share)).select_related("identity", "user").defer("sealed_share")
     return max([share, *present_shares(others)], key=precedence)
 
 
-def later_keys(shares: QuerySet[KeyShare]) -> dict[UUID, UUID]:
+def later_keys(public_keys: Iterable[Any]) -> dict[UUID, UUID]:
     """Return the `Key` that stands for each one which this vertex has left and joined again for the same user.
 
-    Search only the public keys of these shares. Make one query.
+    Search only these public keys, which a query can give. Make one query if this vertex has left none of them.
     """
-    same = KeyShare.objects.filter(public_key=OuterRef("public_key"), scheme=OuterRef("scheme"), user=OuterRef("user"))
-    twice = shares.filter(Exists(same.exclude(identity=OuterRef("identity"))), predecessor=None).values("public_key")
-    rows = KeyShare.objects.filter(public_key__in=twice).defer("sealed_share", "parties")
+    in_use = KeyShare.objects.filter(identity=OuterRef("identity")).exclude(state__in=_LEFT)
+    ended = KeyShare.objects.filter(~Exists(in_use), public_key__in=public_keys, state__in=_LEFT)
+    counted = KeyShare.objects.filter(public_key__in=set(ended.values_list("public_key", flat=True))).values(
+        "public_key"
+    )
+    twice = (
+        counted.annotate(keys=Count("identity", distinct=True)).filter(keys__gt=1).values_list("public_key", flat=True)
+    )
+    rows = KeyShare.objects.filter(public_key__in=list(twice)).defer("sealed_share", "parties")
     lines = {share.identity_id: share for share in sorted(rows, key=precedence)}.values()
     best = {_owned_key(share): share.identity_id for share in sorted(lines, key=precedence)}
-    left = (share for share in lines if share.state in (*KeyShare.ENDED, State.PARKED))
+    left = (share for share in lines if share.state in _LEFT)
     return {x.identity_id: best[_owned_key(x)] for x in left if best[_owned_key(x)] != x.identity_id}
 
 

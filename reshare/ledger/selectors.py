@@ -59,7 +59,7 @@ def _keygen_ids(share: KeyShare) -> list[str]:
 
 def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[KeyLedger]:
     """Return the ledger of each share's key, as operators or this API user see it."""
-    later = later_keys(KeyShare.objects.filter(public_key__in=[share.public_key for share in shares]))
+    later = later_keys([share.public_key for share in shares])
     found = exposures([share.identity_id for share in shares], later)
     rows = [row for each in found.values() for row in each.holdings]
     kits, parties = defaultdict(list), {row.keygen_id for row in rows}.union(*map(_keygen_ids, shares))
@@ -91,8 +91,8 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
 
 def rejoined_keys() -> dict[UUID, UUID]:
     """Return the `later_keys` of all keys with holdings or kits."""
-    listed = Q(identity__in=standing().values("key_id")) | Q(public_key__in=Kit.objects.values("public_key"))
-    return later_keys(KeyShare.objects.filter(listed))
+    with_holdings = KeyShare.objects.filter(identity__in=standing().values("key_id")).values("public_key")
+    return later_keys(with_holdings.union(Kit.objects.values("public_key")))
 
 
 def ledgers_of_keys(key_ids: Collection[UUID], user: ApiUser | None = None) -> list[KeyLedger]:
