@@ -33,7 +33,7 @@ def standing() -> QuerySet[Holding]:
 
 
 def disputed() -> QuerySet[Holding]:
-    """Return the holdings whose destruction was signed without their vertex, unless they are recorded as lost."""
+    """Return the holdings with a statement that their vertex has not signed, unless they are recorded as lost."""
     return standing().filter(dispute__gt="", lost_at=None)
 
 

@@ -25,7 +25,7 @@ class Holding(models.Model):
         IMPORT = "import", "whole key, imported"
 
     class Dispute(models.TextChoices):
-        """The state of a holding whose destruction was signed in its party's name, but not by its vertex."""
+        """The state of a holding about which a statement was signed in its party's name, but not by its vertex."""
 
         DUE = "due"  # a worker of this vertex must still declare that it exists
         DECLARED = "declared"

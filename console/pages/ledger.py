@@ -199,7 +199,7 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
         title = f"{len(quorums)} old quorum{pluralize(len(quorums))} could still sign"
         yield title, "Have the shares and copies destroyed, or move the funds", quorums[0].since
     if (disputed := holdings.disputed().order_by("since").first()) is not None:
-        title = "The destruction of a share or a copy was signed, but not by its vertex"
+        title = "A statement about a share or a copy was signed, but not by its vertex"
         yield title, "Somebody has read a backup. Remove its party from the quorum, or move the funds", disputed.since
     if due := [each for each in holdings.totals() if each["state"] == "due" and each["kind"] in Holding.COPIES]:
         title = f"Old backups or whole keys still count: {sum(each['number'] for each in due)}"

@@ -182,7 +182,7 @@ SENTENCES: dict[str, str] = {
     "kit.recorded": "The ledger counts a recovery kit of {subject}, for {threshold} of {custodians} custodians",
     "kit.drilled": "{actor} added the drill of custodian {number} for a recovery kit of {subject}",
     "holding.declared": "The ledger counts a copy of {subject} at {party} ({what})",
-    "holding.disputed": "The vertex of {party} denies that its share or copy of {subject} is destroyed ({what})",
+    "holding.disputed": "The vertex of {party} disputes a statement about its share or copy of {subject} ({what})",
     "holding.destroyed": "{party} signed that its copy or parked share of {subject} is destroyed ({what})",
     "receipts.conflict": "A party signed receipts that contradict each other, in {subject}",
     "receipts.received": "{actor} brought {new} new receipts of other parties for {subject}",

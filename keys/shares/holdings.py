@@ -118,10 +118,14 @@ def request_declarations() -> None:
 def _admit(declared: Declaration, row: Holding) -> bool:
     """Return whether a received declaration counts. One about this vertex's party can only add to `row`."""
     ahead = declared.serial - int(clock.now().timestamp() * 1_000)
-    own = _own_rows(declared.party, declared.gid, declared.kind).filter(ended_at=None).first()
-    is_local = own is not None or PartyIdentity.objects.filter(public=declared.party).exists()
+    known = _own_rows(declared.party, declared.gid, declared.kind).first()
+    own = known if known is not None and known.ended_at is None else None
+    is_local = known is not None or PartyIdentity.objects.filter(public=declared.party).exists()
     if declared.destroyed_at is None and own is not None:
         row.count, row.since = max(row.count, own.count), min(row.since, own.since)
+    was_destroyed = known is not None and (known.ended_at or known.stated_at) is not None
+    if declared.destroyed_at is None and declared.kind == "backup" and was_destroyed:
+        row.dispute = Holding.Dispute.DECLARED.value  # it may exist, but the key must not rely on it
     if declared.destroyed_at is None or own is None or not _is_here(own):
         most_ahead = _COPY_AHEAD if declared.destroyed_at is None else _DESTRUCTION_AHEAD
         return ahead < (0 if is_local else most_ahead)  # the journal's next serial must be higher

@@ -29,7 +29,7 @@ ALARMS = {
     "two_faces": ("a party has signed contradictory receipts", 0),
     "restored": ("the keystore was restored from a copy, or a backup's reader signs in its name", 0),
     "unsigned_receipt": ("a receipt of a quorum change lacks the signature of its vertex", 1),
-    "disputed": ("the destruction of a share or a copy was signed, but not by its vertex", 1),
+    "disputed": ("a statement about a share or a copy was signed, but not by its vertex", 1),
     "old_quorum": ("old or parked shares of a key could still sign", 5),
     "failing": ("signatures fail", 1),
     "suspended": ("shares don't sign until operators decide", 0),

@@ -154,7 +154,7 @@ def obstacles(shares: Sequence[KeyShare], *, every_move: bool = False) -> dict[U
     """Lock these shares. Return the reason for each that is in a reshare or in a move, or can't be dealt."""
     ids = [share.id for share in shares]
     locked = list(
-        KeyShare.objects.select_for_update(no_key=True).filter(id__in=ids).defer("sealed_share").order_by("id")
+        KeyShare.objects.select_for_update(no_key=True).filter(id__in=ids).defer("sealed_share").order_by("created_at")
     )
     moves = {
         share: ApiError("reshare_conflict", f"the move {move} of this key is open: wait for it, or cancel it")

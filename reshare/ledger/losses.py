@@ -121,7 +121,7 @@ def _lock_present_shares(parties: dict[bytes, str]) -> list[Holding]:
         "key_id", "gid", "party"
     )
     known = {(key_id, bytes(gid), bytes(party)) for key_id, gid, party in listed}
-    in_use = KeyShare.objects.filter(state__in=KeyShare.SIGNING).order_by("id")
+    in_use = KeyShare.objects.filter(state__in=KeyShare.SIGNING).order_by("created_at")
     found = [
         (share, party)
         for share in in_use.only("identity", "gid", "threshold", "parties", "created_at")

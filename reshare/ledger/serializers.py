@@ -27,7 +27,7 @@ class HoldingAnswer(serializers.Serializer[Any]):
     here = serializers.BooleanField()
     kind = serializers.CharField(help_text=f"One of {', '.join(Holding.Kind.values)}.")
     count = serializers.IntegerField(help_text="The number of copies that were made.")
-    disputed = serializers.BooleanField(help_text="Whether its destruction was signed, but not by its vertex.")
+    disputed = serializers.BooleanField(help_text="Whether a statement about it was signed, but not by its vertex.")
     since = serializers.DateTimeField()
     lost_at = serializers.DateTimeField(allow_null=True, help_text="When operators recorded its vertex as lost.")
 

@@ -67,9 +67,9 @@ def survival_of(share: KeyShare, rows: Collection[Holding], names: Mapping[str, 
     `rows` are the holdings of the share's generation, and `names` the verified names by keygen id.
     """
     parties, threshold = set(map(bytes.fromhex, share.parties)), share.threshold or 0
-    usable = [row for row in rows if row.lost_at is None and row.stated_at is None]
+    usable = [row for row in rows if row.lost_at is None and row.stated_at is None and not row.dispute]
     backed_up = {bytes(row.party) for row in usable if row.kind == Holding.Kind.BACKUP}
-    restored = {bytes(row.party) for row in usable if row.kind == Holding.Kind.RESTORED and not row.dispute}
+    restored = {bytes(row.party) for row in usable if row.kind == Holding.Kind.RESTORED}
     quorum = _Quorum(len(parties), threshold, backed_up, restored if share.scheme == Scheme.ECDSA else set(), by_kit)
     left, vertices = parties - lost_among(rows), defaultdict[str | bytes, set[bytes]](set)
     for party in parties:

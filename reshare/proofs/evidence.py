@@ -88,6 +88,7 @@ class Key:
     named_reshares: set[str] = field(default_factory=set)  # the rids that the file must have
     named_parties: set[bytes] = field(default_factory=set)  # those that must occur in it
     writers: set[bytes] = field(default_factory=set)  # the parties of the vertices that wrote it
+    lists_reshares: bool = False  # false if only releases up to 0.3.0 wrote it
     is_excerpt: bool = True  # it has only filtered proofs of 0.3.0, which lack the reshares that their ledgers name
 
     def add_kits(self, certificates: Iterable[bytes]) -> None:
@@ -133,6 +134,7 @@ class Evidence:
         key.writers.update(bytes.fromhex(party) for party, name in line.names.items() if start and name == start.vertex)
         key.is_excerpt &= line.reshares is None and start is not None and start.is_filtered
         if line.reshares is not None:
+            key.lists_reshares = True
             key.named_reshares.update(line.reshares)
             key.named_parties.update(map(bytes.fromhex, line.names))
 

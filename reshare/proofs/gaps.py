@@ -73,6 +73,7 @@ def _named_generations(key: Key) -> Iterator[Gap]:
     """Yield the generations that only declarations, the ledger or kits name."""
     used = _used_generations(key).keys()
     dealt = used | {each.statement.gid_new for each in key.attempts.values()}
+    dealt |= set(map(bytes.fromhex, key.undealt))  # the ledger has their new shares under the attempt's id
     holdings: list[tuple[bytes, str, bytes]] = [(each.gid, each.kind, each.party) for each in key.declarations]
     holdings += [(bytes.fromhex(each.gid), each.kind, bytes.fromhex(each.party)) for each in key.held]
     named: dict[bytes, set[bytes]] = {}
@@ -80,9 +81,14 @@ def _named_generations(key: Key) -> Iterator[Gap]:
         if gid not in (dealt if kind == "parked" else used):
             named.setdefault(gid, set()).add(party)
     standing = {bytes.fromhex(each.gid) for each in key.held if each.is_old or each.lost_at}
+    held = {bytes.fromhex(each.gid) for each in key.held}
+    moves = (each.statement for each in key.completed)
+    has_joined = any(key.writers.intersection(about.new_identities).difference(about.old.identities) for about in moves)
     for gid, parties in sorted(named.items()):
+        # A joiner of release 0.3.0 wrote the declarations that it had inherited, but not their reshares.
+        is_inherited = not key.lists_reshares and has_joined and gid not in held
         lacks = f"the reshares of generation {short(gid)}, which its ledger names"
-        yield Gap(lacks, parties, is_out_of_scope=key.is_excerpt and gid not in standing)
+        yield Gap(lacks, parties, is_out_of_scope=is_inherited or (key.is_excerpt and gid not in standing))
     for kit in key.kits.values():
         if kit.gid not in used:
             lacks = f"the reshares of generation {short(kit.gid)}, which made the recovery kit {short(kit.id)}"

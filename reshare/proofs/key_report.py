@@ -35,7 +35,8 @@ class KeyReport:
         self._replaced = Counter(each.statement.old.gid for each in key.completed)
         self._gaps = gaps_in(key, self.names)
         # The shares and copies that are recorded as lost. A whole key signs alone, so its loss ends nothing.
-        self._lost = [x for x in self.standing if x.lost_at and not x.is_current and x.kind not in WHOLE_KEY]
+        lost = [x for x in self.standing if x.lost_at and not x.is_current and x.kind not in WHOLE_KEY]
+        self._lost = [x for x in lost if x.kind != "share" or x.gid in self._replaced]
 
     @property
     def lost_shares(self) -> int:
@@ -84,13 +85,15 @@ class KeyReport:
     def unproven(self) -> set[bytes]:
         """Return the parties of complete reshares that no card names.
 
-        A party that was lost before it signed an outcome or an erasure is none of them. No card could name it, and the
-        verdict relies on no statement of it.
+        A party that was lost before it signed an outcome or an erasure is none of them, unless it holds a present
+        share. No card could name it, and the verdict relies on no statement of it.
         """
         parties = {party for attempt in self.key.completed for party in attempt.parties}
         conducts = (pair for attempt in self.key.attempts.values() for pair in attempt.parties.items())
         signers = {party for party, conduct in conducts if conduct.vertices or conduct.signed(DELETED)}
-        silent = {each.party for each in self._lost if each.kind == "share"} - signers
+        last = (each.statement for each in self.key.completed if each.statement.gid_new not in self._replaced)
+        holders = {party for about in last for party in about.new_identities}
+        silent = {each.party for each in self._lost if each.kind == "share"} - signers - holders
         return {party for party in parties - silent if not self.names.is_proven(party)}
 
     def standing_block(self) -> Block:

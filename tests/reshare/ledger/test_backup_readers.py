@@ -23,6 +23,7 @@ from reshare.engine.executor import advance
 from reshare.evidence.preimages import stored_preimage
 from reshare.ledger.entries import Entry
 from reshare.ledger.intake import take
+from reshare.ledger.selectors import ledgers_of_keys
 from reshare.models import Reshare
 from reshare.services.reconcile import reconcile
 from reshare.services.write_proof import proof_of, report_about
@@ -212,6 +213,15 @@ def test_destruction_that_precedes_a_backup_does_not_hide_it(sites, monkeypatch,
         reader.declare("a", destroyed_at=2, serial=int(time.time() * 1e3) + 280_000)
     sites.back_up("a")
     assert sites.ledgers("a") == ["a backup"]
+
+
+def test_backup_that_is_declared_again_is_listed_but_protects_nothing(sites):
+    sites.generate("ab")
+    reader = Reader(sites)
+    sites.state_destroyed("a", sites.holding("a", "a", "backup"))
+    reader.declare("a")
+    assert (sites.ledgers("a"), alarms(sites, "a")) == (["a backup"], {"disputed"})
+    assert ledgers_of_keys([sites.key_ids["a"]])[0].survival.backups == 0
 
 
 def test_new_share_that_was_ended_too_early_counts_again(sites):

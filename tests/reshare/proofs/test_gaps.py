@@ -8,11 +8,15 @@ import json
 
 import pytest
 
-from audit import chain
+from audit import chain, declarations
+from audit.declarations import Declaration
 from mpc.identity import encode_keygen_id
 from mpc.reshare import verify_preimage
 from reshare.proofs.reading import read
+from reshare.proofs.report import report_of
+from tests.mpc.simulator import identity
 from tests.reshare.proofs.cuts import TRACES, without
+from tests.reshare.proofs.made import CARDS, NOW, Made, public
 from tests.reshare.proofs.test_verifier import RECOVERED, run
 
 __all__ = ["run"]
@@ -102,6 +106,28 @@ def test_proof_with_a_gap_is_not_settled(run, case):
 def test_unbroken_part_of_a_history_is_settled(run, case):
     status, printed = run(NO_GAPS[case], cards=())
     assert (status, "covers only a part of its history" in printed) == (0, "0.3.0" in case), printed
+
+
+def test_lost_share_of_an_attempt_without_a_description_is_final(run):
+    parked = LOST | {"kind": "parked", "gid": THIRD["rid"], "threshold": 2}
+    assert run(cut(3, key={"held": [parked]}, more=[undescribed("aborted")]), cards=())[0] == 4
+
+
+@pytest.mark.parametrize(("joiner", "reshares", "status"), [(True, None, 0), (False, None, 1), (True, [], 1)])
+def test_destroyed_copy_of_an_unknown_generation_is_inherited_only_by_a_joiner_of_0_3_0(run, joiner, reshares, status):
+    made = Made()
+    earlier = Declaration(party=public("a"), gid=bytes(32), kind="backup", since=1, destroyed_at=2, serial=1)
+    start, key, *rest = map(json.loads, made.proof(declared=[declarations.issue(identity("a"), earlier)]).splitlines())
+    lines = start | {"vertex": "d" if joiner else "a"}, key | {"reshares": reshares}, *rest
+    assert run("".join(json.dumps(line) + "\n" for line in lines), cards=())[0] == status
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_claimed_loss_spares_no_present_holder_its_card(is_new):
+    made = Made()
+    lost = made.held("b", "share", new=is_new, is_old=not is_new, lost_at=NOW)
+    report = report_of(read(made.proof(erased="ac", held=[lost])), CARDS)
+    assert report.unproven
 
 
 def test_gap_names_its_generation_and_holders_and_another_proof_fills_it(run):

@@ -10,7 +10,7 @@ class Holding:
 
     `holder` is None if the party's vertex is not verified. `reported_holder` is then only the claim of the peer
     `reported_by`. `here` is True if it is the vertex that answers.
-    `disputed` is True if its destruction was signed, but not by its vertex.
+    `disputed` is True if a statement about it was signed, but not by its vertex.
     `possible_holders` has the name for each keygen id that may have an imported key, if its importer is unknown."""
 
     holding_id: str
