@@ -325,3 +325,12 @@ def test_share_that_was_suspended_since_the_request_is_not_dealt(vertex: Vertex,
     session = ProtocolSession.objects.get(reshare=row)
     with pytest.raises(ApiError, match="suspended until an operator decides"):
         ReshareHandler().begin(session)
+
+
+def test_backup_that_claims_the_generation_of_other_parties_is_refused(vertex: Vertex, settings: Any) -> None:
+    settings.VERTEX_BACKUP = "plaintext"
+    party, other = (vertex.keygen(names, 2, "ed25519")[0] for names in ("ab", "cd"))
+    backup, gid = export(vertex, party)["key_share"], party.share.gid
+    delete_all_traces(party)
+    KeyShare.objects.filter(id=other.key_id).update(gid=gid)
+    assert "its generation has other parties" in restore(vertex, party, backup).result["err_msg"]
