@@ -88,6 +88,6 @@ def _standing() -> Iterator[tuple[str, str, str]]:
         yield "old_quorum", quorum.gid, "audit/deletion/"
     for gid in disputed().values_list("gid", flat=True).distinct():
         yield "disputed", bytes(gid).hex(), "audit/deletion/"
-    if KeyShare.objects.exclude(suspended="").exists():
+    if KeyShare.objects.exclude(suspended="").filter(erased_at=None).exists():
         yield "suspended", "", ""
     yield from (("stuck", str(each.id), f"payments/{each.id}/") for each in unmined() if each.state == "stuck")

@@ -73,7 +73,7 @@ class AlarmCollector(Collector):
             alarms.add_metric([alarm], sum(alarm in each for each in named))
         yield alarms
         suspended = _suspended()
-        suspended.add_metric([], KeyShare.objects.exclude(suspended="").count())
+        suspended.add_metric([], KeyShare.objects.exclude(suspended="").filter(erased_at=None).count())
         yield suspended
 
 

@@ -41,7 +41,7 @@ def test_every_event_has_a_sentence() -> None:
     composed |= {f"reshare.{step.name.replace(' ', '_')}" for step in TABLE}
     composed |= {f"reshare.{kind.lower()}" for kind in Kind}
     composed |= {f"reshare.{state}" for state in Reshare.State if state != Reshare.State.WAITING}
-    recorded = {*CALLS, *WORKER_EVENTS, *TESTED_ELSEWHERE, "share.suspension_lifted", *composed}
+    recorded = {*CALLS, *WORKER_EVENTS, *TESTED_ELSEWHERE, *composed}
     assert recorded - SENTENCES.keys() == set()
     assert SENTENCES.keys() - recorded == set()
 

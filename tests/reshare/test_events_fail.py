@@ -587,6 +587,7 @@ TESTED_ELSEWHERE = {
     # Recorded in the transaction of reshare.alarms. See tests/reshare/ledger/test_losses.py.
     "reshare.lost",
     "reshare.found",
+    "share.suspension_lifted",  # tested in test_equivocation.py
     "audit.cut",  # tested in test_audit_heads.py
     # The tests here require that no table changes, but Django stores the time of a login before the event is written.
     # So tests/keys/accounts/test_logins.py tests these events.

@@ -107,6 +107,9 @@ def test_alarm_is_sent_once_and_again_only_after_it_has_ended(key):
         assert (queued(), queued()) == ([("vic", "Alarm: shares don't sign until operators decide.")], [])
         KeyShare.objects.update(suspended="")
         assert queued() == []
+    erased = {"state": "erased", "erased_at": timezone.now(), "sealed_share": None, "data_key": None}
+    KeyShare.objects.update(suspended="restored", **erased)
+    assert queued() == [], "an erased share waits for no decision"
     Stop.objects.create(stopped_by="admin")
     assert queued() == [("vic", STOPPED)]
     browser_of(person("glass", "emergency"))
