@@ -117,14 +117,14 @@ def parallel_map(parties: Iterable[T], call: Callable[[T], Any]) -> list[Any]:
     return in_parallel(*(lambda party=party: call(party) for party in parties))
 
 
-def until(look: Callable[[], Any], wanted: Any, seconds: float = PATIENCE) -> None:
+def until(look: Callable[[], Any], wanted: Any, seconds: float = PATIENCE, *, pause: float = 0.1) -> None:
     """Call `look` until it returns the wanted value. After the time limit, fail with the last value that it
     returned.
     """
     deadline = time.monotonic() + seconds
     while (found := look()) != wanted and time.monotonic() < deadline:
-        time.sleep(0.1)
-    assert found == wanted
+        time.sleep(pause)
+    assert found == wanted, found
 
 
 def room(party: Party, size: int) -> str:

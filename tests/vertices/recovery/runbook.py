@@ -1,28 +1,26 @@
-"""A reader of docs/recovery.md, who types its commands and does what its text leaves to operators."""
+"""A reader of docs/recovery.md, who types its commands and compares their outputs."""
 
 import os
 import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from pathlib import Path
 
-import redis
-
-from cluster.caller import Refused
-from cluster.cluster import CHECKOUT, Cluster
-from cluster.peers import call, listed, make_key, new_user, wait_for_letterboxes, wait_for_names
-from cluster.vertex import Vertex
+from cluster.cluster import CHECKOUT
+from tests.vertices.recovery.companies import Companies
 
 BLOCK = re.compile(r"^```console\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 STEP = re.compile(r"^(\w+)\$ (.*)\n((?:(?!\w+\$ ).*\n)*)", re.MULTILINE)
+WAITING = re.compile(r"vertex-client (keygen|move|reshare|refresh|watch|kits make) ")  # these wait for operators
 PROGRAMS = {"vertex": "vertex.command", "vertex-client": "vertex_client.cli"}
 # The values that a reader copies from an output into later commands.
 COPIED = {"CARD": r"(vertex-card:\S+)", "DIGITS": r"\ndigits (.*)", "BOX_KEY": r"--vertex ([0-9a-f]{64})"}
 COPIED |= {"MACHINE": r"Public key: +(.*)", "FINGERPRINT": r"Fingerprint: (.*)"}
+COPIED |= {"DECISION": r"([0-9a-f-]{36}) +backups_destroyed"}
 
 
 def section(title: str) -> str:
@@ -33,11 +31,11 @@ def section(title: str) -> str:
 class Reader:
     """The people of all companies. Their files are in one folder."""
 
-    cluster: Cluster
+    cluster: Companies
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.variables = folder, dict[str, str]()
-        self._tokens: dict[str, str] = {}
+        self.status = 0  # of the last command
         self._steps: list[tuple[str, str, str]] = []
         for name, module in PROGRAMS.items():
             code = f"import sys; from {module} import main; sys.argv[0] = '{name}'; sys.exit(main())"
@@ -46,105 +44,70 @@ class Reader:
 
     @contextmanager
     def part(self, title: str) -> Iterator[None]:
-        """Follow a part of the page. The block must type all its commands."""
+        """Follow a part of the page, perhaps while a command of another one waits. The block must type all commands."""
+        outer = self._steps
         self._steps = [step for block in BLOCK.findall(section(title)) for step in STEP.findall(block)]
         yield
         assert self._steps == []
+        self._steps = outer
 
-    def type(self, count: int = 1, *, fails: bool = False) -> str:
+    def type(self, count: int = 1, *, fails: bool = False, meanwhile: Callable[[], None] | None = None) -> str:
         """Run the next commands, and compare their outputs with the page, where … is any text. Return the last one."""
         for _ in range(count):
             at, command, shown = self._steps.pop(0)
-            output = self.run(at, command, fails=fails)
+            output = self.run(at, command, fails=fails, meanwhile=meanwhile)
             pattern = ".*".join(re.escape(" ".join(each.split())) for each in shown.split("…"))
             assert re.fullmatch(pattern, " ".join(output.split())), f"{command}\n{output}"
         return output
 
-    def run(self, at: str, command: str, *, fails: bool = False) -> str:
-        """Run a command at a vertex, at `all`, or else without any setting. Operators approve requests meanwhile."""
-        env = {"PATH": f"{self.folder}:{os.defpath}", "HOME": str(self.folder), "PYTHONUTF8": "1"}
-        env |= {"PYTHONPATH": f"{CHECKOUT}:{CHECKOUT}/client/src", **self.variables}
-        if is_online := len(at) == 1:
-            vertex = self.cluster.vertex(at)
-            access = {"URL": vertex.url, "TOKEN": self.token(at), "ADMIN_TOKEN": vertex.admin_token}
-            env |= {f"VERTEX_CLIENT_{name}": value for name, value in access.items()}
-        elif at == "all":
-            env |= {f"TOKEN_{each.name}": self.token(each.name) for each in self.cluster.vertices}
-            entry, config = '[vertices.{0.name}]\nurl = "{0.url}"\ntoken_env = "TOKEN_{0.name}"\n', "client.toml"
-            (self.folder / config).write_text("".join(map(entry.format, self.cluster.vertices)))
-            env["VERTEX_CLIENT_CONFIG"] = config
-        with ThreadPoolExecutor(1) as pool:
-            options = {"cwd": self.folder, "env": env, "input": "", "text": True, "stdout": subprocess.PIPE}
-            running = pool.submit(subprocess.run, ["sh", "-c", f"exec 2>&1 {command}"], timeout=180, **options)
-            while wait([running], timeout=1).not_done:
-                if is_online:
-                    self.approve()
-        output = running.result().stdout
-        print(f"{at}$ {command}\n{output}")
-        assert bool(running.result().returncode) == fails, f"{command}\n{output}"
+    def run(self, at: str, command: str, *, fails: bool = False, meanwhile: Callable[[], None] | None = None) -> str:
+        """Run a command at a vertex, at `all`, or else without any setting.
+
+        Operators approve all decisions that it leaves or waits for, unless `meanwhile` does their work.
+        """
+        approves = len(at) == 1 and meanwhile is None
+        options = {"cwd": self.folder, "env": self._environment(at), "stdin": subprocess.DEVNULL, "text": True}
+        with subprocess.Popen(["sh", "-c", f"exec 2>&1 {command}"], stdout=subprocess.PIPE, **options) as process:
+            with ThreadPoolExecutor(1) as pool:
+                running = pool.submit(process.communicate, timeout=600)
+                try:
+                    if meanwhile is not None:
+                        meanwhile()
+                    while wait([running], timeout=1).not_done:
+                        if approves and WAITING.match(command):
+                            self.cluster.approve_all()
+                finally:
+                    process.kill()
+                    print(f"{at}$ {command}\n{running.result()[0]}")
+            output, self.status = running.result()[0], process.wait()
+        assert bool(self.status) == fails, f"{command}\n{output}"
+        if approves:
+            self.cluster.approve_all()
         self.variables |= {name: found[1] for name, form in COPIED.items() if (found := re.search(form, output))}
         return output
 
-    def approve(self) -> None:
-        """Approve the open decisions of all vertices with default terms."""
-        for vertex in self.cluster.vertices:
-            for each in listed(vertex, "/decisions"):
-                if each["state"] == "proposed":
-                    body = {"reason": "recovery", "exports_destroyed": each["kind"] == "backups_destroyed"}
-                    try:
-                        call(vertex, f"POST /decisions/{each['decision_id']}/approve", body)
-                    except Refused as refused:  # its facts may just have changed
-                        print(vertex.name, refused)
-
-    def token(self, name: str) -> str:
-        """Return the API key of a vertex's user, whom the first call creates."""
-        vertex = self.cluster.vertex(name)
-        if vertex.admin_token not in self._tokens:
-            self._tokens[vertex.admin_token] = new_user(vertex, "treasury")
-        return self._tokens[vertex.admin_token]
+    def _environment(self, at: str) -> dict[str, str]:
+        env = {"PATH": f"{self.folder}:{os.defpath}", "HOME": str(self.folder), "PYTHONUTF8": "1", "COLUMNS": "200"}
+        env |= {"PYTHONPATH": f"{CHECKOUT}:{CHECKOUT}/client/src", "PYTHONUNBUFFERED": "1", **self.variables}
+        if len(at) == 1:
+            people = self.cluster.people(at)
+            access = {"URL": people.vertex.url, "TOKEN": people.api_key, "ADMIN_TOKEN": people.token}
+            env |= {f"VERTEX_CLIENT_{name}": value for name, value in access.items()}
+        elif at == "all":
+            env |= {f"TOKEN_{each.name}": self.cluster.people(each.name).api_key for each in self.cluster.vertices}
+            entry, config = '[vertices.{0.name}]\nurl = "{0.url}"\ntoken_env = "TOKEN_{0.name}"\n', "client.toml"
+            (self.folder / config).write_text("".join(map(entry.format, self.cluster.vertices)))
+            env["VERTEX_CLIENT_CONFIG"] = config
+        return env
 
     def new_key(self) -> str:
-        """Make the page's `$KEY`."""
-        shares = make_key([*map(self.cluster.vertex, "abc")], api_keys=[*map(self.token, "abc")])
-        self.variables["KEY"] = shares[0].public_key
-        for share in shares:
-            self.attach_policy(share.vertex.name)
-        for share in shares:
-            wait_for_names(share)
-        return shares[0].public_key
+        """Let a ask for the page's `$KEY`, with default terms at the others. So that it has a history, c joins later."""
+        made = self.run("a", "vertex-client keygen -t 2 a b")
+        [key] = re.findall(r"^public_key (\w+)", made, re.MULTILINE)
+        self.run("a", f"vertex-client reshare {key} --to a b c -t 2")
+        parties = self.cluster.people("a").call(f"GET /keys/{key}")["party_names"]
+        self.variables |= {"KEY": key, "LOST": next(party for party, name in parties.items() if name == "c")}
+        return key
 
-    def attach_policy(self, at: str, allows: tuple[str, ...] = ("backup",)) -> None:
-        """Let a vertex sign messages that begin with "hello", also for a and b."""
-        vertex, name, route = self.cluster.vertex(at), os.urandom(4).hex(), "POST /admin/policies"
-        rule = {"name": name, "kind": "message_prefix", "parameters": {"prefixes": [b"hello".hex()]}}
-        rules = [call(vertex, f"{route}/add-built-in-rule", rule)["rule_id"]]
-        policy = {"name": name, "rules": rules, "allows": allows, "callers": sorted({"a", "b"} - {at})}
-        policy_id = call(vertex, f"{route}/create-policy", policy)["policy_id"]
-        call(vertex, f"{route}/attach-policy-to-key", {"key_id": self.variables["KEY"], "policy_id": policy_id})
-
-    def accept_cards(self, *pairs: str) -> None:
-        """Let the first vertex of each pair accept the card of the second."""
-        for at, name in pairs:
-            vertex, card = self.cluster.vertex(at), call(self.cluster.vertex(name), "GET /card")["card"]
-            known = any(each["name"] == name for each in call(vertex, "GET /peers")["results"])
-            call(vertex, "POST /peers", {"name": name, "card": card, "replace": known})
-        wait_for_letterboxes(self.cluster, self.cluster.vertices)
-
-    def set_up_again(self, *lost: Vertex) -> None:
-        """Start empty vertices with the names and settings of destroyed ones."""
-        for old in lost:
-            database = self.cluster.databases.create(old.name)
-            new = Vertex(old.name, old.directory, database, old.redis_url, old.settings, old.checkout)
-            self.cluster.vertices.append(new)
-            new.start()
-        self.cluster.wait_ready()
-
-    def restore_database(self, name: str, copy: str) -> None:
-        """Put a database back without containers. `tests/drill` restores one with Compose."""
-        vertex = self.cluster.vertex(name)
-        vertex.stop()
-        self.cluster.databases.put_back(name, copy)
-        with redis.Redis.from_url(vertex.redis_url) as client:
-            client.flushdb()
-        vertex.start()
-        self.cluster.wait_ready()
+    def sign(self, at: str, signer: str, *, fails: bool = False) -> str:
+        return self.run(at, f"vertex-client sign $KEY --message hello --signer {signer}", fails=fails)
