@@ -80,7 +80,7 @@ class Peers(ReadByAll):
 
     @extend_schema(responses=PeerListAnswer)
     def get(self, request: Request) -> Response:
-        """List the peers, in the order of their names, and their former cards. API users may call this too."""
+        """List the peers by name, and their former cards. API users may call this too."""
         former = FormerCardAnswer(former_cards(), many=True).data
         return Response({"results": [_shown(peer) for peer in all_peers()], "former_cards": former})
 
