@@ -42,7 +42,7 @@ class OldVertex(Vertex):
 
 
 class Installation(Cluster):
-    """Three vertices and a relay of a release. Two operators decide at vertex c, and vertex a allows backups."""
+    """Three vertices and a relay of a release. They allow backups, and two operators decide at vertex c."""
 
     def __init__(self, release, old, folder, webhook_host, parties=3):
         super().__init__(parties, folder, settings={"VERTEX_WEBHOOK_HOSTS": webhook_host})
@@ -51,7 +51,7 @@ class Installation(Cluster):
         self.vertex_type = partial(OldVertex, release, old)
 
     def settings_of(self, name):
-        return {"VERTEX_TWO_PERSON": "1"} if name == "c" else {"VERTEX_BACKUP": "plaintext"}
+        return {"VERTEX_BACKUP": "plaintext"} | ({"VERTEX_TWO_PERSON": "1"} if name == "c" else {})
 
     def _migrate(self):
         settings = {

@@ -2,12 +2,14 @@
 
 import json
 import subprocess
+from contextlib import ExitStack
 
 from cluster.process import base_env
 from mpc.params import VERSION as PROTOCOL
 from tests.upgrade.checkout import CHECKOUT
 from tests.upgrade.checks import until
 from tests.upgrade.installation import Installation
+from tests.upgrade.ledgers import Ledgers
 from tests.upgrade.moves import MovingKey
 from tests.upgrade.operators import Operators
 from tests.upgrade.peers import Peers
@@ -41,7 +43,11 @@ def upgrade_from(release, old, folder, check, way_back=True):
     if way_back and release.has_peers:
         _heading(f"a key of four vertices of {release.commit} changes its quorum during their upgrades")
         change_quorums(release, old, folder / "quorum-changes", check)
-    with Listener() as listener, Installation(release, old, folder, listener.host) as installation:
+    with (
+        Listener() as listener,
+        Installation(release, old, folder, listener.host) as installation,
+        ExitStack() as stack,
+    ):
         program = Program(installation, release, old.source, folder / "old-client")
         operators = Operators(installation, release, program.folder, check)
 
@@ -54,7 +60,12 @@ def upgrade_from(release, old, folder, check, way_back=True):
         if release.has_peers:
             peers.without_c()
             peers.begin_plan()
-        _upgrade(installation, release, program, peers, check)
+        ledgers = stack.enter_context(Ledgers(installation, program.folder, check)) if release.has_ledger else None
+        if ledgers:
+            ledgers.fill()
+        _upgrade(installation, release, program, peers, ledgers)
+        if ledgers:
+            ledgers.use()
 
         _heading(f"everything is used with the client of {release.commit}")
         operators.use_console()
@@ -82,8 +93,8 @@ def upgrade_from(release, old, folder, check, way_back=True):
         Program(installation, release, CHECKOUT, folder / "new-client").run("users.fill", *steps)
 
 
-def _upgrade(installation, release, program, peers, check):
-    moving = MovingKey(installation, release, check) if release.has_peers else None
+def _upgrade(installation, release, program, peers, ledgers):
+    moving = MovingKey(installation, release, peers.check) if release.has_peers else None
     _heading("vertex a stops, and the relay is upgraded on the same Redis")
     # So b and c return to their rooms with the old code, and a with today's.
     installation.vertex("a").stop()
@@ -99,6 +110,8 @@ def _upgrade(installation, release, program, peers, check):
         peers.sign_through_each()
         peers.finish_plan()
         moving.move_through_new_vertex()
+    if ledgers:
+        ledgers.with_old_peer()
     _heading("vertex b is upgraded")
     installation.upgrade("b")
     program.run("mixed.new_vertices")

@@ -40,6 +40,11 @@ def use(world):
     with world.check("the reshare that the operators of c have confirmed completes, and its new shares sign"):
         until(lambda: world.dialect.reload(world.quorum, kept.proposed.new).states, {"a": "active", "c": "active"})
         world.sign(kept.proposed.new, "ac")
+    if world.dialect.moves:
+        with world.check("a move of a share with a backup is approved without a statement about it, and completes"):
+            key = world.quorum.keygen("ed25519", 2, ["a", "b"])
+            world.dialect.backup(world["a"], key, key.at("a").key_id)
+            _move(world, key)
 
 
 def _move(world, key):

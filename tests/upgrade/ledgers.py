@@ -1,0 +1,174 @@
+"""The ledgers across the upgrade: a move with backups, waiting shares, drills, proofs and files of receipts."""
+
+import subprocess
+from contextlib import ExitStack
+
+from vertex_client import Quorum, Vertex, VertexError
+
+from cluster import kits, peers
+from cluster.demo.console import Operator, _Page
+from cluster.process import base_env, python
+from keys.kits.key_files import secret_text
+from tests.upgrade.checkout import CHECKOUT
+from tests.upgrade.checks import PATIENCE, contains, same, until
+
+FALSE_ALARMS = ("audit.head_conflict", "audit.cut", "holding.disputed")
+
+
+class Ledgers(ExitStack):
+    """The checks of a release with a ledger. The vertices a and b are peers, and two operators decide at c."""
+
+    def __init__(self, installation, folder, check):
+        super().__init__()
+        self.installation, self.folder, self.check = installation, folder, check
+        clients = {
+            each.name: Vertex(each.url, peers.new_user(each), each.admin_token) for each in installation.vertices
+        }
+        self.quorum = self.enter_context(Quorum(clients))
+
+    def fill(self):
+        with self.check("a move of three shares with backups is approved at a, and has its first operator at c"):
+            self.key = self.quorum.keygen("ed25519", 2, ["a", "b", "c"])
+            for name in "abc":
+                self._back_up(name, self.key.at(name).key_id)
+            same(sorted(next(self._move()).undecided), ["a", "b", "c"])
+            self.quorum.vertices["a"].approve_move(self._move_id("a"), exports_destroyed=True)
+            self._confirm_at_c(f"about/move/{self._move_id('c')}/", approver=False)
+        with self.check("a kit is made, and two custodians drill it"):
+            pair = [self.installation.vertex(name) for name in "ab"]
+            api_keys = list(map(self._api_key, "ab"))
+            self.shares = dict(zip("ab", peers.make_key(pair, "ed25519", api_keys=api_keys), strict=True))
+            for name, key in kits.enrol_one_each(pair).items():
+                (self.folder / f"{name}.key").write_text(secret_text(key))
+            (self.folder / "kits.txt").write_text(kits.make_kits([self.shares["a"]], pair))
+            for name in "ab":
+                self._drill(name, self.installation.old.command)
+            until(lambda: [self._is_drilled(name) for name in "ab"], [True, True])
+        with self.check("proofs and a file of receipts are downloaded"):
+            [self.moved, *_] = (each["old_key_id"] for each in self._reshares("a", "clean"))
+            self._save_proof("old-key.jsonl", f"?key_id={self.moved}")
+            self._save_proof("old-all.jsonl")
+            self.receipts = self._call("a", f"GET /keys/{self.moved}/ledger/receipts")
+
+    def with_old_peer(self):
+        """Check the upgraded vertex a beside its peer b, which runs the release."""
+        with self.check("the upgraded ledger lists the new shares that wait, and raises no alarm about them"):
+            self._assert_waiting_shares_count("a")
+        with self.check("the old drills still count, and a new one reaches the old peer without harm"):
+            same(self._is_drilled("a"), True)
+            self._drill("a", python)
+        with self.check("old and new vertices learn of each other's backups, and of their destruction"):
+            for name, share in self.shares.items():
+                self._back_up(name, share.key_id)
+            until(lambda: [sorted(self._copies(name, self.shares[name].key_id)) for name in "ab"], [["a", "b"]] * 2)
+            for name, share in self.shares.items():
+                self._call(name, f"POST /ledger/{self._copies(name, share.key_id)[name]}/destroyed", {})
+            until(lambda: [self._copies(name, self.shares[name].key_id) for name in "ab"], [{}, {}])
+            same([self._is_drilled(name) for name in "ab"], [True, True])
+        with self.check("the release's verifier reads a proof of the upgraded vertex"):
+            self._save_proof("new-key.jsonl", f"?key_id={self.moved}")
+            same(self._verify("new-key.jsonl", self.installation.old.command)[0], 0)
+        self._check_alarms()
+
+    def use(self):
+        """Check the three upgraded vertices."""
+        with self.check("all upgraded ledgers list the new shares that wait"):
+            for name in "abc":
+                self._assert_waiting_shares_count(name)
+        with self.check("both old statements about backups count, so the move completes without that of b"):
+            self._confirm_at_c(f"about/move/{self._move_id('c')}/", approver=True)
+            self.quorum.vertices["b"].approve_move(self._move_id("b"))
+            *_, last = self._move()
+            same(last.stages, {"moved": 1})
+            until(lambda: [len(self._copies(name, self.key.public_key)) for name in "abc"], [1, 1, 1])
+            same(list(self._copies("a", self.key.public_key)), ["b"])
+            same([self._call(name, "GET /decisions?kind=backups_destroyed")["results"] for name in "ac"], [[], []])
+        with self.check("the release's proofs verify, with the same findings"):
+            for file, status in (("old-key.jsonl", 0), ("old-all.jsonl", 1)):
+                verdict = self._verify(file, self.installation.old.command)
+                same((verdict[0], self._verify(file, python)), (status, verdict))
+        with self.check("the release's file of receipts is accepted"):
+            contains(self.receipts["entries"][0], "receipts")
+            for name in "ab":
+                self._call(name, "POST /ledger/receipts", self.receipts)
+        self._check_alarms()
+
+    def _check_alarms(self):
+        with self.check("no vertex raises an alarm, or has refused a letter"):
+            for vertex in self.installation.vertices:
+                same([each for each in peers.listed(vertex, "/reshares") if each["alarms"]], [])
+                same([each for each in peers.listed(vertex, "/ledger") if each["old_quorum"]], [])
+                same([each for each in peers.call(vertex, "GET /peers")["results"] if each["letters_refused"]], [])
+                for action in FALSE_ALARMS:
+                    same(peers.call(vertex, f"GET /audit/events?action={action}")["results"], [])
+
+    def _assert_waiting_shares_count(self, name):
+        waiting = self._reshares(name, "voting")
+        assert waiting, "the program has left no open reshare"
+        for each in waiting:
+            route = f"GET /keys/{each['old_key_id'] or each['key_id']}/ledger"
+            until(lambda route=route: [x["state"] for x in self._call(name, route)["generations"]], ["waiting"])
+            ledger = self._call(name, route)
+            same((ledger["could_sign"], ledger["old_quorum"], ledger["generations"][0]["parties"]), (True, False, 2))
+
+    def _call(self, name, route, body=None):
+        return peers.call(self.installation.vertex(name), route, body)
+
+    def _reshares(self, name, state):
+        return [each for each in peers.listed(self.installation.vertex(name), "/reshares") if each["state"] == state]
+
+    def _move(self):
+        return self.quorum.move([self.key], "a", "a", timeout=PATIENCE)
+
+    def _move_id(self, name):
+        [move] = peers.call(self.installation.vertex(name), "GET /moves", token=self._api_key(name))["results"]
+        return move["move_id"]
+
+    def _api_key(self, name):
+        return self.quorum.vertices[name].access.api_key
+
+    def _confirm_at_c(self, page, *, approver):
+        """Confirm a decision in the console, and tick the statement about backups under its old and its new name."""
+        operator = Operator(self.installation.vertex("c"), approver=approver)
+        shown = operator._client.get(f"/console/audit/decision/{page}").raise_for_status()
+        entered = {"decision": "confirm", "reason": "known", "password": operator._password}
+        ticked = {"acknowledged": "on", "exports_destroyed": "on"}
+        operator._client.post(shown.url, data=_Page(shown.text).forms["decide"] | entered | ticked).raise_for_status()
+
+    def _back_up(self, name, key_id):
+        vertex = self.quorum.vertices[name]
+        try:
+            vertex.backup_share("ed25519", key_id)
+        except VertexError as waiting:
+            if name == "c":
+                for approver in (False, True):
+                    self._confirm_at_c(f"{waiting.decision_id}/change/", approver=approver)
+            else:
+                vertex.approve(waiting.decision_id)
+        vertex.backup_share("ed25519", key_id)
+
+    def _copies(self, name, key):
+        """Return the id of each holding in a key's ledger, by its holder."""
+        generations = self._call(name, f"GET /keys/{key}/ledger")["generations"]
+        return {each["holder"] or each["keygen_id"]: each["holding_id"] for x in generations for each in x["holdings"]}
+
+    def _is_drilled(self, name):
+        return self._call(name, f"GET /keys/{self.shares[name].key_id}/ledger")["survives"]["by_kit"]
+
+    def _drill(self, custodian, command):
+        drill = self.folder / f"{custodian}.drill"
+        drill.unlink(missing_ok=True)
+        files = self.folder / "kits.txt", "--key", self.folder / f"{custodian}.key", "--out", drill
+        same(self._run(command("manage.py", "kit", "drill", *files))[0], 0)
+        self._call("a", "POST /ledger/drills", {"drills": drill.read_text()})
+
+    def _save_proof(self, file, query=""):
+        (self.folder / file).write_text(self._call("a", f"GET /report{query}")["proof"])
+
+    def _verify(self, file, command):
+        return self._run(command("-m", "reshare.verify_moves", self.folder / file))
+
+    def _run(self, command):
+        """Return a command's exit status and first line."""
+        ended = subprocess.run(command, env=base_env(), cwd=CHECKOUT, capture_output=True, text=True, check=False)
+        return ended.returncode, (ended.stdout or ended.stderr).partition("\n")[0]
