@@ -101,7 +101,7 @@ class Reader:
         return env
 
     def new_key(self) -> str:
-        """Let a ask for the page's `$KEY`, with default terms at the others. So that it has a history, c joins later."""
+        """Let a ask for the page's `$KEY`, with default terms. So that the key has a history, c joins later."""
         made = self.run("a", "vertex-client keygen -t 2 a b")
         [key] = re.findall(r"^public_key (\w+)", made, re.MULTILINE)
         self.run("a", f"vertex-client reshare {key} --to a b c -t 2")
