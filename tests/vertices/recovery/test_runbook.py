@@ -39,6 +39,7 @@ def test_restored_database_ends_a_finished_move_and_gets_a_lost_share_back(reade
         reported = "SELECT DISTINCT data->>'public_key' FROM audit_event WHERE action = 'share.not_restored'"
         assert cluster.column("b", reported) == [lost]
         cluster.people("b").call("POST /admin/start", {"reason": "nothing to repeat"})
+        cluster.approve_all()
         reader.run("a", f"vertex-client sign {quorum['key_id']} --message hello --signer b")
         assert "reshare without that vertex" in reader.run("a", "vertex-client refresh $KEY", fails=True)
         reader.type(2)
