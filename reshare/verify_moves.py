@@ -54,7 +54,7 @@ def check(
     if faults:
         raise Failed(visible(", and ".join(faults)))
     if report.only_lost_shares_stand:
-        raise Failed(f"not all old shares are erased, and their loss is only claimed. {report.verdict}", 4)
+        raise Failed(f"{report.verdict}. No signature proves a loss", 4)
     if report.only_kits_stand:
         raise Failed("the old shares are erased, but the custodians of a recovery kit can still recover a key", 3)
     if not cards:

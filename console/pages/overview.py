@@ -38,6 +38,7 @@ from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers
 from peers.models import Plan
 from reshare.models import Reshare
+from reshare.orders.kept_backups import asked_reshares
 from reshare.selectors import progress
 from wallets.ethereum.payments.states import unmined
 
@@ -152,8 +153,12 @@ def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[
 
 
 def _old_shares(proposed: Collection[str], may_propose: bool) -> Iterator[Item]:
-    """Yield this vertex's old shares whose deletion nobody has proposed yet, although it is possible."""
+    """Yield this vertex's old shares whose deletion nobody has proposed yet, although it is possible.
+
+    A move's decision about backups stands for the deletions that it covers.
+    """
     ready = Deletion.objects.filter(own=True, state=Deletion.State.PENDING, ready_at__isnull=False)
+    ready = ready.exclude(attempt__in=asked_reshares())
     deletions = [each for each in ready.order_by("ready_at")[:_SHOWN] if str(each.pk) not in proposed]
     readings = readings_of([Case(DeleteShare.name, str(each.pk), each.statement) for each in deletions])
     for each, reading in zip(deletions, readings, strict=True):

@@ -76,6 +76,8 @@ def lines_of(plans: QuerySet[Plan]) -> list[dict[str, Any]]:
     for state in states_of(plans.select_related("move").defer("rules")):
         plan = state.plan
         missing = plan_words.missing_text(plan_words.missing_answers(progress.outcomes_of(state)))
+        if not missing and state.in_stage("stored"):
+            missing = "New shares are stored, and wait for the old holders to confirm. See the reshares under way."
         detail = "It has ended." if plan.ended_at or plan.stop else missing or "No answer or approval is missing."
         heading = plan_words.heading_of(state)
         lines.append({"heading": heading, "detail": detail, "since": plan.created_at, "url": progress_url(plan)})

@@ -17,7 +17,10 @@ from peers.plans.decisions import NewKey, PlannedMove, terms_of, terms_set
 from peers.plans.state import read
 from vertex.errors import ApiError
 
-_MEANING_OF_MOVES = "The keys move once the operators of all vertices have approved. Nobody is asked a second time."
+_MEANING_OF_MOVES = (
+    "The keys move once the operators of all vertices have approved. Keep the backups of your shares: if you have any, "
+    "you are asked to destroy them once the new shares are stored."
+)
 _CHOOSE = "change the terms first: choose the peers that may ask for signatures, or “No peer”"
 
 

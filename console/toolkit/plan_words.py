@@ -28,7 +28,7 @@ _OUTCOMES = {
     "suspended": _Outcome("suspended here", "bad", "the end of the suspension of {}"),
     "checked": _Outcome("has checked it", "busy"),
     "approval": _Outcome("operators must decide", "warn", "the approval of {}"),
-    "paused": _Outcome("paused or stopped", "warn", "the end of the pause at {}"),
+    "paused": _Outcome("paused or stopped", "warn", "the end of the pause or stop at {}"),
     "ready": _Outcome("approved", "good"),
     "refused": _Outcome("refused", "bad"),
     "rejected": _Outcome("rejected", "bad"),

@@ -5,16 +5,19 @@ from typing import Any, NamedTuple
 
 from django import forms
 
+from audit.losses import lost_among
 from console.toolkit.parties import NO_PEER
 from console.toolkit.terms_form import RequestForm, TermsForm, vertices_field
 from console.toolkit.typed_fields import Name, Number, Tick
 from keys.models import ApiUser, KeyShare, Scheme
+from mpc.identity import encode_keygen_id
 from peers.models import Peer, Plan
 from peers.plans import requests
 from peers.plans.members import Members
 from peers.plans.quorums import Holders
 from peers.plans.requests import Caller
 from peers.plans.terms import Terms
+from reshare.ledger.selectors import ledgers_of
 
 _THRESHOLD = "So many vertices must sign together. At least 2."
 _ABSENT = "Nobody waits for an absent vertex. Its share is not erased, but can't sign with the new shares."
@@ -67,14 +70,16 @@ class NewKeyForm(TermsForm):
 
 
 class QuorumForm(RequestForm):
-    """A new quorum for one key. It begins with the present one."""
+    """A new quorum for one key. It begins with the present one, without the vertices that are recorded as lost."""
 
     renamed = {"new_threshold": "threshold"}
 
     def __init__(self, data: Any, members: Members, share: KeyShare) -> None:
         vertices, self._strangers = Holders(members, [share]).of(share)
         self._share, self._old = share, members.names(vertices)
-        super().__init__(data, members, initial={"parties": self._old, "threshold": share.threshold})
+        lost = _lost_holders([share])
+        staying, absent = [name for name in self._old if name not in lost], sorted(lost)
+        super().__init__(data, members, initial={"parties": staying, "absent": absent, "threshold": share.threshold})
         offered = {self.own: f"{self.own} (this vertex)"} | {name: name for name in self.active_peers}
         others = {name: name + " (suspended)" * (name not in offered) for name in self._old if name != self.own}
         self.fields = {
@@ -125,7 +130,7 @@ class ReplacementForm(RequestForm):
     renamed = {"to": "joining"}
 
     def __init__(self, data: Any, members: Members, peer: Peer, shares: Sequence[KeyShare]) -> None:
-        super().__init__(data, members)
+        super().__init__(data, members, initial={"absent": peer.name in _lost_holders(shares[:1])})
         self._leaving, self._shares = peer.name, shares
         self.fields = {
             "joining": forms.ChoiceField(
@@ -143,3 +148,13 @@ class ReplacementForm(RequestForm):
         change = {"leaving": self._leaving, "joining": self.cleaned_data["joining"]}
         absent = [self._leaving] if self.cleaned_data["absent"] else []
         return Asked(*requests.replacement_request(caller, shares=self._shares, absent=absent, every=True, **change))
+
+
+def _lost_holders(shares: Sequence[KeyShare]) -> set[str]:
+    """Return the names of the present holders of these shares' keys that operators have recorded as lost."""
+    return {
+        name
+        for ledger in ledgers_of(shares)
+        for party in lost_among(ledger.present)
+        if (name := ledger.names.get(encode_keygen_id(party))) is not None
+    }

@@ -4,8 +4,10 @@ A subject is the id of one holding, or `holder:` with a peer's name or a party's
 its vertex, so its id stands for all shares of its party.
 """
 
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
+from typing import Any
 from uuid import UUID, uuid5
 
 from django.db import transaction
@@ -16,6 +18,7 @@ from audit.declarations import WHOLE_KEY
 from audit.holdings import standing
 from audit.losses import SHARES
 from audit.models import Holding
+from audit.services import Question
 from keys import clock
 from keys.models import KeyShare, PartyIdentity
 from keys.names import verified_names
@@ -23,10 +26,15 @@ from mpc.identity import decode_keygen_id
 from reshare.ledger.decisions import AT_ONCE, HOLDER, HoldingDecision
 from reshare.models import Reshare
 from reshare.orders.wake import wake_worker
+from vertex.errors import ApiError
 
 # An own party can have had a share at another vertex, before or after a restore. Only that one can be lost.
 _IS_OWN_COPY = Exists(PartyIdentity.objects.filter(public=OuterRef("party"))) & Q(kind__in=Holding.COPIES)
 _IS_HERE = Exists(KeyShare.objects.filter(identity__public=OuterRef("party"), gid=OuterRef("gid"), erased_at=None))
+_UNKNOWN = (
+    "no verified holder of a share has this name. If it is only reported, give the party's keygen id instead, or "
+    "choose “Record as lost” on the key's page"
+)
 
 
 class VertexLost(HoldingDecision):
@@ -58,6 +66,11 @@ class VertexLost(HoldingDecision):
         present = _lock_present_shares(parties)
         listed = rows.filter(party__in=list(parties)).select_for_update().order_by("key_id", "party", "id")
         return [*present, *listed[: AT_ONCE - len(present)]]
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        if subject.startswith(HOLDER) and not _parties_of(subject.removeprefix(HOLDER)):
+            raise ApiError("bad_request_params", _UNKNOWN)
+        return super().question(subject, arguments)
 
     def apply(self, rows: list[Holding]) -> None:
         unsaved = [row for row in rows if row._state.adding]

@@ -3,6 +3,7 @@
 from typing import Any
 from uuid import UUID
 
+from django.db import transaction
 from django.db.models import QuerySet
 from django.dispatch import receiver
 from django.utils import timezone
@@ -16,6 +17,7 @@ from reshare import webhook_events
 from reshare.models import MovedKey, Reshare
 from reshare.orders import queries
 from reshare.orders.destruction import state_backups_destroyed
+from reshare.orders.kept_backups import review_decisions
 from reshare.orders.wake import wake_worker
 from reshare.rule.types import OrderKind
 from vertex.errors import ApiError
@@ -61,6 +63,8 @@ def order_abort(*, deletion: Deletion, actor: str, previous: str, **_: Any) -> N
     row = _locked(deletion)
     add_order(row, OrderKind.ABORT, actor=actor, reason=deletion.reason)
     MovedKey.objects.filter(attempts=row).update(refused="an operator has rejected the deletion of its old share")
+    if row.moved_id is not None:
+        transaction.on_commit(review_decisions, robust=True)
 
 
 def abort(*, row: Reshare, answer: OperatorAnswer) -> None:

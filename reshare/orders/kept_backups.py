@@ -77,5 +77,10 @@ def waiting_decision(move_id: UUID) -> Waiting | None:
     return Waiting(decision.id, min([decision.created_at + audit.PROPOSAL_LIFE, *votes]))
 
 
+def asked_reshares() -> set[str]:
+    """Return the attempts (`rid` in hex) whose deletions wait for an open decision about backups."""
+    return set[str]().union(*map(_reshares_in, Decision.objects.filter(kind=KIND, state=Decision.State.PROPOSED)))
+
+
 def _reshares_in(decision: Decision) -> set[str]:
     return {each["rid"] for each in decision.statement["exports"]}

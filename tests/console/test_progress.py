@@ -105,7 +105,7 @@ def test_paused_move_leads_to_the_decision_that_continues_it(operator: Client, s
     plan = scene.waiting("move", "staying")
     scene.approve(plan)
     assert PAUSE in progress_text(operator, plan)
-    assert "the end of the pause at a (this vertex)" in order(operator, plan, "pause")
+    assert "the end of the pause or stop at a (this vertex)" in order(operator, plan, "pause")
     assert "Continue this paused move" in progress_text(operator, plan)
     assert "Do you want to continue the paused move of 1 key" in visible(operator.get(decision_page(plan)))
 

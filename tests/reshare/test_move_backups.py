@@ -256,6 +256,19 @@ def test_rejected_decision_is_not_repeated_but_the_page_offers_it(move, admin):
     assert "See which backups to destroy" in visible(client_of("operator").get(f"/console/reshare/move/{move}/change/"))
 
 
+def test_overview_asks_once_and_a_rejected_deletion_leaves_the_decision(move, admin):
+    def asked():
+        text = visible(client_of("operator").get("/console/"))
+        return text.count("state that the old backups"), text.count("to delete this vertex's old share")
+
+    store(approve(move), "xyz")
+    assert asked() == (1, 0)
+    abort(Reshare.objects.get(moved__facts__name="x"))
+    assert (asked_about(), asked()) == ("yz", (1, 0))
+    admin.call(f"POST /decisions/{waiting().id}/reject", {})
+    assert asked() == (0, 2)
+
+
 def test_one_mail_names_the_deadline_after_which_the_page_offers_to_supersede(move):
     store(approve(move), "xyz")
     until = Reshare.objects.earliest("began_at").began_at + timedelta(days=1)

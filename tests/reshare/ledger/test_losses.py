@@ -4,11 +4,13 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision, Event, Holding
+from console.toolkit.request_forms import QuorumForm, ReplacementForm
 from keys import clock
 from keys.models import KeyShare, ProtocolSession, WebhookDelivery, WebhookEndpoint
 from mpc.identity import encode_keygen_id
 from node.gauges import work
-from peers.models import Activity
+from peers.models import Activity, Peer
+from peers.plans.members import Members
 from reshare import selectors
 from reshare.erasure_progress import erasures_of
 from reshare.ledger.selectors import ledgers_of_keys
@@ -95,6 +97,17 @@ def test_lost_peer_covers_all_keys_but_no_present_backup(operators, admin, setti
     for holder in ("beta", "delta", "alpha", IDS["a"], IDS["x"], "nobody", IDS["g"][:-1]):
         assert error_of(admin.call("POST /ledger/lost", {"holder": holder}))[1] == "bad_request_params"
     assert error_of(admin.call("POST /ledger/found", {"holder": "delta"}))[1] == "bad_request_params"
+
+
+def test_unknown_name_is_explained_and_forms_name_a_lost_holder_absent(operators, admin, settings, worker):
+    key, settings.VERTEX_TWO_PERSON = new_key(), False
+    learn_peers()
+    assert "give the party's keygen id" in admin.call("POST /ledger/lost", {"holder": "Beta"}).json()["err_msg"]
+    admin.call("POST /ledger/lost", {"holder": "beta"})
+    assert "recorded as lost already" in admin.call("POST /ledger/lost", {"holder": "beta"}).json()["err_msg"]
+    initial = QuorumForm(None, Members.read(), key).initial
+    assert (initial["absent"], "beta" in initial["parties"]) == (["beta"], False)
+    assert ReplacementForm(None, Members.read(), Peer.objects.get(name="beta"), [key]).initial == {"absent": True}
 
 
 def test_holder_that_a_move_names_absent_is_marked_while_it_is_silent(operators, worker):

@@ -148,7 +148,7 @@ def _print_moves(session: Session, lines: Sequence[MoveLine]) -> None:
         stages = stage_counts(line.stages) if line.stages else "unknown"
         return line.move_id, utc(line.created_at), line.state, vertices, stages
 
-    table = text_table(("move", "asked (UTC)", "state here", "vertices", "keys"), map(row, lines))
+    table = text_table(("move", "asked (UTC)", "decision here", "vertices", "keys"), map(row, lines))
     table.columns[0].no_wrap = True  # people copy the id
     session.console.print(table)
     if not all(line.stages for line in lines):
