@@ -10,6 +10,7 @@ from keys.models import KeyShare, ProtocolSession, WebhookDelivery, WebhookEndpo
 from mpc.identity import encode_keygen_id
 from node.gauges import work
 from peers.models import Activity, Peer
+from peers.own_keys import own_keys
 from peers.plans.members import Members
 from reshare import selectors
 from reshare.erasure_progress import erasures_of
@@ -102,6 +103,7 @@ def test_lost_peer_covers_all_keys_but_no_present_backup(operators, admin, setti
 def test_unknown_name_is_explained_and_forms_name_a_lost_holder_absent(operators, admin, settings, worker):
     key, settings.VERTEX_TWO_PERSON = new_key(), False
     learn_peers()
+    own_keys()
     assert "give the party's keygen id" in admin.call("POST /ledger/lost", {"holder": "Beta"}).json()["err_msg"]
     admin.call("POST /ledger/lost", {"holder": "beta"})
     assert "recorded as lost already" in admin.call("POST /ledger/lost", {"holder": "beta"}).json()["err_msg"]
