@@ -157,7 +157,7 @@ def test_import_is_in_both_ledgers_until_the_importer_states_its_destruction(clu
     assert (own["kind"], own["here"], seen["keygen_id"]) == ("import", True, importer.keygen_id)
     assert other.admin.refused(f"POST /ledger/{seen['holding_id']}/destroyed", {}) == "bad_request_params"
     other.admin.ok(f"POST /ledger/{seen['holding_id']}/lost", {})
-    for route in ("found", "lost"):
+    for route in ("lost", "found"):
         other.admin.ok(f"POST /ledger/{route}", {"holder": importer.keygen_id})
     assert other.user.ok(f"GET /keys/{other.key_id}/ledger")["could_sign"]
     importer.admin.ok(f"POST /ledger/{own['holding_id']}/destroyed", {})
