@@ -348,7 +348,7 @@ def test_move_shows_vertices_under_the_names_of_peers(
     assert stored.statement == statement_of(Move.objects.get(), list(move.keys.all()))
     assert bytes(stored.statement_hash).hex() in html
 
-    row = (move.keys.get(), "complete", "11" * 32, None, [OWN, BETA, OTHER])
+    row = (move.keys.get(), "complete", "11" * 32, None, [OWN, BETA, OTHER], False)
     monkeypatch.setattr(move_keys.queries, "keys_with_last_attempt", lambda move_id: [row])
     html = html_of("reshare_move_change", move.id)
     assert "<dt>gamma (peer, calls itself c)</dt>" in html

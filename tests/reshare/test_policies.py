@@ -95,8 +95,8 @@ def test_joining_needs_no_permission_by_the_policy(vertex: Vertex) -> None:
 
 def test_repeated_deletion_needs_no_approval(vertex: Vertex) -> None:
     party = vertex.party("a")
-    KeyShare.objects.filter(id=party.key_id).update(state="discarded")
     bind(party, "operator_approval")
+    KeyShare.objects.filter(id=party.key_id).update(state="discarded")
     operation = vertex.operation(party)
     delete_share.delete_request(user=party.user, operation=operation, key_id=party.key_id, scheme="ecdsa")
     operation.refresh_from_db()
