@@ -20,6 +20,7 @@ def holdings() -> Iterator[Metric]:
     ages = GaugeMetricFamily("vertex_oldest_holding_seconds", "Age of the oldest of them, or 0", labels=_LABELS)
     found = {(x["name"] or metrics.OTHER, x["kind"], x["state"]): (x["number"], x["oldest"]) for x in totals()}
     empty = {(metrics.OTHER, kind, "due"): (0, None) for kind in Holding.Kind.values}
+    empty[metrics.OTHER, Holding.Kind.BACKUP.value, "disputed"] = 0, None  # an alert asks for this state
     for labels, (number, oldest) in (empty | found).items():
         numbers.add_metric(labels, number)
         ages.add_metric(labels, age(oldest))
