@@ -39,7 +39,7 @@ def _decide(seen: KeyShare, party: bytes) -> None:
     share = KeyShare.objects.select_for_update(no_key=True).only("gid", "state", "suspended").get(id=seen.id)
     for view in _generations(share, party):
         if (agreement := sharing_orders.restore_agreement(view)) is not None:
-            _lift(share, agreement)
+            _lift_suspension(share, agreement)
             return
         if view.acceptor.restored:
             _suspend(share)
@@ -61,7 +61,7 @@ def _suspend(share: KeyShare) -> None:
         audit.record(action="share.suspended", actor="system", subject=str(share.id), data={"why": KeyShare.RESTORED})
 
 
-def _lift(share: KeyShare, agreement: SharingOrder) -> None:
+def _lift_suspension(share: KeyShare, agreement: SharingOrder) -> None:
     if share.suspended == KeyShare.RESTORED:
         KeyShare.objects.filter(id=share.id).update(suspended="")
         data = {"why": KeyShare.RESTORED, "agreed_by": agreement.actor}

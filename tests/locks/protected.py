@@ -38,7 +38,7 @@ _REMOVE_GRANTS = {f"{_POLICIES}editing:grants_remove": "it only takes grants awa
 FACTS = {
     "a share's suspension": Fact(
         sets("keys_keyshare", "suspended"),
-        "reshare.engine.suspension:_lift",
+        "reshare.engine.suspension:_lift_suspension",
         "SharingOrder",
         {
             "reshare.engine.suspension:_suspend": "it only suspends",
