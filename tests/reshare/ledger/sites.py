@@ -60,7 +60,8 @@ TASKS = (
 def databases(django_db_setup):
     """The name and the pool of an empty database for each vertex."""
     template = connection.settings_dict["NAME"]
-    made = {name: (f"{template}_{name}", Pool(4)) for name in NAMES}
+    suffix = uuid4().hex[:6]  # each folder that imports this fixture gets its own databases
+    made = {name: (f"{template}_{name}_{suffix}", Pool(4)) for name in NAMES}
     connection.close()
     connection.close_pool()
     end_connections(os.environ["DATABASE_URL"], template)
