@@ -1,6 +1,8 @@
 # Targets create the virtual environment that they need, with the first supported Python. PYTHON=… names another.
-PYTHON ?= $(shell for each in python3 python3.13 python3.12 python3.11; do \
-	$$each -I vertex/supported.py >/dev/null 2>&1 && echo $$each && exit; done; echo python3)
+# An unsupported Python only downloads conda-forge's build. uv installs its Pythons into ~/.local/bin.
+PYTHON ?= $(shell for each in python3 python3.13 python3.12 python3.11 ~/.local/bin/python3.13; do \
+	{ "$$each" -I vertex/supported.py && "$$each" -I -c "import ensurepip"; } >/dev/null 2>&1 && echo "$$each" && exit; \
+	done; command -v python3 || command -v python3.14 || echo python3)
 PARTIES ?= 5
 MINUTES ?= 30
 EXAMPLES ?= 30
@@ -19,13 +21,23 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 .PHONY: install demo test check test-and-check check-long release-check image image-test drill model cluster bench coverage mutants faults soak fuzz load \
 	fuzz-readers screenshots upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-chains clean
 
+PRINT_PYTHON = python="$(PYTHON)"; "$$python" -I -c "" 2>/dev/null \
+	|| { echo "'$$python' is not an installed Python 3. Debian: apt-get install python3-venv" >&2; exit 1; }; \
+	PYTHONPATH=. "$$python" -m cluster.bootstrap
+# venv would keep the links to a former Python.
+NEW_VENV = python=$$($(PRINT_PYTHON)) && rm -f $@ $(@D)/bin/python* && echo "$$python -m venv $(@D)" && "$$python" -m venv $(@D)
+# A prerequisite that renews an environment whose Python was deleted, or replaced with another version.
+if_broken = $(shell $(1)/bin/python -I -c "import pip" 2>/dev/null || echo broken)
+.PHONY: broken python
+
 install: $(INSTALLED)
 
-$(INSTALLED): requirements/dev.lock
-	@"$(PYTHON)" -I -c "" 2>/dev/null || { echo "'$(PYTHON)' is not an installed Python 3. Debian: apt-get install python3-venv" >&2; exit 1; }
-	@$(PYTHON) -I vertex/supported.py
-	@test ! -e $(PY) || $(PY) -I vertex/supported.py 2>/dev/null || rm $(VENV)/bin/python* # venv would keep these links
-	$(PYTHON) -m venv $(VENV)
+# Prints the path of a supported Python, after a download if necessary.
+python:
+	@$(PRINT_PYTHON)
+
+$(INSTALLED): requirements/dev.lock $(call if_broken,$(VENV))
+	@$(NEW_VENV)
 	$(PY) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/dev.lock
 	@touch $@
 
@@ -163,10 +175,9 @@ docs: $(DOCS_VENV)/.installed
 		--doctree-dir build/docs/doctrees build/docs/pages build/docs/html
 	@echo "Open build/docs/html/index.html"
 
-$(DOCS_VENV)/.installed: requirements/docs.lock requirements/mermaid/package-lock.json
+$(DOCS_VENV)/.installed: requirements/docs.lock requirements/mermaid/package-lock.json $(call if_broken,$(DOCS_VENV))
 	@command -v npm >/dev/null || { echo "npm is missing, which installs Mermaid. Debian: apt-get install npm" >&2; exit 1; }
-	@$(PYTHON) -I vertex/supported.py
-	$(PYTHON) -m venv $(DOCS_VENV)
+	@$(NEW_VENV)
 	$(DOCS_VENV)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r $<
 	cp -R requirements/mermaid/. $(DOCS_VENV)
 	cd $(DOCS_VENV) && npm ci --ignore-scripts --loglevel=error
@@ -178,9 +189,8 @@ AUDIT_VENV ?= build/audit-venv
 advisories: $(INSTALLED) $(AUDIT_VENV)/.installed
 	@exec $(PY) -m tests.stages.advisories $(AUDIT_VENV)/bin/pip-audit
 
-$(AUDIT_VENV)/.installed: requirements/advisories.lock
-	@$(PYTHON) -I vertex/supported.py
-	$(PYTHON) -m venv $(AUDIT_VENV)
+$(AUDIT_VENV)/.installed: requirements/advisories.lock $(call if_broken,$(AUDIT_VENV))
+	@$(NEW_VENV)
 	$(AUDIT_VENV)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r $<
 	@touch $@
 
@@ -197,11 +207,13 @@ lock:
 	$(COMPILE) requirements/docs.txt --output-file requirements/docs.lock
 	$(COMPILE) requirements/sbom.txt --output-file requirements/sbom.lock
 	$(COMPILE) requirements/advisories.txt --output-file requirements/advisories.lock
+	$(subst 3.11,3.9,$(COMPILE)) requirements/bootstrap.txt --output-file requirements/bootstrap.lock
 	cd requirements/mermaid && npm $(if $(ARGS),install,update) --package-lock-only
 
-# Updates the locks of PostgreSQL, Valkey, Vault, Helm and Kubernetes for this platform.
+# Updates the locks of PostgreSQL, Valkey, Python, Vault, Helm and Kubernetes for this platform.
 lock-servers: $(INSTALLED)
 	$(PY) -m cluster.conda lock servers
+	$(PY) -m cluster.conda lock python
 	$(PY) -m cluster.conda lock vault
 	$(PY) -m tests.deploy.charts.programs lock
 

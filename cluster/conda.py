@@ -1,18 +1,21 @@
 """The commands that use py-rattler: `lock` writes a lock file for this platform, `install` installs one.
 
 `install` prints its progress to standard error, and the cause of a failure to standard output.
+`cluster.bootstrap` runs it with only py-rattler installed, also in Python 3.9.
 """
 
 import argparse
 import asyncio
+import json
 import os
 import shutil
+import socket
 import sys
-from contextlib import suppress
+from http.client import HTTPException
 from pathlib import Path
+from typing import Any, NamedTuple
+from urllib.request import Request, urlopen
 
-import httpx
-import msgspec
 import rattler
 
 from cluster.programs import LOCKED, OLDEST_GLIBC, SERVERS, Programs, platform
@@ -20,9 +23,10 @@ from cluster.programs import LOCKED, OLDEST_GLIBC, SERVERS, Programs, platform
 # The oldest system on which the locked builds must run.
 SYSTEM = {"__glibc": OLDEST_GLIBC, "__linux": "4.18", "__unix": "0"}
 ANSWER_TIMEOUT = 30.0  # seconds
+BuildString: Any = getattr(rattler, "BuildString", str)  # the release for Python 3.9 takes a string
 
 
-class Package(msgspec.Struct, frozen=True):
+class Package(NamedTuple):
     """One file of a channel. `size` is in bytes. It has no URL, so that a lock names no host."""
 
     subdir: str
@@ -33,7 +37,7 @@ class Package(msgspec.Struct, frozen=True):
     def record(self, channel: str) -> rattler.RepoDataRecord:
         name, version, build = self.file.removesuffix(".conda").removesuffix(".tar.bz2").rsplit("-", 2)
         package = rattler.PackageRecord(
-            name, version, rattler.BuildString(build), 0, self.subdir, sha256=bytes.fromhex(self.sha256), size=self.size
+            name, version, BuildString(build), 0, self.subdir, sha256=bytes.fromhex(self.sha256), size=self.size
         )
         base = rattler.Channel(channel).base_url
         return rattler.RepoDataRecord(package, self.file, f"{base}{self.subdir}/{self.file}", base)
@@ -59,7 +63,7 @@ class Progress(rattler.InstallerReporter):
 async def lock(programs: Programs) -> None:
     """Find the newest builds that fit together, and write their lock file."""
     system = [
-        rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), rattler.BuildString("0"))
+        rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), BuildString("0"))
         for name, version in SYSTEM.items()
     ]
     platforms = [rattler.Subdir(platform()), rattler.Subdir("noarch")]
@@ -68,22 +72,23 @@ async def lock(programs: Programs) -> None:
     for record in sorted(records, key=lambda record: record.file_name):
         if record.sha256 is None or record.size is None:
             raise ValueError(f"the channel states no hash or no size for {record.file_name}")
-        lines.append(msgspec.json.encode(Package(record.subdir, record.file_name, record.sha256.hex(), record.size)))
-    programs.lock.write_bytes(b"[\n" + b",\n".join(lines) + b"\n]\n")
+        package = Package(record.subdir, record.file_name, record.sha256.hex(), record.size)
+        lines.append(json.dumps(package._asdict(), separators=(",", ":")))
+    programs.lock.write_text("[\n" + ",\n".join(lines) + "\n]\n")
 
 
 def check_answers(url: str) -> None:
     """Raise TimeoutError if a firewall drops requests to the channel. py-rattler would wait for many minutes."""
-    with suppress(httpx.HTTPError, ImportError, ValueError):  # py-rattler has its own authorities and kinds of proxies
-        try:
-            httpx.head(url, timeout=ANSWER_TIMEOUT)
-        except httpx.TimeoutException:
+    try:
+        urlopen(Request(url, method="HEAD"), timeout=ANSWER_TIMEOUT).close()  # noqa: S310
+    except (OSError, HTTPException, ValueError) as error:  # py-rattler has its own authorities and kinds of proxies
+        if isinstance(getattr(error, "reason", error), socket.timeout):
             raise TimeoutError(f"no answer within {ANSWER_TIMEOUT:.0f} s") from None
 
 
 async def install(lock: Path, prefix: Path, channel: str) -> None:
     """Download the packages of a lock file, verify their hashes, and install them. No script of a package is run."""
-    packages = msgspec.json.decode(lock.read_bytes(), type=list[Package])
+    packages = [Package(**each) for each in json.loads(lock.read_bytes())]
     print(f"  {len(packages)} packages, {sum(each.size for each in packages) / 1e6:.0f} MB", file=sys.stderr)
     check_answers(packages[0].record(channel).url)
     downloads = prefix / "downloads"

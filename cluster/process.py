@@ -1,5 +1,7 @@
 """Child processes that end with their parent. Each leads its own session and process group."""
 
+from __future__ import annotations  # for `cluster.bootstrap` in Python 3.9
+
 import ctypes
 import os
 import signal
@@ -31,7 +33,7 @@ def _die_with_parent(parent: int, sig: int) -> Callable[[], None]:
     return in_child
 
 
-@dataclass(slots=True)
+@dataclass
 class Child:
     """A started process. Its pid is also the id of its process group and of its session."""
 

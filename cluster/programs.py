@@ -32,7 +32,7 @@ class NotInstalled(StartError):
         self.reason = reason
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Programs:
     """Packages that are installed together. `specs` are conda's match specs. `instead` says how to do without them."""
 
@@ -47,14 +47,19 @@ class Programs:
         """The lock file for this platform, which may not exist."""
         return LOCKS / f"{self.name}-{platform()}.json"
 
-    def folder(self) -> Path:
+    def folder(self, before_download: Callable[[], None] = lambda: None) -> Path:
         """Return the folder of the programs, after installing them if necessary. Raise NotInstalled if that fails."""
+
+        def install(prefix: Path, lock: int) -> None:
+            before_download()
+            self._install(prefix, lock)
+
         if not self.lock.exists():
             raise NotInstalled(self, f"no builds are locked for {platform()}")
         if not _has_glibc():
             raise NotInstalled(self, f"the builds need glibc {OLDEST_GLIBC} or newer")
         try:
-            return install_once(self.name, self.lock.read_bytes(), self._install) / "bin"
+            return install_once(self.name, self.lock.read_bytes(), install) / "bin"
         except OSError as error:
             raise NotInstalled(
                 self, f"the cache can't be written ({error}); XDG_CACHE_HOME names another one"
@@ -100,7 +105,13 @@ VAULT = Programs(
     specs=("vault=2",),
     instead="Only the tests and the benchmark of the keystore in Vault need them.",
 )
-LOCKED = {programs.name: programs for programs in (SERVERS, VAULT)}
+PYTHON = Programs(
+    name="python",
+    title="Python 3.13 and its libraries",
+    specs=("python 3.13.* *_cp313",),  # not the free-threaded build, for which wheels are missing
+    instead="Only a machine without a supported Python needs them.",
+)
+LOCKED = {programs.name: programs for programs in (SERVERS, VAULT, PYTHON)}
 
 
 def install_once(name: str, contents: bytes, install: Callable[[Path, int], None]) -> Path:

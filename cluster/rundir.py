@@ -1,5 +1,7 @@
 """Private directories in which embedded servers run. Directories that an ended process has left behind are removed."""
 
+from __future__ import annotations  # for `cluster.bootstrap` in Python 3.9
+
 import fcntl
 import os
 import pwd

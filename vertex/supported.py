@@ -9,14 +9,11 @@ OLDEST, NEWEST = 11, 13  # minor versions of Python 3; coincurve has no build fo
 
 
 def problem(system: str = sys.platform, version: "tuple[int, int]" = sys.version_info[:2]) -> str:
-    """Return why Vertex's processes can't run here, and what to do. Return "" if they can."""
+    """Return why Vertex's processes can't run here. Return "" if they can."""
     if system != "linux":
         return f"Vertex needs Linux, and this system is {system}. Use a virtual machine, a container or WSL 2."
     if not (3, OLDEST) <= version <= (3, NEWEST):
-        return (
-            f"Vertex needs Python 3.{OLDEST} to 3.{NEWEST}, and this is {version[0]}.{version[1]}. "
-            f"Install one of them. If it is not in PATH, name it: make PYTHON=/path/to/python3.{NEWEST}"
-        )
+        return f"Vertex needs Python 3.{OLDEST} to 3.{NEWEST}, and this is {version[0]}.{version[1]}."
     return ""
 
 

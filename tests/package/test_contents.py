@@ -19,7 +19,16 @@ from tests.package.wheel import CHECKOUT, build
 from vertex.version import VERSION
 
 METADATA = f"vertex_mpc-{VERSION}.dist-info"
-NOT_PRODUCT = ("tests/", "docs/", "client/", ".ci/", "requirements/", "cluster/bench/", "relay/bench.py")
+NOT_PRODUCT = (
+    "tests/",
+    "docs/",
+    "client/",
+    ".ci/",
+    "requirements/",
+    "cluster/bench/",
+    "relay/bench.py",
+    "cluster/bootstrap.py",
+)
 # Packages that the code needs, but only names in a string, or that another package imports for it.
 NOT_IMPORTED = {"whitenoise", "httptools", "uvloop"}
 
