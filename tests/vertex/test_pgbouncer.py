@@ -19,7 +19,7 @@ from node import doctor, server_checks
 from tests import packages
 from tests.faults.wire import Wire
 from tests.vertex.servers import database_address, database_url, read_only_database, using_database
-from vertex import postgres, queries
+from vertex import locks, postgres, queries
 from vertex.postgres import queries as sessions
 from vertex.postgres import rows, watch
 
@@ -58,9 +58,21 @@ def pgbouncer(query: str = "", **changes: str) -> Iterator[Any]:
     ("query", "mode"), [("", "force_generic_plan"), ("?options=-c%20plan_cache_mode%3Dauto", "auto")]
 )
 def test_session_gets_the_plan_mode_and_the_keepalives(query: str, mode: str) -> None:
-    with pgbouncer(query):
+    with pgbouncer(query, ignore_startup_parameters="options" if query else ""):
         assert rows.fetch("SHOW plan_cache_mode") == [(mode,)]
         assert rows.execute("SELECT FROM pg_settings WHERE name LIKE 'tcp%' AND source = 'session'") == 4
+
+
+def test_each_kind_of_connection_passes_a_pooler_that_refuses_startup_options() -> None:
+    with pgbouncer() as database:
+        queries.ping()
+        server = database.connection._watch.server
+        with closing(locks.ProcessLock(1)) as lock, closing(watch.connect_briefly(server)) as brief:
+            assert lock.try_take()
+            assert sessions.working_sessions(brief)
+        assert list(server_checks.pooler_faults()) == []
+        with pytest.raises(psycopg.OperationalError, match="unsupported startup parameter"):
+            psycopg.connect(server, options="-c tcp_keepalives_idle=10")
 
 
 def test_next_client_of_a_session_inherits_no_lock_and_no_prepared_statement() -> None:

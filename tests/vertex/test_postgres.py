@@ -1,14 +1,23 @@
 """Tests of the connection options that let PostgreSQL's client and server notice a broken connection."""
 
+from collections.abc import Iterator
 from typing import Any
 
-import psycopg
 import pytest
-from django.db import connection
+from psycopg.conninfo import make_conninfo
 
+from cluster.embedded import POSTGRES_SETTINGS, Postgres
+from cluster.ports import reserve_port
+from cluster.rundir import RunDir
 from vertex import postgres
+from vertex.postgres.prepared import Connection
 
-SERVER = "-c tcp_keepalives_idle=10 -c tcp_keepalives_interval=5 -c tcp_keepalives_count=3 -c tcp_user_timeout=25000"
+SERVER = {
+    "tcp_keepalives_idle": "10",
+    "tcp_keepalives_interval": "5",
+    "tcp_keepalives_count": "3",
+    "tcp_user_timeout": "25000",
+}
 CLIENT = {
     "keepalives": 1,
     "keepalives_idle": 10,
@@ -21,32 +30,45 @@ CLIENT = {
 
 
 @pytest.mark.parametrize(
-    ("url_options", "pool", "expected"),
+    "url_options",
+    [{}, {"sslmode": "verify-full"}, {"options": "-c search_path=ours"}, {"keepalives_idle": 60}],
+)
+def test_options_for_the_driver_include_those_of_the_url(url_options: dict[str, Any]) -> None:
+    assert postgres.options(url_options, pool=4) == CLIENT | url_options | {"pool": 4}
+
+
+@pytest.fixture(scope="module")
+def over_tcp() -> Iterator[str]:
+    """The connection string of a server on loopback. PostgreSQL shows the TCP options as 0 over a Unix socket."""
+    run_dir, port = RunDir(tmpfs=True), str(reserve_port())
+    server = Postgres(run_dir, POSTGRES_SETTINGS | {"listen_addresses": "127.0.0.1", "port": port})
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("PGPORT", port)  # the server's URL names no port
+            server.start()
+        yield make_conninfo(server.url("postgres"), host="127.0.0.1", port=port)
+    finally:
+        server.stop()
+        run_dir.remove()
+
+
+@pytest.mark.check
+@pytest.mark.parametrize(
+    ("options", "changed"),
     [
-        ({}, 0, {"options": SERVER}),
-        ({}, 4, {"options": SERVER}),
-        ({"sslmode": "verify-full"}, 0, {"options": SERVER, "sslmode": "verify-full"}),
-        ({"options": "-c search_path=ours"}, 0, {"options": f"{SERVER} -c search_path=ours"}),
-        ({"keepalives_idle": 60}, 0, {"options": SERVER, "keepalives_idle": 60}),
-        ({"target_session_attrs": "any"}, 0, {"options": SERVER, "target_session_attrs": "any"}),
+        ("", {}),
+        (
+            "-c statement_timeout=4321 -c tcp_keepalives_count=2",
+            {"statement_timeout": "4321", "tcp_keepalives_count": "2"},
+        ),
+        ("--TCP-Keepalives-Idle=1.5min", {"tcp_keepalives_idle": "90"}),
+        (r"-ctcp_user_timeout=1 -c tcp_user_timeout=40\ s", {"tcp_user_timeout": "40000"}),
     ],
 )
-def test_options_for_the_driver_include_those_of_the_url(
-    url_options: dict[str, Any], pool: int, expected: dict[str, Any]
+def test_server_gets_the_timeouts_and_options_of_the_url_take_precedence(
+    over_tcp: str, options: str, changed: dict[str, str]
 ) -> None:
-    assert postgres.options(url_options, pool=pool) == CLIENT | expected | {"pool": pool}
-
-
-def test_server_gets_the_timeouts_and_options_of_the_url_take_precedence(db: None) -> None:
-    """Check only the names of the TCP options, because PostgreSQL shows their values as 0 over a Unix socket."""
-    parameters = connection.get_connection_params()
-    wanted = {*CLIENT, "host", "port", "user", "password", "dbname"} & set(parameters)
-    login = {name: parameters[name] for name in wanted}
-    own = {"options": "-c statement_timeout=4321 -c tcp_keepalives_count=2"}
-    query = "SELECT name FROM pg_settings WHERE source = 'client' AND name LIKE 'tcp_%' ORDER BY name"
-    with psycopg.connect(**login | {"options": postgres.options(own, pool=0)["options"]}) as made:
-        names = [name for (name,) in made.execute(query)]
-        [timeout] = made.execute("SHOW statement_timeout").fetchone() or [""]
-    assert names == ["tcp_keepalives_count", "tcp_keepalives_idle", "tcp_keepalives_interval", "tcp_user_timeout"]
-    assert timeout == "4321ms"
-    assert connection.settings_dict["OPTIONS"]["options"] == SERVER
+    expected = SERVER | changed
+    with Connection.connect(over_tcp, options=options) as made:
+        found = dict(made.execute("SELECT name, setting FROM pg_settings"))
+    assert {name: found.get(name) for name in expected} == expected

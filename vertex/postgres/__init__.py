@@ -19,10 +19,13 @@ _CLIENT_OPTIONS = {
     "connect_timeout": 3,  # seconds in which a connection must be established
     "target_session_attrs": "read-write",  # just after a failover, the address can lead to a replica
 }
-_SERVER_OPTIONS = (
-    f"-c tcp_keepalives_idle={IDLE} -c tcp_keepalives_interval={INTERVAL} -c tcp_keepalives_count={COUNT}"
-    f" -c tcp_user_timeout={UNANSWERED}"
-)
+# These are set after connecting, because RDS Proxy and PgBouncer refuse the startup parameter `options`.
+SERVER_KEEPALIVES = {
+    "tcp_keepalives_idle": IDLE,
+    "tcp_keepalives_interval": INTERVAL,
+    "tcp_keepalives_count": COUNT,
+    "tcp_user_timeout": UNANSWERED,
+}
 
 
 def options(url_options: Mapping[str, Any], *, pool: int) -> dict[str, Any]:
@@ -30,6 +33,4 @@ def options(url_options: Mapping[str, Any], *, pool: int) -> dict[str, Any]:
 
     `pool` is the maximum number of connections in a process.
     """
-    # The URL's options come last, because PostgreSQL uses the last value of a repeated setting.
-    server_options = f"{_SERVER_OPTIONS} {url_options.get('options', '')}".strip()
-    return _CLIENT_OPTIONS | dict(url_options) | {"options": server_options, "pool": pool}
+    return _CLIENT_OPTIONS | dict(url_options) | {"pool": pool}

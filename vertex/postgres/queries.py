@@ -8,6 +8,8 @@ from typing import Any
 
 import psycopg
 
+from vertex.postgres import SERVER_KEEPALIVES
+
 # Process id, time of start and `application_name`. Another server can have the same process id, and a pooler gives the
 # same process to one client after the other.
 Session = tuple[int, str, str]
@@ -16,15 +18,17 @@ _SESSION = "pid, extract(epoch FROM backend_start)::text, application_name"
 # The prepared statements (`prepared.py`) find rows by indexed columns, so one plan fits all parameters. PostgreSQL
 # would plan most of them anew each time, which takes longer than to execute them.
 _PLAN_MODE = {"plan_cache_mode": "force_generic_plan"}
-_OPTION = re.compile(r"(?:-c\s*|--)(tcp[\w-]+|plan.cache.mode)=(\w+)(?!\S)")
+_OPTION = re.compile(r"(?:-c\s*|--)(tcp[\w-]+|plan.cache.mode)=((?:\\.|\S)+)", re.IGNORECASE)
 
 
 def begin_session(connection: psycopg.Connection[Any]) -> tuple[Session, bool]:
     """Set the server's options for a new connection. Return its session, and whether it is read-only.
 
-    PgBouncer drops the startup parameter `options`, so set those again on which the vertex relies.
+    The values in the URL's `options` take precedence, also if a pooler has dropped that parameter.
     """
-    settings = _PLAN_MODE | {name.replace("-", "_"): value for name, value in _OPTION.findall(connection.info.options)}
+    settings = _PLAN_MODE | {name: str(value) for name, value in SERVER_KEEPALIVES.items()}
+    for option, value in _OPTION.findall(connection.info.options):
+        settings[option.lower().replace("-", "_")] = value.replace("\\", "")
     query = (
         f"SELECT {_SESSION}, current_setting('transaction_read_only') = 'on'"  # noqa: S608
         f"{', set_config(%s, %s, false)' * len(settings)} FROM pg_stat_get_activity(pg_backend_pid())"
