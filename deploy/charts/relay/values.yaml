@@ -52,10 +52,8 @@ ingress:
   enabled: false
   className: ""
   tlsSecret: "" # required with an ingress
-  # The controller must wait 75 s, accept 17 MB, and never repeat a call (docs/install.md). For ingress-nginx:
-  #   nginx.ingress.kubernetes.io/proxy-read-timeout: "75"
-  #   nginx.ingress.kubernetes.io/proxy-body-size: 17m
-  #   nginx.ingress.kubernetes.io/proxy-next-upstream: "off"
+  # The controller must wait 75 s, accept 17 MB, and never repeat a call. For HAProxy (docs/kubernetes.md):
+  #   haproxy.org/timeout-server: 75s
   annotations: {}
 
 # For the Prometheus Operator, which selects these objects by their labels.

@@ -96,17 +96,15 @@ networkPolicy:
         - ipBlock: { cidr: 169.254.20.10/32 } # NodeLocal DNSCache in the host's network, where no selector matches it
       ports: [{ port: 53, protocol: UDP }, { port: 53, protocol: TCP }]
   servers: [] # required: rules for PostgreSQL and Redis
-  outside: [] # required: rules for each relay, and any webhooks, rule servers, chains' nodes, SIEM and OpenID provider
+  outside: [] # required: rules for each relay, and any mail server, chat, webhooks, rule servers, chains' nodes, SIEM and OpenID provider
   keystore: [] # rules of workers only, for Vault or an HSM
 
 ingress:
   enabled: false
   className: ""
   tlsSecret: "" # required with an ingress
-  # The controller must wait 75 s, accept 3 MB, and never repeat a call (docs/install.md). For ingress-nginx:
-  #   nginx.ingress.kubernetes.io/proxy-read-timeout: "75"
-  #   nginx.ingress.kubernetes.io/proxy-body-size: 3m
-  #   nginx.ingress.kubernetes.io/proxy-next-upstream: "off"
+  # The controller must wait 75 s, accept 3 MB, and never repeat a call. For HAProxy (docs/kubernetes.md):
+  #   haproxy.org/timeout-server: 75s
   annotations: {}
 
 # For the Prometheus Operator, which selects these objects by their labels.
