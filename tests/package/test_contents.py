@@ -7,6 +7,7 @@ import sys
 import tarfile
 import tomllib
 from importlib.metadata import Distribution, packages_distributions
+from itertools import chain
 from pathlib import Path
 from zipfile import ZipFile
 
@@ -98,6 +99,18 @@ def test_lock_of_the_image_has_the_tested_version_of_each_dependency(declared: d
     assert pins <= locked("requirements/dev.lock")
     assert {name for name, each in declared.items() if not each.marker} <= {name for name, _ in pins}
     assert [pin for pin in pins if pin[0] in declared and pin[1] not in declared[pin[0]].specifier] == []
+
+
+def test_ranges_of_vertex_and_client_allow_the_tested_version_and_no_later_major_one(
+    declared: dict[str, Requirement],
+) -> None:
+    client = tomllib.loads((CHECKOUT / "client/pyproject.toml").read_text())["project"]
+    of_client = map(Requirement, chain(client["dependencies"], *client["optional-dependencies"].values()))
+    pins = locked("requirements/dev.lock")
+    for each in (*declared.values(), *of_client):
+        tested = max(Version(version) for name, version in pins if name == canonicalize_name(each.name))
+        assert tested in each.specifier, each
+        assert f"{tested.major + 1}" not in each.specifier or each.name == "certifi", each  # its versions are dates
 
 
 def test_packages_whose_internals_are_used_allow_only_tested_minor_versions(declared: dict[str, Requirement]) -> None:
