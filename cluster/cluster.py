@@ -27,6 +27,16 @@ MAX_PARTIES = 32
 MAX_RELAYS = 4
 # Database connections of all vertices together. PostgreSQL allows 200, but tests and migrations need some too.
 CONNECTIONS = 160
+COMMON_SETTINGS = {
+    "VERTEX_ALLOWED_HOSTS": "127.0.0.1,localhost",
+    "VERTEX_INSECURE_HTTP": "1",
+    "VERTEX_TWO_PERSON": "0",
+    "VERTEX_DEBUG": "0",
+    # These rate limits are never reached. They are set so that benchmarks include the time for counting calls.
+    "VERTEX_RATE": "100000000/min",
+    "VERTEX_GUESS_RATE": "100000000/min",
+    "VERTEX_PASSWORD_RATE": "100000000/min",
+}
 
 
 def check_settings(settings: Mapping[str, str], run_dir: Path) -> None:
@@ -35,11 +45,11 @@ def check_settings(settings: Mapping[str, str], run_dir: Path) -> None:
         "DATABASE_URL": "postgresql://check@%2Fnonexistent/check",
         "REDIS_URL": "unix:///nonexistent",
         "VERTEX_SECRET_KEY": "this-key-only-lets-the-settings-load",
-        "VERTEX_INSECURE_HTTP": "1",
+        "VERTEX_PUBLIC_URL": "http://127.0.0.1",
     }
     log = run_dir / "settings.log"
     log.unlink(missing_ok=True)
-    env = base_env() | placeholders | dict(settings)
+    env = base_env() | COMMON_SETTINGS | placeholders | dict(settings)
     run("the check of the settings", python("-c", "import vertex.settings"), timeout=60, log=log, env=env, cwd=CHECKOUT)
 
 
@@ -182,14 +192,7 @@ class Cluster:
             "VERTEX_RELAY_URL": self.relay.url,
             "VERTEX_RELAY_API_KEY": self.relay.api_key,
             "VERTEX_APP_ROLE": self.databases.role,
-            "VERTEX_ALLOWED_HOSTS": "127.0.0.1,localhost",
-            "VERTEX_INSECURE_HTTP": "1",
-            "VERTEX_TWO_PERSON": "0",
-            "VERTEX_DEBUG": "0",
-            # These rate limits are never reached. They are set so that benchmarks include the time for counting calls.
-            "VERTEX_RATE": "100000000/min",
-            "VERTEX_GUESS_RATE": "100000000/min",
-            "VERTEX_PASSWORD_RATE": "100000000/min",
+            **COMMON_SETTINGS,
             "VERTEX_DB_POOL": str(max(2, min(8, CONNECTIONS // (2 * self._parties)))),
             **self._extra,
         }

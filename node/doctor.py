@@ -73,7 +73,7 @@ def _failed(check: str, error: Exception) -> Fault:
     for name, errors, setting in _SERVERS:
         if isinstance(error, errors):
             if name == check:
-                return Fault(what, f"check that the server runs, and {setting}")
+                return Fault(what, f"check that the server runs, and {setting}. A % in its password must be %25")
             return Fault(f"not checked ({type(error).__name__})", f"first mend what the line `{name}` names")
     return Fault(what, "check the settings that this needs: docs/settings.md")
 

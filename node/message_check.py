@@ -6,6 +6,7 @@ from datetime import timedelta
 from django.conf import settings
 
 from keys import clock
+from keys.messages.daily_limit import PACED
 from keys.messages.sending import waiting
 from keys.models import Operator
 
@@ -16,15 +17,17 @@ def message_faults() -> Iterator[tuple[str, str]]:
     """Yield the fault and its remedy for each recipient whose messages fail, or are not attempted."""
     for each in waiting().order_by("name"):
         what = f"{each.format} messages to {each.name} wait ({each.messages.filter(sent_at=None).count():,})"
-        if each.error:
-            setting = "the address and the workers' VERTEX_MAIL_URL" if each.operator_id else "the channel's URL"
-            yield f"{what}: {each.error}", f"check the server, {setting}; then send a test under Logs and messages"
+        if each.error not in ("", PACED):
+            remedy = "see docs/mail-and-chat.md" if each.operator_id else "check the server and the channel's URL"
+            yield f"{what}: {each.error}", f"workers retry; if it lasts, {remedy}, then send a test in the console"
         elif each.attempts > 1 or each.next_at < clock.now() - BEHIND:
             yield f"{what}: no worker sends them", "check that `listen` and workers of this release run, and their logs"
 
 
 def advice() -> str:
-    """Return a sentence about the approvers without an address, if this process has a mail server."""
+    """Return a sentence about paced mail, or about approvers without an address if this process has a mail server."""
+    if waiting().filter(error=PACED).exists():
+        return PACED
     if not settings.VERTEX_MAIL_URL:
         return ""
     missing = Operator.objects.filter(is_active=True, groups__name="approver", email="").order_by("username")

@@ -8,11 +8,10 @@ from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 import environ
 from psycopg.pq import Conninfo
 
+from vertex_input.addresses import ENCODE, check_login
 from vertex_input.errors import InputError
 
-_FORM = (
-    "must have the form postgresql://user:password@host:port/database. In a password, write / ? # @ as %2F %3F %23 %40"
-)
+_FORM = f"must have the form postgresql://user:password@host:port/database. {ENCODE}"
 _DJANGOS_OPTIONS = {"assume_role", "isolation_level", "prepare_threshold", "server_side_binding"}
 _SSL_MODES = ("disable", "allow", "prefer", "require", "verify-ca", "verify-full")
 
@@ -21,6 +20,7 @@ def database(text: str) -> dict[str, Any]:
     """Return Django's entry in `DATABASES` for a URL. Raise InputError, which repeats no part of the URL."""
     if text.partition("://")[0].lower() not in environ.Env.POSTGRES_FAMILY or re.search(r"[\t\r\n]", text):
         raise InputError(_FORM)
+    check_login(text)
     # The library reads a `#` in the password, but then decodes no `%40` in it. Elsewhere it drops the rest of the URL.
     login, _, place = text.rpartition("@")
     if "#" in place or ("#" in login and "%" in login):

@@ -22,6 +22,7 @@ def nodes_by_chain(text: str) -> dict[int, str]:
         if not found or not 0 < (chain := int(found[1], 0)) < 2**63 or re.search(r"[;|]\w+=\w+://", entry):
             raise InputError(
                 f"must have the form 1=https://…, 8453=https://… with the chains' ids, but entry {number} has not"
+                + (f". {addresses.ENCODE}" if "@" in entry else "")
             )
         url = secret_url(values.unquoted(found[2]), f" in entry {number}")
         if nodes.setdefault(chain, url) != url:
@@ -33,6 +34,7 @@ def secret_url(text: str, place: str = "") -> str:
     """Return a URL that may have a password, or a key in its path or query. `place` is for the error's message."""
     base, mark, query = text.partition("?")
     try:
+        addresses.check_login(text)
         # A slash in a password would turn the user's name into the host.
         if text.isascii() and not re.search(r"""[#"\\<>{}]|'$""", text) and "@" not in urlsplit(base).path:
             url = addresses.http_url(base) + mark + query
@@ -40,9 +42,7 @@ def secret_url(text: str, place: str = "") -> str:
             return url
     except (InputError, ValueError, httpx.InvalidURL):
         pass
-    raise InputError(
-        f"needs a URL such as https://host/path{place}. In a password or a key, write / ? # @ , as %2F %3F %23 %40 %2C"
-    )
+    raise InputError(f"needs a URL such as https://host/path{place}. {addresses.ENCODE}. Do the same in a key")
 
 
 def is_exposed(url: str) -> bool:

@@ -18,6 +18,7 @@ from console.pages.webhooks import ManagedAdmin
 from console.toolkit.labels import badge
 from console.toolkit.typed_fields import Name, ServiceForm
 from keys.accounts.sessions import signed_in_recently
+from keys.messages.daily_limit import PACED
 from keys.messages.recipients import channel_create, channel_delete, recipient_test
 from keys.models import Message, Recipient
 from vertex.errors import ApiError
@@ -96,7 +97,8 @@ class RecipientAdmin(ManagedAdmin):
         if recipient.operator and not recipient.operator.is_active:
             return badge("disabled")
         if recipient.error:
-            return format_html('<span class="vx-summary">{} {}</span>', badge("fails", "bad"), recipient.error)
+            mark = badge("pending") if recipient.error == PACED else badge("fails", "bad")
+            return format_html('<span class="vx-summary">{} {}</span>', mark, recipient.error)
         return badge("pending" if recipient.has_unsent else "active")
 
 

@@ -1,20 +1,24 @@
-"""One attempt to send a mail through Django's SMTP back end, with verified TLS and a deadline."""
+"""One attempt to send a mail, with verified TLS and a deadline."""
 
+import errno
 import smtplib
 import socket
 import ssl
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 from email.utils import make_msgid
 from threading import Timer
 from typing import Any
+from urllib.parse import urlsplit
 
 from django.conf import settings
 from django.core.mail import EmailMessage
-from django.core.mail.backends.smtp import EmailBackend
 
+from keys.messages.refusals import Step, refusal
 from vertex import certificate_faults, outbound
-from vertex.mail_settings import mail_server
+from vertex.mail_settings import MailServer, is_full_name, mail_server
+
+_CHECK_ROUTE = "check the scheme, host and port, and any firewall or network policy"
 
 
 class _Connection(smtplib.SMTP):
@@ -22,15 +26,23 @@ class _Connection(smtplib.SMTP):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         self._deadline = time.monotonic() + options["timeout"]
+        self.refusals: list[tuple[int, bytes]] = []  # the negative replies in the present step
+        self.step = Step.CONNECTION
         super().__init__(*args, **options)
+
+    def begin(self, step: Step) -> None:
+        self.step, self.refusals = step, []
 
     def getreply(self) -> tuple[int, bytes]:
         timer = Timer(self._deadline - time.monotonic(), self._interrupt)
         timer.start()
         try:
-            return super().getreply()
+            code, words = super().getreply()
         finally:
             timer.cancel()
+        if code >= 400:
+            self.refusals.append((code, words))
+        return code, words
 
     def _interrupt(self) -> None:
         if (connected := self.sock) is not None:
@@ -42,37 +54,70 @@ class _TlsConnection(_Connection, smtplib.SMTP_SSL):
     """Such a connection that begins with TLS."""
 
 
-class _Backend(EmailBackend):
-    """Django's back end, with these connections and the vertex's certificate authorities."""
-
-    connection_class: Any = property(lambda self: _TlsConnection if self.use_ssl else _Connection)
-    ssl_context: Any = property(lambda self: outbound.trust())
-
-
 def send_mail(address: str, subject: str, text: str, *, timeout: float) -> str:
     """Send a mail to one address. Return "" if the server has accepted it, and otherwise the reason."""
     if not settings.VERTEX_MAIL_URL:
         return "the workers have no VERTEX_MAIL_URL"
     server, deadline = mail_server(settings.VERTEX_MAIL_URL), time.monotonic() + timeout
-    backend = _Backend(
-        host=server.host,
-        port=server.port,
-        username=server.user,
-        password=server.password,
-        use_tls=server.tls == "starttls",
-        use_ssl=server.tls == "implicit",
-        timeout=timeout,
-    )
     headers = {"Auto-Submitted": "auto-generated", "Message-ID": make_msgid(domain=server.sender.partition("@")[2])}
+    smtp = None
     try:
-        backend.open()
-        backend.send_messages([EmailMessage(subject, text, server.sender, [address], headers=headers)])
+        smtp = _connect(server, timeout)
+        _send(smtp, server, EmailMessage(subject, text, server.sender, [address], headers=headers))
     except (OSError, ValueError) as error:
-        return f"no answer within {timeout:.0f} s" if time.monotonic() >= deadline else _reason(error)
+        if smtp is not None and smtp.refusals:
+            # The first one has the cause. smtplib then tries HELO or another kind of login, and servers hang up.
+            return refusal(smtp.step, *smtp.refusals[0])
+        if time.monotonic() >= deadline:
+            return f"no answer within {timeout:.0f} s" + (f": {_CHECK_ROUTE}" if smtp is None else "")
+        return _reason(error)
     finally:
-        with suppress(OSError):  # a failed QUIT doesn't undo an accepted mail
-            backend.close()
+        if smtp is not None:
+            with closing(smtp), suppress(OSError):  # a failed QUIT doesn't undo an accepted mail
+                smtp.quit()
     return ""
+
+
+def _connect(server: MailServer, timeout: float) -> _Connection:
+    options = {"timeout": timeout, "local_hostname": ""}  # smtplib would look up this host's name, without a deadline
+    if server.tls == "implicit":
+        return _TlsConnection(server.host, server.port, context=outbound.trust(), **options)
+    return _Connection(server.host, server.port, **options)
+
+
+def _send(smtp: _Connection, server: MailServer, mail: EmailMessage) -> None:
+    smtp.local_hostname = _own_name(smtp, server)
+    smtp.begin(Step.GREETING)
+    smtp.ehlo_or_helo_if_needed()
+    if server.tls == "starttls":
+        smtp.begin(Step.STARTTLS)
+        smtp.starttls(context=outbound.trust())
+        smtp.begin(Step.GREETING)
+        smtp.ehlo_or_helo_if_needed()
+    if server.user:
+        smtp.begin(Step.LOGIN)
+        smtp.login(server.user, server.password)
+    smtp.begin(Step.SENDER)
+    _expect_success(*smtp.mail(server.sender))
+    smtp.begin(Step.RECIPIENT)
+    _expect_success(*smtp.rcpt(mail.to[0]))
+    smtp.begin(Step.MESSAGE)
+    _expect_success(*smtp.data(mail.message().as_bytes(linesep="\r\n")))  # type: ignore[call-arg]
+
+
+def _expect_success(code: int, words: bytes) -> None:
+    if not 200 <= code < 300:
+        raise smtplib.SMTPResponseException(code, words)
+
+
+def _own_name(smtp: _Connection, server: MailServer) -> str:
+    """Return a full host name for the greeting, or else an address literal (RFC 5321, section 4.1.4)."""
+    for name in (server.helo, urlsplit(settings.VERTEX_PUBLIC_URL).hostname or "", server.sender.partition("@")[2]):
+        if is_full_name(name):
+            return name
+    assert smtp.sock is not None
+    address = smtp.sock.getsockname()[0]
+    return f"[IPv6:{address}]" if ":" in address else f"[{address}]"
 
 
 def _reason(error: Exception) -> str:
@@ -80,18 +125,14 @@ def _reason(error: Exception) -> str:
     if problem := certificate_faults.problem_in(error):
         return f"the mail server's {problem}"
     match error:
+        case smtplib.SMTPResponseException():
+            return refusal(Step.CONNECTION, error.smtp_code, error.smtp_error)
         case smtplib.SMTPNotSupportedError():
             return f"the mail server offers no {'STARTTLS' if 'STARTTLS' in str(error) else 'login'}"
-        case smtplib.SMTPAuthenticationError():
-            return "the mail server refused the user or the password"
-        case smtplib.SMTPRecipientsRefused():
-            return "the mail server refused the recipient's address"
-        case smtplib.SMTPSenderRefused():
-            return f"the mail server refused the sender ({error.smtp_code})"
+        case smtplib.SMTPException() if "authentication method" in str(error):
+            return "the mail server offers no login with a password: use the provider's relay host"
         case ssl.SSLError():
             return "TLS with the mail server failed: smtps:// is for port 465, and smtp:// for port 587"
-        case ConnectionRefusedError() | socket.gaierror():
-            return "the mail server can't be reached: check its host and port"
-        case smtplib.SMTPResponseException():
-            return f"the mail server answered {error.smtp_code}"
+        case ConnectionRefusedError() | socket.gaierror() | OSError(errno=errno.ENETUNREACH | errno.EHOSTUNREACH):
+            return f"the mail server can't be reached: {_CHECK_ROUTE}"
     return f"the connection to the mail server failed ({type(error).__name__})"

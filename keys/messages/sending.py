@@ -16,7 +16,7 @@ from django.db import connection, transaction
 from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
-from keys.messages import formats
+from keys.messages import daily_limit, formats
 from keys.messages.mail import send_mail
 from keys.models import Message, Recipient
 from keys.webhooks import sending as webhooks
@@ -31,7 +31,9 @@ SEND = "keys.messages_send"
 QUIET = timedelta(minutes=1)  # the shortest time between two messages to one recipient
 LONGEST_PAUSE = timedelta(minutes=5)  # a decision can't wait for a day, as a webhook's message can
 BURST = 10_000  # maximum number of messages that are sent as one
-_IN_WORDS = {"ConnectError": "the chat server can't be reached: check the URL's scheme, host and port"}
+_IN_WORDS = {
+    "ConnectError": "the chat server can't be reached: check the URL's scheme, host and port, and any network policy"
+}
 _senders = {name: BoundedSemaphore(2) for name in Recipient.Format.values}  # a silent server holds only its format's
 
 
@@ -81,9 +83,13 @@ def _claim(format_name: str) -> Recipient | None:
 
 
 def _attempt(recipient: Recipient) -> bool:
-    """Send a recipient's unsent messages as one. Return whether the server has accepted it."""
+    """Send a recipient's unsent messages as one. Return False if that has failed."""
     if not (messages := list(recipient.messages.filter(sent_at=None).order_by("kind", "id")[:BURST])):
         return True  # the recipient was just removed
+    if recipient.operator is not None and daily_limit.must_wait(recipient, messages):
+        paced = {"error": daily_limit.PACED, "attempts": 0, "next_at": Now() + QUIET}
+        Recipient.objects.filter(id=recipient.id, lease=recipient.lease).update(lease=None, **paced)
+        return True
     lines = formats.lines_of(messages)
     connection.close()  # hold no database connection while waiting for the server
     if recipient.operator is not None:

@@ -10,7 +10,7 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.db import transaction
 
 from audit.models import Decision, Deletion
-from audit.names import names_of
+from audit.names import names_of, uuids_in
 from audit.services import DeleteShare, revived
 from audit.services.agreement import Agreement
 from audit.services.decisions import DECISION_KINDS, LIFE, statement_hash
@@ -25,6 +25,8 @@ from node.notices.notice import Notice, quoted
 from reshare.models import Reshare
 from reshare.orders import kept_backups
 from vertex.errors import ApiError
+from wallets.ethereum.accounts import signer_of
+from wallets.models import Payment
 
 SOON = timedelta(days=1)  # a reminder comes in the last quarter of a decision's time, but no earlier than this
 SHORTEST = timedelta(minutes=10)  # a decision with less time gets no reminder
@@ -54,7 +56,7 @@ class DecisionNotice(Notice):
         return [x for x in super().audience(recipients) if x.operator is None or _may_decide(x.operator, agreement)]
 
     def text(self) -> str:
-        name = names_of([self.subject]).get(self.subject)
+        name = _name_of(self.subject)
         about = f" ({move_in_words(self.subject) or quoted(name)})" if name else ""
         warning = proposal.restore_warning if (proposal := self._proposal()) else ""
         return f"{self.sentence}: {DECISION_KINDS[self.decision_kind].title}{about}{self._effects()}. {warning}".strip()
@@ -68,6 +70,16 @@ class DecisionNotice(Notice):
 
     def _proposal(self) -> Decision | None:
         return Decision.objects.filter(id=self.proposal).first() if self.proposal else None
+
+
+def _name_of(subject: str) -> str | None:
+    """Return the name of a decision's subject. Without details, a payment has its key's, and so shows no nonce."""
+    if settings.VERTEX_MESSAGE_DETAILS or not (payment := Payment.objects.filter(id__in=uuids_in([subject])).first()):
+        return names_of([subject]).get(subject)
+    try:
+        return signer_of(payment.user, payment.sender).key.title
+    except ApiError:
+        return None
 
 
 def _may_decide(operator: Operator, agreement: Agreement) -> bool:

@@ -4,6 +4,7 @@ from audit.names import uuids_in
 from node.notices.notice import quoted
 from peers.models import Plan
 from peers.plans.content import parse
+from peers.plans.facts import title_of
 from peers.plans.members import Members
 
 
@@ -13,7 +14,7 @@ def move_in_words(subject: str) -> str | None:
         return None
     content, members = parse(plan.text), Members.read()
     first, *others = content.keys
-    words = [f"{len(content.keys)} keys" if others else quoted(first.name or f"key {first.public_key[:12]}")]
+    words = [f"{len(content.keys)} keys" if others else quoted(title_of(first))]
     words += [f"{quoted(name)} leaves" for name in members.names(content.leaving)]
     words += [f"{quoted(name)} joins" for name in members.names(content.joining)]
     return ", ".join(words)

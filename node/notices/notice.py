@@ -1,14 +1,24 @@
 """A reason for a message."""
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 import structlog
+from django.conf import settings
 from django.utils.text import Truncator
 
 from keys.messages.formats import without_links
 from keys.models import Message, Recipient
 from vertex.outages import is_backend_down
+
+# The parts of a name by which a reader could find an account or a payment on its chain.
+_DETAIL = re.compile(
+    r"0[xX][0-9a-fA-F]{4,}((…|\.{3})\w+)?"  # also if it is shortened
+    r"|[0-9A-Za-z]{4,}(…|\.{3})[0-9A-Za-z]{4,}"
+    r"|(?=[A-Za-z]*[0-9])[0-9A-Za-z]{26,}|[A-Za-z]{32,}"  # Base58, Bech32 and hex
+    r"|(?<=\bkey )[0-9a-f]{8}\b"  # the title of an unnamed key begins its public key
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,7 +50,12 @@ class Notice:
 
 
 def quoted(name: str) -> str:
-    """Return a name that a caller or a peer has chosen, in quotes that it can't close."""
+    """Return a name that a caller or a peer has chosen, in quotes that it can't close.
+
+    Each name in a message passes here, and keeps its addresses only with VERTEX_MESSAGE_DETAILS.
+    """
+    if not settings.VERTEX_MESSAGE_DETAILS:
+        name = _DETAIL.sub("…", name)
     return "“" + without_links(Truncator(name).chars(80)).translate(str.maketrans('“”"', "'''")) + "”"
 
 

@@ -205,6 +205,11 @@ ROOT = Path(__file__).parents[2]
 ETHER = 10**18
 
 
+def test_check_of_a_mail_server_needs_no_public_url_from_the_user(tmp_path: Path) -> None:
+    launcher.check_settings({"VERTEX_MAIL_URL": "smtp://127.0.0.1?from=v@a.test&tls=off"}, tmp_path)
+    assert "VERTEX_PUBLIC_URL" not in (tmp_path / "settings.log").read_text()
+
+
 def test_malformed_setting_is_reported_before_any_server_starts(tmp_path: Path) -> None:
     command = "import sys, pathlib, cluster.__main__ as m; sys.exit(m.main(pathlib.Path(sys.argv[1]), []))"
     ended = subprocess.run(

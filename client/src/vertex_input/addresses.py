@@ -2,13 +2,16 @@
 
 import re
 from ipaddress import IPv6Address
-from urllib.parse import SplitResult, parse_qsl, quote, urlencode, urlsplit
+from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlencode, urlsplit
 
 from vertex_input import values
 from vertex_input.errors import InputError
 
 _HOST_AND_PORT = re.compile(r"(\[[0-9a-f:.]+\]|[a-z0-9_-]+(?:\.[a-z0-9_-]+)*\.?)(?::([0-9]{1,5}))?")
-_ENCODE = "In a password, write / ? # @ as %2F %3F %23 %40"
+ENCODE = (
+    "In a user or a password, percent-encode all characters except A-Z a-z 0-9 - . _ ~, "
+    "such as % / ? # @ and a space as %25 %2F %3F %23 %40 %20"
+)
 
 # The options of a Redis URL, each with the pattern of its values.
 _NUMBER, _DECIMAL, _ANY, _SWITCH = "[0-9]{1,9}", r"[0-9]{1,9}(\.[0-9]+)?", ".+", "true|false"
@@ -63,7 +66,7 @@ def http_url(text: str) -> str:
     parts = _split(text, "https://host[:port]")
     host = parts.netloc.rpartition("@")[2].lower()
     if parts.scheme not in ("http", "https") or not _is_host(host) or re.search(r"""[\s?#"\\]|['/]'$""", text):
-        raise InputError("must have the form https://host[:port] or http://host[:port], with at most a path after it")
+        raise _wrong_form(text, "https://host[:port] or http://host[:port], with at most a path after it")
     return parts.scheme + text[len(parts.scheme) :]
 
 
@@ -88,7 +91,7 @@ def redis_url(text: str) -> str:
         usable = _is_host(f"localhost{host}" if host[:1] in ("", ":") else host)
         usable &= scheme in ("redis", "rediss") and bool(re.fullmatch("(/[0-9]{0,9})?/?", parts.path))
     if not usable or "#" in text:
-        raise InputError(f"must be a Redis URL: {form}. {_ENCODE}")
+        raise InputError(f"must be a Redis URL: {form}. {ENCODE}")
     options = _redis_options(parts.query)
     if scheme != "rediss" and any(name.startswith("ssl_") for name in options):
         raise InputError("has options for TLS, but would not use TLS: begin it with rediss://")
@@ -97,14 +100,27 @@ def redis_url(text: str) -> str:
     return f"{scheme}://{parts.netloc}{parts.path}" + (f"?{urlencode(options, quote_via=quote)}" if options else "")
 
 
+def check_login(url: str) -> None:
+    """Raise InputError if a URL's user or password evidently has a `?` or a `%` that is not encoded."""
+    if re.search(r"://[^/?@]*\?[^=]*@", url):  # the user would be taken for the host
+        raise InputError(f"has a ? before its host. {ENCODE}")
+    if "\N{REPLACEMENT CHARACTER}" in unquote(url.rpartition("@")[0]):
+        raise InputError(f"has a % that encodes no character. {ENCODE}")
+
+
+def _wrong_form(url: str, form: str) -> InputError:
+    return InputError(f"must have the form {form}" + (f". {ENCODE}" if "@" in url else ""))
+
+
 def _split(text: str, form: str) -> SplitResult:
     """Split a URL. The error shows `form`, because Python's own would repeat a part of a password."""
+    check_login(text)
     try:
         if re.fullmatch(r"[A-Za-z][\w+]*://[^\t\r\n]*", text):
             return urlsplit(text)
     except ValueError:
         pass
-    raise InputError(f"must have the form {form}")
+    raise _wrong_form(text, form)
 
 
 def _redis_options(query: str) -> dict[str, str]:

@@ -46,6 +46,7 @@ REFUSED = {
     "empty peer": ("least", "networkPolicy: {from: [{}]}", "/networkPolicy/from/0"),
     "misspelt selector": ("least", "networkPolicy: {from: [{podSelector: {matchLabel: {a: b}}}]}", "matchLabel"),
     "empty selector": ("least", "networkPolicy: {from: [{podSelector: {matchLabels: }}]}", "/networkPolicy/from/0"),
+    "mail without a rule": ("least", "files: {mail_url: true}", "could not reach the mail server"),
     "rule without peers": ("least", "networkPolicy: {outside: [{ports: [{port: 443}]}]}", "/networkPolicy/outside/0"),
     "label that evades the policy": ("least", "podLabels: {app.kubernetes.io/component: x}", "component"),
     "millibytes": ("least", "web: {resources: {limits: {memory: 512m}}}", "/web/resources/limits/memory"),

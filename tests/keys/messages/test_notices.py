@@ -1,10 +1,11 @@
 """Tests of who gets a message, about what, and how often."""
 
+import re
 from datetime import timedelta
 from unittest.mock import Mock
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
@@ -12,21 +13,27 @@ from audit.models import Decision, Deletion
 from audit.services.decisions import DECISION_KINDS
 from keys import clock
 from keys.models import ApiUser, KeyShare, Message, Operator, Stop
+from keys.vertex_identity import ensure_node
 from node.health import readiness
 from node.notices import events
 from node.notices.alarms import Alarms
+from node.notices.decisions import waiting_decisions
+from node.notices.notice import quoted
 from reshare.models import Reshare
+from tests.console.cases import MAKERS, learn_peers
 from tests.decided import abort, confirm, decide
-from tests.keys.address_book.messages import PAID, fill_book, signing, token_call
+from tests.keys.address_book.messages import BITCOIN_PAYROLL, GENERATOR, PAID, SENDER, fill_book, signing, token_call
 from tests.keys.address_book.test_records import held
 from tests.keys.messages.outbox import assert_links_open, browser_of, person, queued
 from tests.keys.policed import decide_waiting_call, passes
+from tests.life import vertex
 from tests.node.test_gauges import ago, new_key, payment
 from tests.peers.plans.scene import scene
 from tests.reshare.requests import reshare
 from vertex import metrics
+from wallets.models import Payment
 
-__all__ = ["held", "scene"]
+__all__ = ["held", "scene", "vertex"]
 pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
 STOPPED = "Alarm: this vertex is stopped, and signs nothing."
 
@@ -204,3 +211,26 @@ def test_source_that_fails_raises_an_alarm_and_holds_back_no_other(monkeypatch):
     about = [sentence.split()[1:4] for name, sentence in queued() if name == "vic"]
     assert about == [["messages", "about", "decisions"], ["messages", "about", "event"], STOPPED.split()[1:4]]
     assert queued() == []
+
+
+def test_names_keep_their_addresses_only_with_the_setting(settings):
+    addresses = (SENDER, SENDER[2:], "0x7E5F…5Bdf", BITCOIN_PAYROLL, "J8Q4btVUtnUrg1ZLmzJT2RSobAeXjzT6txX3XgHJvFBN")
+    names = {f"to {each}": "to …" for each in addresses} | {"Ed25519 key 5866ab66": "Ed25519 key …"}
+    names |= {each: each for each in ("0043", "Treasury 2", "ECDSA key of 2026-01-31 14:05")}
+    assert list(map(quoted, names)) == [f"“{each}”" for each in names.values()]
+    settings.VERTEX_MESSAGE_DETAILS = True
+    assert list(map(quoted, names)) == [f"“{each}”" for each in names]
+
+
+def test_no_kind_of_decision_names_an_account_or_an_amount(operators, vertex):
+    texts, key = {}, new_key(public_key=GENERATOR)
+    learn_peers()
+    ensure_node()
+    for kind, ask in MAKERS.items():
+        with transaction.atomic():
+            ask(KeyShare.objects.get(id=key.id))
+            Payment.objects.update(sender=SENDER)  # the key's address
+            texts[kind] = " ".join(each.text() for each in waiting_decisions(timezone.now()))
+            transaction.set_rollback(True)
+    assert [text for text in texts.values() if not text or re.search(r"0x|[0-9a-f]{8}|nonce|ETH", text)] == []
+    assert texts["cancel_payment"].endswith(f"Cancel the payment (“{key.title}”).")

@@ -52,7 +52,7 @@ def test_plaintext_needs_its_option_and_errors_name_their_cause(start_server, se
     settings.VERTEX_MAIL_URL += "&tls=off"
     assert (attempt(), server.logins) == ("", [False])
     settings.VERTEX_MAIL_URL = settings.VERTEX_MAIL_URL.replace(QUOTED, "wrong")
-    assert attempt() == "the mail server refused the user or the password"
+    assert attempt().startswith("the mail server refused the user or the password")
     settings.VERTEX_MAIL_URL = ""
     assert attempt() == "the workers have no VERTEX_MAIL_URL"
 
@@ -65,7 +65,8 @@ def test_message_outlasts_a_server_that_never_answers_and_doctor_reports_it(smtp
     with monkeypatch.context() as patch:
         patch.setattr(webhooks, "TIMEOUT", 0.2)
         deliver()
-    assert faults() == ["mail messages to ann wait (1): no answer within 0 s"]
+    advice = "check the scheme, host and port, and any firewall or network policy"
+    assert faults() == [f"mail messages to ann wait (1): no answer within 0 s: {advice}"]
     assert Recipient.objects.get().next_at < timezone.now() + timedelta(minutes=6)
     smtp.conduct = ""
     deliver(after_pause=False)
@@ -115,7 +116,7 @@ def test_refused_address_and_dead_sender_hold_back_no_mail_but_disabled_operator
     deliver(after_pause=False)
     sending._store_answer(dead, [], webhooks.Answer(error="late"))
     assert (smtp.mails[-1]["To"], Recipient.objects.get(id=dead.id).error) == ("dan@alpha.test", "")
-    assert faults() == ["mail messages to unknown wait (1): the mail server answered 550"]
+    assert faults() == ["mail messages to unknown wait (1): the mail server refused the message (550)"]
 
 
 def test_burst_becomes_one_message_that_begins_with_its_alarm(smtp, key):

@@ -1,7 +1,9 @@
 """Tests of the mail server's URL, of operators' addresses, and of chat channels in the console."""
 
 import json
+from string import punctuation
 from unittest.mock import patch
+from urllib.parse import quote
 
 import pytest
 from django.core.management import CommandError, call_command
@@ -13,6 +15,7 @@ from node.message_check import advice
 from tests.keys.messages.outbox import browser_of, deliver, person, queued
 from vertex import environment
 from vertex.mail_settings import mail_server
+from vertex_input.addresses import ENCODE
 
 pytestmark = pytest.mark.check
 FROM, LIST = "?from=v+1@a.test", "/console/keys/recipient/"
@@ -38,6 +41,10 @@ def test_url_names_port_encryption_and_sender(url, port, tls):
         (f"https://u:s3cret@mail.test{FROM}", "needs a URL such as"),
         (f"smtp://u:s3cret/x@mail.test{FROM}", "%2F"),
         (f"smtp://u:25/s3cret@mail.test{FROM}", "%2F"),
+        (f"smtp://u:s3cret x@mail.test{FROM}", "%20"),
+        (f"smtp://u:s3cret%de9@mail.test{FROM}", "a % that encodes no character"),
+        (f"smtp://mail.test{FROM}&helo=a.test%0D%0AQUIT", "full host name"),
+        (f"smtp://mail.test{FROM}&daily_limit=2,000", "such as daily_limit=2000"),
         (f"smtp://s3cret@mail.test{FROM}", "both a user and a password"),
         ("smtp://u:s3cret@mail.test", "sender's address"),
         (f"smtp://mail.test{FROM}%0ABcc:x", "sender's address"),
@@ -50,6 +57,29 @@ def test_bad_url_is_refused_without_its_password(url, cause):
     problem = environment.read({"VERTEX_MAIL_URL": url}).problems["VERTEX_MAIL_URL"]
     assert cause in problem
     assert "s3cret" not in problem
+
+
+URLS = {
+    "VERTEX_MAIL_URL": f"smtp://u:{{}}@mail.test{FROM}",
+    "DATABASE_URL": "postgresql://u:{}@db.test/vertex",
+    "REDIS_URL": "redis://:{}@redis.test",
+    "VERTEX_SIEM_URL": "https://u:{}@siem.test",
+    "VERTEX_ETHEREUM_NODES": "1=https://u:{}@node.test",
+}
+
+
+@pytest.mark.parametrize("name", URLS)
+def test_each_url_with_a_password_gets_advice_that_works(name):
+    def problem(password):
+        variables = {name: URLS[name].format(password), "VERTEX_PUBLIC_URL": "https://a.test"}
+        return environment.read(variables).problems.get(name, "")
+
+    assert ENCODE in problem("s3cret%de9")
+    assert ENCODE in problem("12?s3cret")
+    for password in (f"{start}{each}s3cret" for start in ("x", "12") for each in f" {punctuation}"):
+        found = problem(password)
+        assert not found or (ENCODE in found and "s3cret" not in found), password
+        assert problem(quote(password, safe="")) == ""
 
 
 def test_ensure_operators_sets_keeps_and_removes_an_address(db, tmp_path, settings):

@@ -28,3 +28,4 @@ files:
   vault_ca: true
 networkPolicy:
   keystore: [{ to: [{ ipBlock: { cidr: 203.0.113.5/32 } }], ports: [{ port: 8200 }] }]
+  outside: [{ to: [{ ipBlock: { cidr: 198.51.100.7/32 } }], ports: [{ port: 443 }, { port: 587 }] }]
