@@ -54,6 +54,7 @@ PACKAGES = (
         "curl", "curl", frozenset({"vertices", "image", "chains", "ethereum"}), "the documents' commands with curl"
     ),
     Package("electrum", "electrum", frozenset({"chains"}), "the Bitcoin wallet Electrum"),
+    Package("libreoffice-calc-nogui", "soffice", frozenset({"spreadsheet"}), "the CSV files in a spreadsheet"),
     Package("jq", "jq", frozenset({"vertices", "chains", "ethereum"}), "the commands of the guides"),
 )
 

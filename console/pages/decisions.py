@@ -171,6 +171,7 @@ class DecisionAdmin(ExportingAdmin):
     search_help_text = "Key, id, operator, peer or recipient"
     ordering = ["-created_at"]
     csv_name = "decisions"
+    csv_times = ("created_at", "decided_at")
     csv_columns = ("decision", "id", "created_at", "kind", "state", "proposed_by", "decided_by", "decided_at", "reason")
 
     def matches(self, text: str) -> Q:

@@ -85,6 +85,7 @@ class DeletionAdmin(ExportingAdmin):
     ordering = ["-own", "-created_at"]
     list_before_template = "console/parts/whole_ledger.html"
     csv_name = "old-shares"
+    csv_times = ("created_at", "confirmed_at", "erased_at")
     csv_columns = ("key", "public_key", "generation", "company", "remaining", "rid", *_EXPORTED)
 
     def matches(self, text: str) -> Q:
@@ -106,7 +107,7 @@ class DeletionAdmin(ExportingAdmin):
         for row in rows:
             row.names, name = names, settings.VERTEX_NAME if row.own else holders.get(row.keygen_id)
             company = name if is_verified(name) else plain(vertex_label(name, unknown=UNVERIFIED))
-            key = self.key(row), row.statement["key"]["public_key"], self.generation(row)
+            key = self.key(row), row.statement["key"]["public_key"], row.statement["key"]["generation"]
             yield *key, company, reasons.get(row.pk), row.attempt, *(getattr(row, each) for each in _EXPORTED)
 
     @display(description="state")

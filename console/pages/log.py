@@ -39,6 +39,7 @@ class EventAdmin(ExportingAdmin):
     fields = ["seq", "time_utc", "what", "action", "actor", "subject", "data_text", "previous_hex", "hash_hex"]
     list_before_template = "console/parts/chain.html"
     csv_name = "events"
+    csv_times = ("time",)
     csv_columns = ("seq", "time", "what", "action", "actor", "subject", "data", "hash")
     who_exports = "Only the group “auditor” can export the event log."
 
@@ -49,6 +50,7 @@ class EventAdmin(ExportingAdmin):
         names, known = names_for(rows), vocabularies_for(rows)
         for row in rows:
             what, data = plain(sentence(row, names, known)), json.dumps(row.data, ensure_ascii=False)
+            data = data.replace(";", r"\u003b")  # the same JSON, in which no apostrophe is needed
             yield row.seq, row.time, what, row.action, row.actor, row.subject, data, row.hash
 
     def get_ordering(self, request: HttpRequest) -> list[str]:

@@ -1,6 +1,6 @@
-"""The list of the payments of all chains, and its export."""
+"""The list of the payments of all chains."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
@@ -13,13 +13,12 @@ from django.template.response import TemplateResponse
 from django.views.decorators.http import require_safe
 
 from audit.names import names_of
-from console.toolkit.csv_export import csv_response
+from console.pages.payment_files import AFTER_RESTORE, payments_file
 from console.toolkit.labels import Text, joined, named
 from console.toolkit.phrases import html
 from console.toolkit.search_terms import terms_of
 from console.toolkit.sentences import actor_name
 from keys import lost_periods
-from keys.chains.phrases import plain
 from transactions.chains import CHAINS, chain_name
 from vertex.errors import ApiError
 from wallets.ethereum.payments import states
@@ -33,12 +32,6 @@ from wallets.models.history import ON_CHAIN, OUTCOMES
 
 PAGE = 50
 MAY_VIEW = ("keys.view_keyshare", "audit.view_event")
-_AFTER_RESTORE = "Payments of that period are missing, or look unsigned. Check the chain before you repeat one."
-_COLUMNS = (
-    *("id", "time", "key", "public_key", "user", "caller", "chain", "sender", "effects"),
-    *("recipients", "assets", "amounts", "max_fee", "signers", "approvers", "outcome", "is_final", "reason"),
-    "transaction_hash",
-)
 
 
 class Line(NamedTuple):
@@ -84,8 +77,8 @@ def lines_of(records: Sequence[PaymentRecord]) -> list[Line]:
 
 @require_safe
 @permission_required(MAY_VIEW, raise_exception=True)
-def payments_page(request: HttpRequest, *, as_csv: bool = False) -> HttpResponseBase:
-    """Show a page of the payments that meet the query's filters, or send all of them as a file."""
+def payments_page(request: HttpRequest, *, file: str = "") -> HttpResponseBase:
+    """Show a page of the payments that meet the query's filters, or send all of them as the named file."""
     typed = {name: request.GET[name] for name in NAMES if request.GET.get(name)}
     context: dict[str, Any] = {
         "title": "Payments",
@@ -100,12 +93,12 @@ def payments_page(request: HttpRequest, *, as_csv: bool = False) -> HttpResponse
     except ApiError as error:
         context["error"] = error.message
     else:
-        if as_csv:
-            return csv_response(request, "payments", _COLUMNS, _rows(filters))
+        if file:
+            return payments_file(request, file, filters)
         found = selectors.page(filters, PAGE + 1)
         older = urlencode(typed | {"after": position_of(found[PAGE - 1])}) if found[PAGE:] else ""
         context |= {"lines": lines_of(found[:PAGE]), "older": older, "filters": filters, "is_behind": is_behind()}
-        context |= {"lost_periods": lost_periods.after(filters.since), "advice": _AFTER_RESTORE}
+        context |= {"lost_periods": lost_periods.after(filters.since), "advice": AFTER_RESTORE}
         context["has_failed_notes"] = has_failed_notes()
     status = 400 if "error" in context else 200
     return TemplateResponse(request, "console/payments.html", admin.site.each_context(request) | context, status=status)
@@ -120,25 +113,3 @@ def _filters(request: HttpRequest) -> Filters:
     filters = read_filters(request.GET.dict())
     terms = terms_of(request, filters.q)  # the whole form of a shortened id
     return replace(filters, q=terms[0].text) if len(terms) == 1 else filters
-
-
-def _rows(filters: Filters) -> Iterator[Sequence[object]]:
-    """Yield the values of `_COLUMNS`. Each transfer has a line in three cells, with its amount in smallest units.
-
-    A row for each lost period comes first, because the file would otherwise look complete.
-    """
-    for period in lost_periods.after(filters.since):
-        cells = {"id": period.id, "time": period.since, "reason": f"{period.sentence} {_AFTER_RESTORE}"}
-        yield [(cells | {"outcome": "lost_period"}).get(name) for name in _COLUMNS]
-    for page in selectors.pages(filters):
-        for row in described(page):
-            record, effects = row.record, row.wording.effects
-            paid = [(each.to, each.asset or "coin", str(each.amount)) for each in effects if each.kind == "transfer"]
-            yield (
-                *(record.id, record.time, row.key_name, row.public_key, row.user_name, record.caller),
-                *(record.chain, record.sender, plain(row.phrase)),
-                *("\n".join(each[column] for each in paid) for column in range(3)),
-                sum(each.amount for each in effects if each.kind == "fee" and not each.asset),
-                *("\n".join(record.signers), "\n".join(record.approvers)),
-                *(record.outcome, record.is_final, record.reason, record.transaction_hash),
-            )

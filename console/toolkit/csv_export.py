@@ -1,10 +1,7 @@
 """Lists as CSV files (RFC 4180, UTF-8), which are written while they are sent."""
 
 import csv
-import re
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import UTC, datetime
-from decimal import Decimal
 from io import StringIO
 from typing import Any
 
@@ -13,12 +10,9 @@ from django.http import HttpRequest, StreamingHttpResponse
 from django.utils import timezone
 from django.utils.http import content_disposition_header
 
+from console.toolkit.csv_cells import cell
+
 _PIECE = 65_536  # characters that are sent together
-_EXACT_DIGITS = 15  # spreadsheets round longer numbers
-_SIGNS = "=+\\-@\uff1d\uff0b\uff0d\uff20"  # these begin a formula, also in their full-width forms
-# Where lists are separated by semicolons, a spreadsheet also begins a cell after a semicolon or a line break.
-_FORMULA = re.compile(rf"^(?=['\t\r\n]|\s*[{_SIGNS}])|(?<=[;\t\r\n])(?=[ \"]*[{_SIGNS}])")
-_NUMBER = re.compile(r"[0-9][0-9.,]*([eE][0-9]+)?")
 
 
 def csv_response(
@@ -39,7 +33,7 @@ def csv_response(
 def _pieces(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> Iterator[bytes]:
     text = StringIO()
     text.write("\N{BYTE ORDER MARK}")  # without it, Excel doesn't read UTF-8
-    writer = csv.writer(text, quoting=csv.QUOTE_ALL)
+    writer = csv.writer(text, quoting=csv.QUOTE_NONNUMERIC)  # an import can treat all quoted cells as text
     writer.writerow(columns)
     for row in rows:
         writer.writerow(map(cell, row))
@@ -48,20 +42,6 @@ def _pieces(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> Iterato
             text.seek(0)
             text.truncate()
     yield text.getvalue().encode()
-
-
-def cell(value: object) -> str:
-    """Return a value as text. An apostrophe precedes what a spreadsheet would compute or round."""
-    if value is None:
-        return ""
-    if isinstance(value, datetime):
-        return f"{value.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
-    if isinstance(value, bytes | memoryview):
-        value = value.hex()
-    text = f"{value:f}" if isinstance(value, Decimal) else str(value)
-    if (number := _NUMBER.fullmatch(text)) and (number[1] or sum(map(str.isdigit, text)) > _EXACT_DIGITS):
-        return f"'{text}"
-    return _FORMULA.sub("'", text)
 
 
 def in_chunks(queryset: QuerySet[Any], size: int = 500) -> Iterator[list[Any]]:

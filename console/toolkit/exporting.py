@@ -13,6 +13,7 @@ from django.utils.safestring import SafeString
 from django.views.decorators.http import require_safe
 
 from console.toolkit.admins import BadList, GrowingAdmin
+from console.toolkit.csv_cells import SheetTime
 from console.toolkit.csv_export import csv_response, in_chunks
 
 
@@ -28,6 +29,7 @@ class ExportingAdmin(GrowingAdmin):
 
     csv_name: ClassVar[str]
     csv_columns: ClassVar[Sequence[str]]
+    csv_times: ClassVar[Sequence[str]]  # the fields that get a further column `<name>_utc`, for spreadsheets
     who_exports = "Only those who may see this list can export it."
 
     def csv_rows(self, rows: list[Any]) -> Iterable[Sequence[object]]:
@@ -53,5 +55,10 @@ class ExportingAdmin(GrowingAdmin):
         if any(errors):
             return TemplateResponse(request, "bad_list.html", {"problem": " ".join(errors).strip()}, status=400)
         chunks = in_chunks(found.queryset.order_by(*self.get_ordering(request)))
-        rows = (row for chunk in chunks for row in self.csv_rows(chunk))
-        return csv_response(request, self.csv_name, self.csv_columns, rows)
+        rows = (
+            (*cells, *(SheetTime.of(getattr(row, name)) for name in self.csv_times))
+            for chunk in chunks
+            for row, cells in zip(chunk, self.csv_rows(chunk), strict=True)
+        )
+        columns = (*self.csv_columns, *(f"{name}_utc" for name in self.csv_times))
+        return csv_response(request, self.csv_name, columns, rows)

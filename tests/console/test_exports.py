@@ -1,15 +1,21 @@
 """Tests of the filters of old shares, decisions and events, and of their CSV files."""
 
+import json
+import re
 from decimal import Decimal
+from itertools import product
 from typing import Any
 
 import pytest
+from django.db import transaction
 from django.test import Client
 from django.utils import timezone
 
 from audit.models import Decision, Deletion, Event, Holding
+from audit.services import record
 from console.toolkit.admins import FirstRows
-from console.toolkit.csv_export import cell, in_chunks
+from console.toolkit.csv_cells import Amount, cell
+from console.toolkit.csv_export import in_chunks
 from keys.accounts.operators import GROUPS
 from keys.models import Operator
 from tests.api import Api, error_of
@@ -19,6 +25,10 @@ from tests.console.test_typed_input import found, list_of
 
 pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
 MODELS = (Deletion, Decision, Event)
+NAMES_LIKE_VALUES = (
+    *("0043", "1e5", "1E-5", "3/4", "TRUE", "wahr", "1,5", ".5", "1 000", "5%", "$5", "5 €", "(5)", "5-", "٤٣", "#N/A"),
+    *("12:30", "3 PM", "2026-01-31", "2026-01-31T14:05:09", "Jan 5", "MARCH1", "5. März", "EUR 5"),
+)
 
 
 def test_spreadsheet_neither_computes_nor_rounds_a_cell() -> None:
@@ -34,11 +44,35 @@ def test_spreadsheet_neither_computes_nor_rounds_a_cell() -> None:
         "'a",
         2**256,
         "1.000000000000000001",
-        "1e9",
+        *NAMES_LIKE_VALUES,
     ):
         assert cell(value) == f"'{value}"
-    cases = {None: "", 12: "12", "a-b\nc": "a-b\nc", "a;=1\n=2": "a;'=1\n'=2", Decimal("1E+3"): "1000", b"\xab": "ab"}
+    cases = {None: "", 12: "12", "a-b\nc": "a-b\nc", "a;=1\n=2": "a;'=1\n'=2", b"\xab": "ab"}
     assert {value: cell(value) for value in cases} == cases
+
+
+def test_other_names_and_ids_get_no_apostrophe() -> None:
+    texts = ["Treasury 2", "May", "e1", "Marketing 1", "0x12", "02ab", "12345678-1234-4123-8123-1234567890e2", ""]
+    assert list(map(cell, texts)) == texts
+
+
+def test_manuals_rule_restores_each_text() -> None:
+    for text in map("".join, product("';\n=1 a", repeat=4)):
+        assert re.sub(r"(^|[;\t\r\n])'", r"\1", str(cell(text))) == text
+
+
+def test_amount_is_exact_and_has_no_decimal_separator() -> None:
+    cases = {(0, 18): "0", (10**20, 18): "100", (1_500_000, 6): "15E-1", (2**256 - 1, 18): f"{2**256 - 1}E-18"}
+    for (units, decimals), text in cases.items():
+        assert (str(cell(Amount.of(units, decimals))), Decimal(text)) == (text, Decimal(f"{units}E-{decimals}"))
+
+
+def test_events_data_stays_the_same_json() -> None:
+    with transaction.atomic():
+        record(action="party.named", actor="admin", subject="0043", data={"name": "a;=1;'b"})
+    [row] = exported(client_of("auditor"), Event, action="party.named")
+    assert (json.loads(row["data"]), row["subject"]) == ({"name": "a;=1;'b"}, "'0043")
+    assert row["time"] == f"{row['time_utc']}Z"
 
 
 def test_chunks_have_each_row_once_although_times_are_equal() -> None:

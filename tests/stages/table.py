@@ -60,6 +60,9 @@ STAGES = (
     Stage("model", "check", "reshare/model", "reshare/rule/ docs/lifecycle"),
     Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware docs/site/", real=True),
     Stage("outside_calls", "check", "outside_calls", f"peers/ wallets/ keystore/ {BACK_ENDS} {SESSIONS}"),
+    Stage(
+        "spreadsheet", "long", "spreadsheet", "console/toolkit/csv console/toolkit/export console/pages/payment_files"
+    ),
     Stage("monitoring", "check", "monitoring", "*metrics *gauges *alarms *monitoring server/counts", real=True),
     Stage("package", "check", "package deploy/charts", f"{PACKAGING} vertex/variables client/ docs/kubernetes"),
     Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ docs/bitcoin docs/solana", real=True),

@@ -1,0 +1,1 @@
+"""Tests that open the CSV files with LibreOffice."""
