@@ -6,7 +6,7 @@ Where they differ, the journal is right, and a restored database is brought up t
 import json
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from itertools import islice
 from threading import Lock
 from typing import Any
@@ -34,6 +34,7 @@ from keys.shares.storage import ShareUnusable, share_row_from_journal
 from keys.vertex_identity import ensure_node
 from keystore import keystore
 from reshare.engine.executor import advance
+from reshare.engine.lock import exclusively
 from reshare.evidence import acceptor_record, certificates, preimages
 from reshare.evidence.certificates import Certificate
 from reshare.ledger import repair
@@ -187,8 +188,22 @@ def _restore_rows() -> None:
     complete = _generations(KeyShare.objects.exclude(state__in=("created", "quarantined")))
     for name in keystore().journal.list(SHARES):
         entry = None if name.removeprefix(SHARES) in complete else keystore().journal.read(name)
-        if entry is not None:
-            _restore_row(json.loads(entry))
+        if entry is None:
+            continue
+        record = json.loads(entry)
+        # A worker that is storing this share holds the lock until it has inserted the row, or removed the entry again.
+        with exclusively(bytes.fromhex(record["identity"]), _locked_generation(record)):
+            if keystore().journal.read(name) == entry:
+                _restore_row(record)
+
+
+def _locked_generation(record: Mapping[str, Any]) -> bytes:
+    """Return the `gid` under whose lock a share is stored: the old one for a reshare, and otherwise its own."""
+    extra = record.get("extra") or {}
+    if "preimage" in extra and "sid" not in extra:
+        with suppress(ApiError, ValueError):  # `_create_rows` reports that
+            return preimages.verified_statement(bytes.fromhex(extra["preimage"])).old.gid
+    return bytes.fromhex(record["gid"])
 
 
 def _restore_row(record: dict[str, object]) -> None:

@@ -11,18 +11,20 @@ from django.utils import timezone
 from audit.models import Event
 from keys.models import ApiUser, KeyShare, PairState, PartyIdentity, ProtocolSession, Receipt, Statement
 from keys.sessions.turns import Turns
+from keys.shares import queries
 from keys.shares.erasure import material_destroy, share_key_exists
-from keys.shares.storage import share_open
+from keys.shares.storage import journal_name, share_open
 from keys.vertex_identity import WrongKeystore
 from keystore import KeystoreUnavailable, keystore
 from reshare import tasks
+from reshare.engine.lock import those_free
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare
 from reshare.rule.types import Acceptor
 from reshare.rule.view import EMPTY
 from reshare.services import reconcile
 from reshare.services.reconcile import NotDurable, check_durability
-from tests.life import Party, Vertex, in_parallel
+from tests.life import Party, Vertex, in_parallel, start_blocked
 from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public, take_snapshot
 from tests.reshare.requests import reshare
 from vertex.liveness import set_reconciled
@@ -126,6 +128,34 @@ def test_rows_of_new_shares_are_restored_from_the_journal(marks: list[bool]) -> 
     attempt.confirm_and_settle("ab")
     assert old_states() == ["erased"] * 3
     check_invariants(attempt)
+
+
+def test_share_that_a_worker_is_storing_is_not_restored(marks: list[bool], monkeypatch: pytest.MonkeyPatch) -> None:
+    attempt, insert, starts = Attempt().run_until_promised(), queries.insert_share_later, []
+    attempt.end_protocol()
+
+    def start_before_insert(share: KeyShare) -> None:
+        monkeypatch.setattr(queries, "insert_share_later", insert)
+        starts.append(start_blocked(reconcile.reconcile))
+        insert(share)
+
+    monkeypatch.setattr(queries, "insert_share_later", start_before_insert)
+    attempt.advance("a")
+    starts[0].result()
+    assert (attempt.new_state("a"), marks) == ("quarantined", [True])
+    assert not Event.objects.filter(action__in=("share.row_restored", "share.not_restored")).exists()
+
+
+def test_share_whose_import_from_a_backup_is_undone_gets_no_row(marks: list[bool]) -> None:
+    share = old_share("a")
+    generation = public("a"), bytes(share.gid or b"")
+    share.pairs.all().delete()
+    share.delete()
+    with those_free([generation]):  # unlike `exclusively`, this lets other threads wait in PostgreSQL
+        start = start_blocked(reconcile.reconcile)
+        keystore().journal.destroy(journal_name(*generation))
+    start.result()
+    assert not KeyShare.objects.filter(identity__public=public("a")).exists()
 
 
 def test_backup_from_before_the_key_generation_does_not_stop_the_start(marks: list[bool]) -> None:
