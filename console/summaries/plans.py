@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
+from itertools import chain
 from typing import Any
 
 from django.urls import reverse
@@ -25,6 +26,8 @@ from console.toolkit.plan_words import (
 from console.toolkit.rule_sentences import how_often
 from console.toolkit.summaries import Case, Summary
 from console.toolkit.terms_form import in_console_words
+from keys.models import ApiUser
+from keys.services.users import api_keys_issued
 from peers.models import Plan
 from reshare.models import Move
 from reshare.orders.move_decision import CHANGED_KEYS
@@ -71,6 +74,7 @@ def new_key_summary(case: Case) -> Summary:
         replaces=_SHOWN,
         asked_by=plan["asked_by"],
         until=datetime.fromisoformat(plan["until"]),
+        advice=_owner_advice(case) if case.is_open else (),
     )
 
 
@@ -85,7 +89,7 @@ def planned_move_summary(case: Case) -> Summary:
         _facts(case),
         _ids(case),
         replaces=(*_SHOWN, *_OF_MOVES, CHANGED_KEYS),
-        advice=left_out_advice(case.subject) if case.is_open else (),
+        advice=chain(left_out_advice(case.subject), _owner_advice(case)) if case.is_open else (),
         asked_by="" if paused else plan["asked_by"],
         until=None if paused else datetime.fromisoformat(plan["until"]),
     )
@@ -126,6 +130,19 @@ def _warnings(case: Case) -> Iterator[Text]:
         yield f"No rule limits what is signed: {counted(_number(statement[_NO_RULES]), 'key')}."
 
 
+def _api_keys_text(owner: str, issued: Mapping[str, str]) -> Text:
+    text = "The owner {} has API keys, whose holders can ask for signatures. They were given to: {}."
+    return format_html(text, bold(owner), ", ".join(sorted(set(issued.values()))))
+
+
+def _owner_advice(case: Case) -> Iterator[Text]:
+    """Yield the warning about the owner's API keys if the statement lacks them, as those of 0.2.0 do."""
+    if (terms := case.statement.get("terms")) and "api_keys_of_owner" not in terms:
+        owner = ApiUser.objects.filter(name=terms["owner"]).first()
+        if owner is not None and (issued := api_keys_issued(owner)):
+            yield _api_keys_text(owner.name, issued)
+
+
 def _warnings_about_terms(case: Case) -> Iterator[Text]:
     statement = case.statement
     terms, keys = statement["terms"], len(statement["plan"]["keys"])
@@ -137,8 +154,7 @@ def _warnings_about_terms(case: Case) -> Iterator[Text]:
     if statement["policies"] and not terms["take_rules"]:
         yield "The rules that the other vertices pass on won't apply here."
     if issued := terms.get("api_keys_of_owner"):
-        text = "The owner {} has API keys, whose holders can ask for signatures. They were given to: {}."
-        yield format_html(text, bold(terms["owner"]), ", ".join(sorted(set(issued.values()))))
+        yield _api_keys_text(terms["owner"], issued)
     if (closed := terms["keys_without_callers"]) and not only_asks_itself(statement["plan"]):
         which = f": {closed} of {keys} keys" if closed < keys else ""
         advice = " To let peers ask, change the terms: tick them, and choose such a policy or the waiver."

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from audit.models import Decision
 from keys.models import ApiUser, Policy, Rule
 from keys.name_forms import shortened
 from keys.policies.admission import check_rules_of_new_key
@@ -17,6 +18,7 @@ from keys.policies.content import content_of
 from keys.policies.received_rules import policy_with_rules, shared_rules, why_unusable
 from keys.policies.schedules import shortest
 from keys.services.users import api_keys_issued, user_without_key
+from peers.plans.earlier_terms import earlier_decision, still_holds
 from peers.plans.facts import passed_on, title_of
 from peers.plans.grants import Policies, access_of, any_judges
 from peers.plans.seating import rules_of_new_key
@@ -75,7 +77,18 @@ class Offer:
             return self.terms.callers
         if self.policy is not None and self.policy.callers:
             return sorted(self.policy.callers)
-        return self.state.members.names(access_of(self.state, key).default_callers - {self.state.own})
+        default = access_of(self.state, key).default_callers | self._earlier_callers
+        return self.state.members.names(default - {self.state.own})
+
+    @cached_property
+    def _earlier(self) -> Decision | None:
+        return earlier_decision(self.state)
+
+    @cached_property
+    def _earlier_callers(self) -> set[str]:
+        """The new quorum's vertices that stay default callers, because operators were asked about them before."""
+        shown = self._earlier.statement["terms"]["callers"] if self._earlier is not None else ()
+        return {*self.state.members.vertices({*shown} - self._callers_of_owner)} & {*self.state.content.new}
 
     def _schedule(self, key: KeyState) -> tuple[int | None, bool]:
         """Return the schedule and the grant that come with a key's rules. A policy of this vertex keeps its grants."""
@@ -162,9 +175,9 @@ class Offer:
             check_rules_of_new_key(user, scheme, self.policy)
 
     def statement(self) -> dict[str, Any]:
-        """Return the terms as operators read them."""
+        """Return the terms as operators read them. Unchanged terms keep their form, so that a first answer counts."""
         callers = [(self._effective(group), group.keys) for group in self._groups]
-        return {name: value for name, value in self._further_facts(callers).items() if value} | {
+        terms = {
             "owner": self.owner.name if self.owner is not None else self._initiator,
             "policy": content_of(self.policy) if self.policy is not None else None,
             "default_policy": content_of(self._default) if self._default is not None else None,
@@ -175,6 +188,9 @@ class Offer:
             "keys_a_day": self.terms.keys_a_day,
             "problems": self.problems,
         }
+        if self._earlier is not None and still_holds(self._earlier, terms, self.owner):
+            return dict(self._earlier.statement["terms"])
+        return {name: value for name, value in self._further_facts(callers).items() if value} | terms
 
     def _further_facts(self, callers: Sequence[tuple[list[str], list[KeyState]]]) -> dict[str, Any]:
         """Return the facts that a statement omits if they are empty, so that stored answers about it still count."""
