@@ -7,12 +7,14 @@ class WalletsConfig(AppConfig):
 
     def ready(self) -> None:
         from audit import names, services
+        from keys.policies.statements import register_history
         from keys.signing_steps import step_taken
         from peers import revived
         from wallets.ethereum.payments import approvals, orders, states
-        from wallets.history.notes import note_step
+        from wallets.history.notes import has_other_version, note_step
 
         step_taken.connect(note_step)
+        register_history(has_other_version)
         revived.register(approvals.still_awaited)
         names.register(states.names)
         for decision_kind in orders.KINDS:

@@ -11,6 +11,7 @@ from console.toolkit.labels import Fact, Text, whole
 from console.toolkit.phrases import callers_box
 from keys.address_book.book import Book
 from keys.address_book.wording import Wording
+from keys.policies.statements import coverage_of
 from transactions.addresses import ETHEREUM_FAMILY
 from transactions.amounts import number
 from transactions.chains import chain_name
@@ -76,7 +77,7 @@ class EthereumHints(Hints):
             yield "the caller's document", callers_box(_laid_out(request["document"]))
         elif "payment" in request:
             yield "data", _data(statement["data"])
-            yield "the approval covers", "one transaction with these effects, at any price up to the highest fee"
+            yield "the approval covers", coverage_of(statement)
             yield "payment id", whole(request["payment"]["id"])
         elif wording.effects[-1].kind == "fee":
             transaction = Unsigned.decode(bytes.fromhex(request["msg"]))

@@ -17,6 +17,7 @@ from keys.chains.phrases import capitalized
 from keys.chains.table import family_of, read_request
 from keys.effects import effects_in, reading_of
 from keys.models import KeyShare, Scheme
+from keys.policies.statements import REPLACES
 from transactions.amounts import smallest_units
 from transactions.chains import chain_name
 from transactions.effects import Effect, Unreadable
@@ -24,7 +25,7 @@ from transactions.effects import Effect, Unreadable
 _LABELS = {"transfer": ("recipient", "amount"), "approval": ("spender", "allowance"), "fee": ("", "highest fee")}
 _REPLACED = (
     *("transaction", "effects", "text_of_the_caller", "data", "approval_covers", "document", "payment"),
-    *("derived_account", "psbt", "txid", "decimals"),
+    *("derived_account", "psbt", "txid", "decimals", REPLACES),
 )
 
 
@@ -52,6 +53,9 @@ def signature_summary(case: Case, key: Text) -> Summary:
         wish, warnings = format_html("sign a message with {}", key), list(_why_unreadable(statement["request"]))
         return Summary(wish, final, warnings, _ed25519_facts(statement), replaces=["psbt"])
     wording = Wording(effects, case.loaded.stating(statement.get("decimals")), _text(statement))
+    if REPLACES in statement:
+        replaced = f"This replaces the payment with nonce {statement[REPLACES]}, which this vertex has signed"
+        final = f"{replaced}. It pays the same, and only one of them can be mined. {final}"
     if "payment" in statement["request"] and "open_until" not in statement:
         final += " Nothing is signed or sent until the program repeats its call."
     wish = format_html("{}, with {}", html(wording.phrase()), key)

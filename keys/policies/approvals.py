@@ -21,7 +21,7 @@ from keys.models import Key, Rule
 from keys.policies.approval_life import is_in_force
 from keys.policies.call_decisions import Futile, PassCall
 from keys.policies.request import GuardedCall
-from keys.policies.statements import shown_arguments
+from keys.policies.statements import REPLACES, shown_arguments
 from keys.shares.generations import recent_share_ids
 from mpc.hashing import TH
 from vertex.errors import ApiError
@@ -104,9 +104,10 @@ def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of:
 def _ask_operators(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule]) -> None:
     """Open a decision about a call, unless an equal call has just done so with any share of the key."""
     Key.objects.select_for_update(no_key=True).only("id").get(id=call.key.identity_id)
-    kind, subject = _kind(call, rule), subject_of(call, rule)
+    arguments = arguments_of(call, rule, instead_of) | shown_arguments(call)
+    replaces = REPLACES in arguments.get("shown", {})
+    kind, subject = _kind(call, rule), _subject_with_nonce(call, rule) if replaces else subject_of(call, rule)
     if audit.open_proposal(kind=kind, subject=subject) is None:
-        arguments = arguments_of(call, rule, instead_of) | shown_arguments(call)
         audit.request_decision(kind=kind, subject=subject, arguments=arguments, asked_by=call.actor)
         # The decision's event has locked the event log, so this count includes all simultaneous calls before this one.
         _check_open(call, at_most=MAX_OPEN)
@@ -161,6 +162,12 @@ def subject_of(call: GuardedCall, rule: Rule | None, share_id: UUID | None = Non
     return TH("asked", by, digest, *(name.encode() for name in call.origin.values())).hex()
 
 
+def _subject_with_nonce(call: GuardedCall, rule: Rule | None) -> str:
+    """Return the subject of the decision about a speed-up. Another nonce would pay again, and can't find it."""
+    subject = subject_of(call, rule)
+    return TH("asked nonce", subject.encode(), call.approval_id).hex() if "payment" in call.request else subject
+
+
 def _kind(call: GuardedCall, rule: Rule | None) -> str:
     return PassCall.name if rule is not None else call.action
 
@@ -168,5 +175,5 @@ def _kind(call: GuardedCall, rule: Rule | None) -> str:
 def _last(call: GuardedCall, rule: Rule | None) -> Decision | None:
     in_force = 2 * audit.PROPOSAL_LIFE + timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
     shares = recent_share_ids(call.key, in_force) if call.action == "sign" else []
-    aliases = [subject_of(call, rule, share_id) for share_id in shares]
+    aliases = [_subject_with_nonce(call, rule), *(subject_of(call, rule, share_id) for share_id in shares)]
     return audit.last_decision(kind=_kind(call, rule), subject=subject_of(call, rule), aliases=aliases)

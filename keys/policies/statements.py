@@ -4,7 +4,7 @@ The statement is computed again for each answer, and must keep its hash. So what
 stored in the decision's arguments, with its tokens' confirmed decimals. No name from the address book is part of it.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Any
 
@@ -19,7 +19,24 @@ from keys.selectors import public_key_hex
 from transactions.effects import Unreadable
 from transactions.ethereum import NotATransaction, Unsigned, describe, parse_transaction
 
-_COVERS = "one transaction with these effects and any nonce. Nothing is signed until the program repeats its call"
+REPLACES = "replaces_nonce"  # an entry of the statement, in decimal
+_ANY_NONCE = (
+    "this vertex's part in signing these effects with one nonce, which the caller chooses, at any price up to the "
+    "highest fee. The caller could spend other vertices' approvals on another nonce, and so pay again"
+)
+_SAME_NONCE = "these effects with only the nonce of the replaced payment, at any price up to the highest fee"
+_REPEAT = "Nothing is signed until the program repeats its call"
+_HISTORIES: list[Callable[[GuardedCall], bool]] = []
+
+
+def register_history(has_other_version: Callable[[GuardedCall], bool]) -> None:
+    """Register the function that finds whether this vertex has signed a call's payment with other fees."""
+    _HISTORIES.append(has_other_version)
+
+
+def coverage_of(shown: Mapping[str, Any]) -> str:
+    """Return the words for all that the approval of a request with `payment` passes."""
+    return _SAME_NONCE if REPLACES in shown else _ANY_NONCE
 
 
 def shown_arguments(call: GuardedCall) -> dict[str, Any]:
@@ -31,9 +48,12 @@ def shown_arguments(call: GuardedCall) -> dict[str, Any]:
     if reading is None:
         return {}
     effects, more = reading.effects, {} if reading.text is None else {"text_of_the_caller": reading.text}
+    if reading.nonce is not None and any(has_other_version(call) for has_other_version in _HISTORIES):
+        more[REPLACES] = str(reading.nonce)
     if "payment" in call.request:
         effects = (*effects[:-1], replace(effects[-1], amount=int(call.request["payment"]["max_fee"])))
-        more = {"data": f"0x{Unsigned.decode(call.message or b'').data.hex()}", "approval_covers": _COVERS}
+        more["data"] = f"0x{Unsigned.decode(call.message or b'').data.hex()}"
+        more["approval_covers"] = f"{coverage_of(more)}. {_REPEAT}"
     if call.is_psbt:
         more = {"txid": spend_of(call.key, call.request).txid}
     if call.request.get("derivation_path") and call.sender:

@@ -19,6 +19,7 @@ from keys.chains.table import family_of
 from keys.effects import effects_in, stored_effects
 from keys.models import KeyShare
 from keys.policies.check import Permit
+from keys.policies.request import GuardedCall
 from keys.signing_steps import SigningStep
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
@@ -26,7 +27,8 @@ from transactions.effects import Effect, Reading, Unreadable
 from transactions.ethereum import keccak256
 from vertex import redis_commands
 from wallets.history import queries
-from wallets.models import Payment
+from wallets.models import Payment, PaymentNote, PaymentRecord, PaymentTerm
+from wallets.models.history import UNSIGNED
 
 INTENT = "intent:"
 REFUSALS_A_DAY = 1_000  # of one caller
@@ -122,7 +124,7 @@ def _notes_of(step: SigningStep) -> Iterator[Note]:
     if step.signature is not None:  # its release has noted the rest
         note.transaction_hash = call.family.transaction_hash(call.request, call.sender, step.signature)
     elif pays and call.reading is not None:
-        note.slots = _slots(step.key.user_id, call.sender, call.reading, call.request)
+        note.slots = slots_of(step.key.user_id, call.sender, call.reading, call.request)
         if named := call.request.get("payment"):
             note.intent = _mark(INTENT, call.actor, call.sender, named["id"], _deeds(call.reading))
     if step.error is not None:
@@ -154,7 +156,7 @@ def version_note(version: Payment) -> Note | None:
             outcome=str(version.outcome) or ("signed" if version.signed else "may_be_signed"),
             digest=digest,
             message=_mark("message:", version.user_id, version.sender, digest),
-            slots=_slots(version.user_id, version.sender, reading, request),
+            slots=slots_of(version.user_id, version.sender, reading, request),
             effects=stored_effects(reading.effects) if has_run and version.mined_hash == version.hash else [],
             transaction_hash=(version.mined_hash if has_run else version.hash) or "",
             wallet_payment_id=version.id,
@@ -163,7 +165,20 @@ def version_note(version: Payment) -> Note | None:
     return None
 
 
-def _slots(user_id: UUID, sender: str, reading: Reading, request: Mapping[str, Any]) -> list[str]:
+def has_other_version(call: GuardedCall) -> bool:
+    """Return whether this vertex has sent its signature share for an Ethereum transaction that a call speeds up."""
+    if call.reading is None or not (slots := slots_of(call.key.user_id, call.sender, call.reading, call.request)):
+        return False
+    message = _mark("message:", call.key.user_id, call.sender, keccak256(call.message or b"").hex())
+    notes = PaymentNote.objects.filter(data__slots=slots).exclude(data__outcome__in=UNSIGNED)
+    if notes.exclude(data__message=message).exists():  # first, because a note can become a row meanwhile
+        return True
+    rows = PaymentRecord.objects.filter(id__in=PaymentTerm.objects.filter(text__in=slots).values("record_id"))
+    return any(row.is_released and message not in row.terms for row in rows)
+
+
+def slots_of(user_id: UUID, sender: str, reading: Reading, request: Mapping[str, Any]) -> list[str]:
+    """Return the marks of a request's nonce or inputs, each together with what it pays."""
     family = family_of(reading.chain)
     if not (used := [each for each in family.inputs(reading) or [family.slot(reading, sender)] if each]):
         return []
