@@ -232,6 +232,44 @@ def test_payments_of_an_earlier_release_are_listed_once(key, alice, monkeypatch)
     assert [each["caller"][:4] for each in listed(alice, outcome="signed", q=TO)] == ["peer", "user", "peer"]
 
 
+def old_version(price, tip=1, **changed):
+    """Return the fields of a request for a transaction. The prices are in gwei."""
+    prices = {"max_fee_per_gas": round(price * 10**9), "max_priority_fee_per_gas": round(tip * 10**9)}
+    usual = {"type": 2, "chain_id": 1, "nonce": 3, "gas": 21_000, "to": bytes.fromhex(TO[2:]), "value": 10**18}
+    return {"msg": Unsigned(**usual | {"data": b""} | prices | changed).encode(), "hash_algo": "keccak256"}
+
+
+TOKENS = {"to": b"\7" * 20, "value": 0, "gas": 61_237, "data": bytes.fromhex(f"a9059cbb{TO[2:]:0>64}{5:064x}")}
+# What a peer has signed under 0.2.0, and the position of the last version in each row.
+OLD_VERSIONS = {
+    "speed-up": ([old_version(21), old_version(42, 2)], [1]),
+    "two speed-ups": ([old_version(20.123456789), old_version(23, 1.1), old_version(26, 1.21)], [2]),
+    "only the later tip is usual": ([old_version(21, 0.0137), old_version(42, 2)], [1]),
+    "gas prices": ([old_version(20.123456789, type=0), old_version(31.987654321, type=0)], [1]),
+    "tokens": ([old_version(21, **TOKENS), old_version(42, 2, **TOKENS)], [1]),
+    "equal payment between": ([old_version(21), old_version(30, nonce=4), old_version(42, 2)], [2, 1]),
+    "dearer second payment": ([old_version(21), old_version(42, 2, nonce=4)], [0, 1]),
+    "other amount": ([old_version(21), old_version(42, 2, value=1)], [0, 1]),
+    "no proof": ([old_version(21, 1.234567891), old_version(42, 2)], [0, 1]),
+}
+
+
+@pytest.mark.check
+@pytest.mark.parametrize(("case", "is_listed"), [*((case, False) for case in OLD_VERSIONS), ("speed-up", True)])
+def test_peer_lists_old_versions_once_if_their_digests_prove_one_nonce(key, alice, case, is_listed):
+    versions, expected = OLD_VERSIONS[case]
+    items = [signed_data(key, each) for each in versions]
+    for item in items:
+        log(key, item, "requested", "released", "done")
+    if is_listed:  # by 0.3.0
+        from_log.read_log()
+    old_ids = [str(each.id) for each in PaymentRecord.objects.all()]
+    for _ in versions:
+        maintain_history()
+    assert [each.digest for each in PaymentRecord.objects.order_by("time")] == [items[x]["digest"] for x in expected]
+    assert {len(listed(alice, q=text)) for text in (*old_ids, *(item["digest"] for item in items))} == {1}
+
+
 @pytest.mark.check
 @pytest.mark.parametrize("is_upgraded", [False, True])
 @pytest.mark.parametrize(("verb", "expected"), [("speed-up", ["paid"]), ("cancel", ["cancelled", "paid"])])

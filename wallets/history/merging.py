@@ -1,7 +1,7 @@
 """The merging of notes into the rows of the list. Two messages that can both pay never share a row."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 
@@ -98,6 +98,11 @@ def merge(notes: Sequence[tuple[datetime, Note]]) -> None:
         changed.add(record)
         for mark in note.marks:
             known[mark] += [] if record in known[mark] else [record]
+    store(changed)
+
+
+def store(changed: Collection[PaymentRecord]) -> None:
+    """Store rows with their terms. The list must be `locked`."""
     PaymentRecord.objects.bulk_create(changed, update_conflicts=True, unique_fields=["id"], update_fields=_COLUMNS)
     PaymentTerm.objects.filter(record__in=changed).delete()
     terms = (PaymentTerm(record_id=each.id, text=text, time=each.time) for each in changed for text in each.terms)

@@ -11,13 +11,14 @@ from keys.retention import BATCH
 from wallets.ethereum.payments.retention import WAITING_LIFE
 from wallets.history.from_log import read_log
 from wallets.history.merging import locked
+from wallets.history.old_speed_ups import join_old_speed_ups
 from wallets.models import PaymentRecord
 from wallets.models.history import UNSIGNED
 
 
 def maintain_history() -> bool:
     """Read the log, end the waits that are over, and delete old unsigned rows. Return whether work may be left."""
-    has_more, now = read_log(), clock.now()
+    has_more, now = read_log() or join_old_speed_ups(), clock.now()
     decision = Decision.objects.filter(id=OuterRef("decision_id"))
     with locked():
         waiting = PaymentRecord.objects.filter(outcome="waiting")

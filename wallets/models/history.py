@@ -88,6 +88,7 @@ class PaymentCursor(models.Model):
 
     id = models.SmallIntegerField(primary_key=True, default=1)
     seq = models.BigIntegerField(default=0)
+    joined_until = models.DateTimeField(null=True)  # the time of the last row that `old_speed_ups` has examined
 
     class Meta:
         default_permissions = ()
