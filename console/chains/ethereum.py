@@ -34,7 +34,7 @@ class EthereumHints(Hints):
             return ""
         typed_fee, price = (number(wei, WEI_UNITS["gwei"]) for wei in (fee, fee // _LEAST_GAS))
         return (
-            f"a transaction needs at least {_LEAST_GAS:,} gas, so none passes while gas costs "
+            f"a payment needs at least {_LEAST_GAS:,} gas, so none passes while gas costs "
             f"more than {price} gwei. Only the cheapest chains ask so little. If {typed_fee} gwei is the price "
             f"of gas, write the whole fee: {coin.amount(fee * _LEAST_GAS)} for a plain transfer, "
             "and several times as much for tokens."

@@ -67,6 +67,12 @@ def test_history_warns_of_a_lost_period_and_reads_all_pages(run):
     assert (json.loads(result.stdout), [each.url.path for each in cluster.memories["a"].requests]) == ([], [*pages])
 
 
+def test_new_version_is_retried_with_the_callers_idempotency_key():
+    for route in (Vertex.speed_up_payment, Vertex.cancel_payment):
+        call = route("ab", idempotency_key="bump-1")
+        assert (call.creates, call.idempotency_key) == (True, "bump-1")
+
+
 def test_hash_may_be_bytes_and_a_speed_up_is_not_retried():
     call = Vertex.speed_up_payment(b"\xab")
     assert (call.path, call.repeatable) == (f"{PATH}/ab/speed-up", False)

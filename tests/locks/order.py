@@ -39,6 +39,7 @@ PARENTS = {
     "peers_signingrequest": {"requests_of_key"},
     "peers_standingapproval": {"peers_peer"},
     "wallets_paymentrecord": {"wallets_paymentcursor"},
+    "wallets_versionrequest": {"wallets_payment"},
     "wallets_paymentterm": {"wallets_paymentcursor"},
     "reshare_movedkey": {"peers_plan", "reshare_move"},
 }

@@ -1,7 +1,11 @@
-"""One account on a chain, behind a node that admits and replaces transactions as geth's pool does.
+"""One account on a chain, behind a node that admits and replaces transactions. This model runs no code.
 
-The rules are those of go-ethereum's `core/txpool/validation.go`, `legacypool/list.go`, `eth/gasestimator` and
-`RPCTxFeeCap`, with the default settings, after the fork Osaka. This model runs no code.
+The rules come from these sources, with their default settings:
+
+* geth after Osaka: `core/txpool/validation.go`, `legacypool/list.go`, `eth/gasestimator` and `RPCTxFeeCap`.
+* Glamsterdam: EIP-2780, EIP-7954 and EIP-8037, with geth's pull requests 34841 and 35592. Data keeps Osaka's prices.
+* Besu: `TransactionReplacementByFeeMarketRule` and `TransactionReplacementByGasPriceRule`.
+* Nitro: "Nonce management" in Arbitrum's manual.
 """
 
 import time
@@ -19,11 +23,14 @@ Json = dict[str, Any]
 # The fields in which other nodes differ.
 NODES = {
     "geth": {},
-    "besu": {"proposes_from_the_past": True},
+    "glamsterdam": {"fork": "glamsterdam"},
+    "besu": {"proposes_from_the_past": True, "compares_effective_prices": True},
+    "nitro": {"chain": 42161, "least_tip": 0, "tip": 0, "data_gas": 9_000, "max_size": 95_000}
+    | {"has_pool": False, "keeps_state": False},
     "bor": {"chain": 137, "least_tip": 25 * GWEI, "tip": 30 * GWEI},
     "op-geth": {"chain": 10, "data_fee": 10**13},
-    "nitro": {"chain": 42161, "least_tip": 0, "tip": 0, "data_gas": 9_000, "max_size": 95_000},
 }
+NEW_ACCOUNT_GAS = 183_600
 
 
 class Refusal(Exception):
@@ -61,7 +68,10 @@ class Signed:
 
 @dataclass(kw_only=True)
 class Pool:
-    """Each block has one transaction, and the first `final` ones are finalized. `signed` has all that exist."""
+    """Each block has one transaction, and the first `final` ones are finalized. `signed` has all that exist.
+
+    Only the addresses in `contracts` have code. Other recipients exist once they have received something.
+    """
 
     chain: int = 1
     base_fee: int | None = 10 * GWEI
@@ -70,7 +80,12 @@ class Pool:
     max_size: int = 128 << 10
     data_fee: int = 0
     data_gas: int = 0
-    has_osaka: bool = True
+    fork: str = "osaka"
+    has_pool: bool = True
+    has_finality: bool = True
+    keeps_state: bool = True
+    compares_effective_prices: bool = False
+    contracts: tuple[str, ...] = ()
     proposes_from_the_past: bool = False
     funds: int = 100 * ETHER
     mines: bool = True
@@ -80,6 +95,7 @@ class Pool:
     mined: list[Signed] = field(default_factory=list)
     pool: dict[int, Signed] = field(default_factory=dict)
     signed: list[Signed] = field(default_factory=list)
+    out_of_gas: set[str] = field(default_factory=set)
 
     @property
     def balance(self) -> int:
@@ -88,35 +104,59 @@ class Pool:
     def _cost(self, signed: Signed) -> int:
         return signed.transaction.value + signed.transaction.max_fee + self.data_fee
 
-    def _least_gas(self, data: bytes, *, creates: bool) -> int:
-        if creates and len(data) > 49_152:
+    def _least_gas(self, to: bytes | None, value: int, data: bytes) -> int:
+        is_repriced = self.fork == "glamsterdam"
+        if to is None and len(data) > (131_072 if is_repriced else 49_152):
             raise Refusal("max initcode size exceeded")
         tokens = 4 * len(data) - 3 * data.count(0)
-        creation = 32_000 + 2 * -(-len(data) // 32) if creates else 0
-        return 21_000 + max(4 * tokens + creation, 10 * tokens) + self.data_gas
+        base = 21_000
+        if is_repriced and to in (None, bytes.fromhex(SENDER[2:])):
+            base = 12_000
+        elif is_repriced and not value:
+            base = 15_000
+        creation = (11_000 if is_repriced else 32_000) + 2 * -(-len(data) // 32) if to is None else 0
+        return base + max(4 * tokens + creation, 10 * tokens) + self.data_gas
+
+    def _needed_gas(self, to: bytes | None, value: int, data: bytes) -> int:
+        """Return the gas with which a transaction succeeds. The pool doesn't check the gas for a new account."""
+        paid = (each.transaction for each in self.mined if each.hash not in self.out_of_gas)
+        existing = {bytes.fromhex(SENDER[2:]), *(sent.to for sent in paid if sent.value)}
+        is_new = self.fork == "glamsterdam" and (to is None or (value and to not in existing))
+        return self._least_gas(to, value, data) + (NEW_ACCOUNT_GAS if is_new else 0)
+
+    def _replaces(self, new: Signed, old: Signed) -> bool:
+        if not self.compares_effective_prices:
+            return all(
+                bid > held and bid >= held * 110 // 100 for bid, held in zip(new.prices, old.prices, strict=True)
+            )
+        if new.transaction.type < 2 and old.transaction.type < 2:
+            return new.prices[0] > old.prices[0] * 110 // 100
+        bid, held = (min(cap, self.base_fee + tip) for cap, tip in (new.prices, old.prices))
+        return 100 * bid >= 110 * held or bid == held <= self.base_fee
 
     def submit(self, signed: Signed) -> str:
         sent, held = signed.transaction, self.pool.get(signed.transaction.nonce)
-        bids = zip(signed.prices, held.prices, strict=True) if held else ()
         faults = {
             "tx fee exceeds the configured cap": sent.max_fee > ETHER,
             "already known": held == signed,
             "oversized data": len(signed.raw) > self.max_size,
             "transaction type not supported": sent.type == 2 and self.base_fee is None,
-            "transaction gas limit too high": self.has_osaka and sent.gas > 2**24,
+            "transaction gas limit too high": self.fork == "osaka" and sent.gas > 2**24,
             "exceeds block gas limit": sent.gas > BLOCK_GAS,
             "max priority fee per gas higher than max fee per gas": signed.prices[1] > signed.prices[0],
             "invalid sender": sent.chain_id != self.chain,
-            "intrinsic gas too low": sent.gas < self._least_gas(sent.data, creates=sent.to is None),
+            "intrinsic gas too low": sent.gas < self._least_gas(sent.to, sent.value, sent.data),
             "transaction gas price below minimum": signed.prices[1] < self.least_tip,
             "nonce too low": sent.nonce < len(self.mined),
             "insufficient funds": sum(map(self._cost, (self.pool | {sent.nonce: signed}).values())) > self.balance,
-            "replacement transaction underpriced": any(new <= old or new < old * 110 // 100 for new, old in bids),
+            "replacement transaction underpriced": held and not self._replaces(signed, held),
+            "nonce too high": not self.has_pool and sent.nonce > len(self.mined),
+            "max fee per gas less than block base fee": not self.has_pool and signed.prices[0] < self.base_fee,
         }
         for text in filter(faults.get, faults):
             raise Refusal(text)
         self.pool[sent.nonce] = signed
-        if self.mines:
+        if self.mines or not self.has_pool:
             self.mine()
         return signed.hash
 
@@ -126,7 +166,11 @@ class Pool:
 
     def include(self, signed: Signed) -> None:
         """Mine a transaction, whatever this node's pool has."""
-        assert signed.transaction.nonce == len(self.mined)
+        sent = signed.transaction
+        assert sent.nonce == len(self.mined)
+        self.out_of_gas.discard(signed.hash)
+        if sent.gas < self._needed_gas(sent.to, sent.value, sent.data):
+            self.out_of_gas.add(signed.hash)
         self.pool.pop(len(self.mined), None)
         self.mined.append(signed)
 
@@ -136,16 +180,16 @@ class Pool:
 
     def _estimate(self, call: Json) -> int:
         data = bytes.fromhex(call["data"][2:])
-        least = self._least_gas(data, creates="to" not in call)
+        least = self._needed_gas(bytes.fromhex(call["to"][2:]) if "to" in call else None, int(call["value"], 16), data)
         bound = int(call.get("gas", hex(BLOCK_GAS)), 16)
-        if "to" not in call and data[2:3] == b"\x1e" and not self.has_osaka:
-            raise Refusal("invalid opcode: CLZ")
         if least > bound:
             raise Refusal("gas required exceeds allowance")
         return min(bound, least * 101 // 100 if data else least)
 
     def truth(self, method: str, params: list[Any]) -> Any:
         """Return the result of a JSON-RPC call."""
+        if "finalized" in params and not self.has_finality:
+            raise Refusal("finalized block not found")
         match method, params:
             case "eth_sendRawTransaction", [raw]:
                 return self.submit(next(each for each in self.signed if f"0x{each.raw.hex()}" == raw))
@@ -153,18 +197,24 @@ class Pool:
                 return next((each.json for each in (*self.mined, *self.pool.values()) if each.hash == wanted), None)
             case "eth_getTransactionReceipt", [wanted]:
                 blocks = (hex(number) for number, each in enumerate(self.mined, 1) if each.hash == wanted)
-                receipt = {"transactionHash": wanted, "status": hex(not self.reverts)}
+                receipt = {"transactionHash": wanted, "status": hex(not self.reverts and wanted not in self.out_of_gas)}
                 return next((receipt | {"blockNumber": each} for each in blocks), None)
             case "eth_getTransactionCount", [_, block]:
                 pending = next(each for each in count(len(self.mined)) if each not in self.pool)
                 tags = {"latest": len(self.mined), "pending": pending, "finalized": self.final}
-                return hex(tags[block]) if block in tags else block
+                number = tags[block] if block in tags else int(block, 16)
+                if number < len(self.mined) and not self.keeps_state:
+                    raise Refusal("missing trie node")
+                return hex(number)
             case "eth_getBlockByNumber", [number, True]:
                 listed = [each.json for each in self.mined[int(number, 16) - 1 :][:1]]
                 return {"transactions": listed, "timestamp": hex(int(time.time()) - self.age_of_blocks)}
-            case "eth_getBlockByNumber", _:
+            case "eth_getBlockByNumber", [tag, _]:
                 fee = {} if self.base_fee is None else {"baseFeePerGas": hex(self.base_fee)}
-                return {"number": hex(len(self.mined)), "gasLimit": hex(BLOCK_GAS), **fee}
+                number = self.final if tag == "finalized" else len(self.mined)
+                return {"number": hex(number), "gasLimit": hex(BLOCK_GAS), **fee}
+            case "eth_getCode", [address, _]:
+                return "0x00" if address in self.contracts else "0x"
             case "eth_estimateGas", [call]:
                 return hex(self._estimate(call))
             case "eth_call", [{"to": "0x420000000000000000000000000000000000000F", "data": data}, _]:

@@ -3,7 +3,7 @@
 import secrets
 import threading
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import partial
 from typing import Any
@@ -26,7 +26,7 @@ from tests.keys.views.test_keys import SECRET, new_active_key
 from tests.peers.made import new_peer
 from tests.wallets.nodes import Asked, scripted_node
 from tests.wallets.pool import ETHER, NODES, SENDER, Json, Pool, Refusal, Signed
-from transactions.ethereum import Unsigned
+from transactions.ethereum import Unsigned, keccak256
 from vertex.errors import ApiError
 from wallets.ethereum.payments import watching
 from wallets.models import Payment
@@ -80,12 +80,17 @@ class Scene(Pool):
         self.error = answer.get("error")
         return answer["result"] if self.error is None else self.error["data"]["err_type"]
 
-    def order(self, verb: str, payment: str, **fees: Any) -> Json:
+    def order(self, verb: str, payment: str, key: str | None = None, **fees: Any) -> Json:
         """Return the answer to `speed-up` or `cancel`."""
-        return self.api.call(f"POST /wallets/payments/{payment}/{verb}", fees).json()
+        headers = {"idempotency_key": key} if key else {}
+        return self.api.call(f"POST /wallets/payments/{payment}/{verb}", fees, **headers).json()
 
     def shown(self, payment: str) -> Json:
         return self.api.call(f"GET /wallets/payments/{payment}").json()
+
+    @property
+    def advice(self) -> str | None:
+        return self.error and self.error["data"].get("advice")
 
     def paid(self) -> list[tuple[int, str, int]]:
         """Return nonce, recipient and value of the mined transactions."""
@@ -155,6 +160,12 @@ class Scene(Pool):
                 asked.answer(429, error={"code": 429, "message": "compute units per second exceeded"})
             else:
                 asked.close() if result is SILENCE else asked.answer(result=result)
+
+
+def signed_elsewhere(scene: Scene, **changed: Any) -> Signed:
+    """Return a transaction like the first one, which the vertex doesn't know."""
+    sent = replace(scene.signed[0].transaction, **changed)
+    return Signed(sent, signature_of(keccak256(sent.encode())))
 
 
 def refusing(message: str, *, although_done: bool = False) -> Callable[[Callable[[], Any]], Any]:

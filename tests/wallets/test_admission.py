@@ -1,10 +1,10 @@
-"""The vertex signs what the chain's node takes, and refuses the rest before it has a nonce."""
+"""The vertex signs what the chain's node takes. It refuses beforehand only on the word of the node."""
 
 import pytest
 
 from tests.wallets.cases import NAMED, ONCE, SEND, UNSURE
-from tests.wallets.pool import ETHER, GWEI, NODES
-from tests.wallets.scene import BUSY, PAYMENT, URL, refusing, scene
+from tests.wallets.pool import ETHER, GWEI, NODES, SENDER
+from tests.wallets.scene import BUSY, FRIEND, OTHER, PAYMENT, URL, refusing, scene
 
 __all__ = ["scene"]
 DATA, TIP = "0x" + "11" * 1_000, "maxPriorityFeePerGas"
@@ -19,27 +19,36 @@ def sweep(spare):
 
 
 CHEAP = {"maxFeePerGas": hex(20 * GWEI)}
+MEMO = {"to": OTHER, "data": "0x01"}
 ROOMY = CHEAP | {"gas": hex(2_000_000)}
 # For each node: the words of a refusal, its request, and the nearest request that passes.
 BORDERS = {
     "geth": [
-        ("gas limit too high", CHEAP | {"gas": hex(25_000_000)}, CHEAP | {"gas": hex(2**24)}),
         ("max initcode size", deployment(50_000, **ROOMY), deployment(49_152, **ROOMY)),
         ("max initcode size", deployment(49_153), deployment(49_152)),
         ("intrinsic gas too low", {"data": DATA, "gas": hex(40_000)}, {"data": DATA}),
         ("intrinsic gas too low", {"data": DATA, "gas": hex(60_999)}, {"data": DATA, "gas": hex(61_000)}),
-        ("a tip of at least 1 wei", {TIP: "0x0"}, {TIP: "0x1"}),
+        ("intrinsic gas too low", {"gas": 0}, {"gas": 21_000}),
         ("exceeds the configured cap", ROOMY | {"maxFeePerGas": 500 * GWEI + 1}, ROOMY | {"maxFeePerGas": 500 * GWEI}),
     ],
-    "bor": [
-        ("25,000,000,000 wei", {TIP: 25 * GWEI - 1}, {TIP: 25 * GWEI}),
-        ("25,000,000,000 wei", {"maxFeePerGas": 24 * GWEI}, {"type": 0}),
+    "glamsterdam": [
+        ("intrinsic gas too low", {"to": SENDER, "gas": 11_999}, {"to": SENDER, "gas": 12_000}),
+        ("intrinsic gas too low", {"value": 0, "gas": 14_999}, {"value": 0, "gas": 15_000}),
+        ("needs 204,600", {"gas": 21_000}, {"gas": 204_600}),
+        ("needs 21,000", {"gas": 20_999}, {"gas": 21_000}),
+        ("intrinsic gas too low", MEMO | {"gas": 30_000}, MEMO | {"gas": 204_640}),
+        ("block gas limit", CHEAP | {"gas": 30_000_001}, CHEAP | {"gas": 25_000_000}),
+        ("max initcode size", deployment(131_073, **ROOMY), deployment(50_000, **ROOMY)),
     ],
     "op-geth": [("insufficient funds", sweep(10**13 - 1), sweep(10**13))],
-    "nitro": [
-        ("intrinsic gas too low", {"gas": hex(21_000)}, {"gas": hex(30_000), TIP: "0x0"}),
-        ("oversized data", {"data": "0x" + "00" * 95_000}, {"data": "0x" + "00" * 94_800}),
-    ],
+    "nitro": [("intrinsic gas too low", {"gas": hex(21_000)}, {"gas": hex(30_000), TIP: "0x0"})],
+}
+# Rules that no node states: the node, a request that it refuses, the remedy, and the setting of a node that takes it.
+UNSTATED = {
+    "a tip of 0": ("geth", {TIP: 0}, "speed-up", {"least_tip": 0}),
+    "Polygon's least tip": ("bor", {TIP: GWEI}, "speed-up", {"least_tip": 1}),
+    "the cap on gas": ("geth", CHEAP | {"gas": 25_000_000}, "speed-up", {"fork": "prague"}),
+    "the size": ("nitro", {"data": "0x" + "00" * 95_000}, "cancel", {"max_size": 128 << 10}),
 }
 
 
@@ -49,25 +58,39 @@ def test_refusal_before_signing_is_at_the_nodes_border(scene, node):
     for words, refused, passing in BORDERS[node]:
         assert (scene.pay(**refused), words in scene.error["message"]) == ("executor_result", True), words
         assert scene.pay(**passing) == scene.signed[-1].hash, scene.error
-        assert scene.signed == scene.mined
+        assert (scene.signed, scene.out_of_gas) == (scene.mined, set())
 
 
-def test_chain_without_a_cap_takes_more_gas(scene):
-    scene.has_osaka = False
-    assert scene.pay(**CHEAP, gas=hex(25_000_000)) == scene.mined[0].hash
+@pytest.mark.parametrize("rule", UNSTATED)
+def test_node_judges_a_rule_that_it_does_not_state(scene, rule):
+    node, request, remedy, lenient = UNSTATED[rule]
+    scene.become(node)
+    assert (scene.pay("A", **request), scene.advice) == (UNSURE, "replace")
+    scene.order(remedy, scene.error["data"]["payment_id"])
+    assert scene.mined == [scene.signed[1]]
+    scene.become(node, **lenient)
+    assert scene.pay("B", **request) == scene.mined[1].hash
+
+
+def test_margin_on_an_estimate_causes_no_refusal(scene):
+    scene.base_fee = scene.tip = 1
+    for fork, estimate, gas in (("osaka", 16_000_000, 2**24), ("glamsterdam", 20_000_000, 25_000_000)):
+        scene.fork, scene.lies["eth_estimateGas"] = fork, lambda truth, estimate=estimate: hex(estimate)
+        assert (scene.pay(data="0x01"), scene.mined[-1].transaction.gas) == (scene.signed[-1].hash, gas)
 
 
 def test_named_gas_passes_a_call_that_depends_on_an_unmined_one(scene):
-    reverts = refusing("execution reverted")
-    scene.lies["eth_estimateGas"] = lambda truth: reverts(truth) if PAYMENT["to"] in str(truth.args) else truth()
-    assert scene.pay(data="0x12345678", gas=hex(90_000)) == scene.mined[0].hash
+    scene.contracts = (FRIEND,)
+    for early in (refusing("execution reverted"), lambda truth: hex(100_000)):
+        scene.lies["eth_estimateGas"] = lambda truth, lie=early: lie(truth) if FRIEND in str(truth.args) else truth()
+        assert scene.pay(data="0x12345678", gas=hex(90_000)) == scene.mined[-1].hash
 
 
 @pytest.mark.parametrize("node", NODES)
 def test_proposed_tip_is_one_that_the_node_takes(scene, node):
     scene.become(node)
     assert (scene.pay(), scene.mined[0].prices[1]) == (scene.mined[0].hash, max(scene.tip, 1))
-    scene.proposes_from_the_past = True
+    scene.become(node, proposes_from_the_past=True, least_tip=1)
     for lie in (refusing("method not found"), lambda truth: "0x0"):
         scene.lies["eth_maxPriorityFeePerGas"] = lie
         assert scene.pay() == scene.mined[-1].hash

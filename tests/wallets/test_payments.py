@@ -217,7 +217,6 @@ UNSENDABLE = {
     "exceeds block gas limit": (NAMED | {"gas": hex(30_000_001)}, {}),
     "less than block base fee": ({"maxFeePerGas": "0x1"}, {}),
     "500 unmined transactions": ({}, {COUNT: lambda truth: hex(500 * (truth.args[1][1] == "pending"))}),
-    "oversized data": ({"data": "0x" + "00" * 131_001, "gas": hex(600_000)}, {}),
     "nonce too low": (NAMED, {COUNT: lambda truth: "0x1"}),
 }
 

@@ -140,6 +140,7 @@ def test_other_payment_takes_a_held_nonce_only_with_higher_fees(scene: Scene) ->
 def test_only_payments_that_no_request_can_continue_are_deleted(scene: Scene) -> None:
     limit(scene, approve_above=ETHER, max_amount=2 * ETHER)
     scene.pay(value="0x1")
+    scene.finalize()
     scene.work(2, later=HOUR)
     scene.lies[SEND] = refusing("down")
     assert [scene.pay(value=hex(each * ETHER)) for each in (1, 2, 3)] == [UNSURE, REFUSED, REFUSED]

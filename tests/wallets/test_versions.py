@@ -1,6 +1,5 @@
 """A payment, its speed-ups and its cancellation have one nonce, one count and one outcome."""
 
-from dataclasses import replace
 from importlib import import_module
 
 import pytest
@@ -11,9 +10,8 @@ from django.db.models.functions import Now
 from audit.models import Decision
 from tests.keys.policed import decide_waiting_call
 from tests.wallets.cases import HIGHER, HOUR, NAMED, ONCE, REFUSED, SEND, UNSURE, limit
-from tests.wallets.pool import ETHER, GWEI, SENDER, Signed
-from tests.wallets.scene import BUSY, FRIEND, OTHER, refusing, scene, signature_of
-from transactions.ethereum import keccak256
+from tests.wallets.pool import ETHER, GWEI, SENDER
+from tests.wallets.scene import BUSY, FRIEND, OTHER, refusing, scene, signed_elsewhere
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
 
@@ -34,11 +32,6 @@ def leave_open(scene, key=None):
     assert scene.pay(key) == UNSURE
     scene.lies = {}
     scene.work()
-
-
-def signed_elsewhere(scene, **changed):
-    sent = replace(scene.signed[0].transaction, **changed)
-    return Signed(sent, signature_of(keccak256(sent.encode())))
 
 
 @pytest.mark.parametrize(("key", "other_key", "mined"), [("A", None, 1), ("A", "A", 0), (None, "B", 1)])
@@ -89,17 +82,17 @@ def test_named_nonce_that_asks_for_more_never_gets_the_old_bytes(scene):
         before = scene.pool[0].hash
         assert [scene.pay("A", nonce=0, **more) for _ in range(2)] == [scene.pool[0].hash] * 2 != [before] * 2
     assert (scene.pay(nonce=0, gasPrice=91 * GWEI), scene.error["data"]["advice"]) == (UNSURE, "replace")
-    assert f"at least gasPrice {99 * GWEI}" in scene.error["message"]
+    assert "replacement transaction underpriced" in scene.error["message"]
     scene.base_fee = 100 * GWEI
     scene.pool.clear()
-    assert (scene.pay("A", nonce=0, maxFeePerGas=300 * GWEI), len(scene.signed)) == (scene.pool[0].hash, 6)
+    assert (scene.pay("A", nonce=0, maxFeePerGas=300 * GWEI), len(scene.signed)) == (scene.pool[0].hash, 7)
 
 
 def test_key_without_a_nonce_speeds_up_only_for_a_full_fee_bump(scene):
     first = scene.pay("A", maxFeePerGas=20 * GWEI)
     assert scene.pay("A", maxFeePerGas=21 * GWEI, gas=22_000) == first
     assert scene.pay("A", maxFeePerGas=22 * GWEI) == scene.pool[0].hash != first
-    assert (scene.pay("A", maxFeePerGas=50 * GWEI, **{TIP: GWEI}), TIP in scene.error["message"]) == (UNSURE, True)
+    assert (scene.pay("A", maxFeePerGas=50 * GWEI, **{TIP: GWEI}), scene.advice) == (UNSURE, "replace")
 
 
 @pytest.mark.parametrize("corrected", [{"gas": 21_000, "maxFeePerGas": 20 * GWEI}, {}, NOTHING])
@@ -112,20 +105,22 @@ def test_any_price_replaces_what_the_node_has_never_taken(scene, corrected):
     assert (scene.pool[0], scene.pool[0].prices[0] < 22 * GWEI) == (scene.signed[1], True)
 
 
-def test_cancellation_outbids_both_prices_or_is_not_signed(scene):
+def test_cancellation_that_raises_no_price_is_not_signed(scene):
     scene.pay()
-    assert scene.pay(**NOTHING, maxFeePerGas=60 * GWEI, **{TIP: GWEI}) == "executor_result"
-    assert f"{TIP} {GWEI * 11 // 10}" in scene.error["message"]
+    assert scene.pay(**NOTHING, maxFeePerGas=21 * GWEI, **{TIP: GWEI}) == "executor_result"
+    assert "replacement transaction underpriced" in scene.error["message"]
     assert scene.pay(**NOTHING, maxFeePerGas=60 * GWEI) == scene.pool[0].hash == scene.signed[1].hash
 
 
 def test_other_payment_with_the_same_nonce_is_not_raised_to_replace(scene):
     first = scene.pay()
-    assert (scene.pay(to=OTHER, nonce=0), scene.pool[0].hash) == ("executor_result", first)
+    for fees in ({}, {"maxFeePerGas": 22 * GWEI}):
+        assert (scene.pay(to=OTHER, nonce=0, **fees), scene.pool[0].hash) == ("executor_result", first)
 
 
 @pytest.mark.parametrize("end", ["finalized", "an hour", "undone"])
 def test_caller_may_pay_anew_only_after_a_final_cancellation(scene, end):
+    scene.has_finality = end != "an hour"
     leave_open(scene)
     scene.pay(**NOTHING)
     assert scene.pay(**FASTER) == UNSURE

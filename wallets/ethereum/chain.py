@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -11,7 +11,7 @@ from django.db import connection
 
 from vertex.errors import ApiError
 from wallets.ethereum.node import Node, NodeError, NodeRefused, NodeUnavailable, Question, node_of
-from wallets.ethereum.params import MAX_NONCE
+from wallets.ethereum.params import MAX_NONCE, BadParams, quantity
 from wallets.signing import Asker
 from wallets.steps import Steps
 
@@ -96,6 +96,14 @@ def count_in(question: Question) -> int:
     if (count := question.number()) >= MAX_NONCE // 2:
         raise NodeUnavailable("it reports an impossible nonce")
     return count
+
+
+def block_number(answer: Any) -> int:
+    """Return a block's number from a node's answer. Raise NodeUnavailable."""
+    with suppress(BadParams):
+        if (number := quantity("", answer)) <= MAX_NONCE:
+            return number
+    raise NodeUnavailable("it reports an impossible block number")
 
 
 def reason_of(error: NodeError) -> str:

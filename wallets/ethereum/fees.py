@@ -9,34 +9,33 @@ from wallets.ethereum.chain import Chain
 from wallets.ethereum.node import NodeRefused, NodeUnavailable
 from wallets.ethereum.params import BadParams, TransactionRequest, quantity
 
-_LEAST_TIPS = dict.fromkeys((137, 80002), 25 * 10**9)  # of Bor's pool, on Polygon and its test network
 _QUESTIONS = (("eth_getBlockByNumber", "latest", False), ("eth_gasPrice",), ("eth_maxPriorityFeePerGas",))
 
 
 @dataclass(frozen=True)
 class Market:
-    """The chain's latest block, and the node's proposals. `base_fee` is None on a chain without EIP-1559.
-
-    The node's pool takes no tip below `least_tip`.
-    """
+    """The chain's latest block, and the node's proposals. `base_fee` is None on a chain without EIP-1559."""
 
     base_fee: int | None
     gas_limit: int
     gas_price: int
     tip: int
-    least_tip: int
 
     @property
     def next_base_fee(self) -> int:
-        """The highest base fee that the next block can have."""
+        """The base fee with room for one full block."""
         return (self.base_fee or 0) * 9 // 8
+
+    def effective_price(self, transaction: Unsigned) -> int:
+        """Return the price that a transaction would pay now."""
+        return min(transaction.max_fee_per_gas, (self.base_fee or 0) + tip_of(transaction))
 
 
 @dataclass(frozen=True)
 class Rivals:
     """The signed transactions that have the nonce of a new one.
 
-    The new one is refused unless it replaces all that are `held`. The prices that its request leaves open exceed those
+    The new one is refused unless it outbids all that are `held`. The prices that its request leaves open exceed those
     of the `sent` ones. They also exceed those of the `untaken` ones, unless their price looks mistyped.
     """
 
@@ -44,6 +43,28 @@ class Rivals:
     sent: Sequence[Unsigned] = ()
     untaken: Sequence[Unsigned] = ()
     ceiling: int = 0  # the fee in wei that the vertex may choose, if that is above VERTEX_ETHEREUM_MAX_FEE
+    is_meant: bool = False  # whether the new one speeds them up or cancels them
+
+    def fault(self, given: Unsigned) -> str:
+        """Return the reason why a transaction doesn't outbid those `held`, or empty text.
+
+        The node judges a speed-up that raises any price. Another payment must raise both by a tenth, because it may
+        have the nonce by mistake.
+        """
+        price, tip = usual_bump(self.held)
+        if self.is_meant:
+            outbids = all(
+                given.max_fee_per_gas > old.max_fee_per_gas or tip_of(given) > tip_of(old) for old in self.held
+            )
+        else:
+            outbids = given.max_fee_per_gas >= price and tip_of(given) >= tip
+        if outbids:
+            return ""
+        needed = f"gasPrice {price}" if given.type < 2 else f"maxFeePerGas {price} and maxPriorityFeePerGas {tip}"
+        return (
+            f"replacement transaction underpriced: a signed transaction has nonce {given.nonce}. To replace it, offer "
+            f"at least {needed} (wei, decimal)"
+        )
 
     def to_exceed(self, market: Market) -> list[Unsigned]:
         """Return the transactions whose prices the vertex's own choice must exceed."""
@@ -68,9 +89,8 @@ def market_of(chain: Chain) -> Market:
         proposed = tip.number()
     except NodeRefused:  # it lacks the method
         proposed = max(gas_price - (base_fee or 0), min(gas_price, 1))
-    least = _LEAST_TIPS.get(chain.id, min(proposed, 1))  # geth demands 1 wei, and never proposes 0
     # Only a chain without any fees gets no tip, because its accounts may have no balance.
-    return Market(base_fee, gas_limit, gas_price, max(proposed, least, min(base_fee or 0, 1)), least)
+    return Market(base_fee, gas_limit, gas_price, max(proposed, min(base_fee or 0, 1)))
 
 
 def _block(answer: Any) -> tuple[int | None, int]:
@@ -83,11 +103,14 @@ def _block(answer: Any) -> tuple[int | None, int]:
 
 
 def with_fees(request: TransactionRequest, market: Market, above: Sequence[Unsigned] = ()) -> TransactionRequest:
-    """Return the request with a type and all prices. Those that it leaves open are an eighth `above` these others."""
+    """Return the request with a type and all prices. Those that it leaves open are an eighth `above` these others.
+
+    geth compares the highest price and the tip, and Besu the effective price. All three rise, so one signature serves.
+    """
     raised_price = max((each.max_fee_per_gas * 9 // 8 + 1 for each in above), default=0)
-    raised_tip = max((tip_of(each) * 9 // 8 + 1 for each in above), default=0)
+    raised_tip = max((tip_of(old) + market.effective_price(old) // 8 + 1 for old in above), default=0)
     if request.type in (0, 1) or (request.type is None and market.base_fee is None):
-        proposed = max(market.gas_price, market.next_base_fee + market.least_tip, raised_price)
+        proposed = max(market.gas_price, market.next_base_fee + min(market.tip, 1), raised_price)
         kind = request.type or (1 if request.access_list else 0)
         return replace(request, type=kind, price=proposed if request.price is None else request.price)
     tip = max(market.tip, raised_tip) if request.tip is None else request.tip
@@ -101,8 +124,8 @@ def tip_of(transaction: Unsigned) -> int:
     return transaction.max_fee_per_gas if transaction.type < 2 else transaction.max_priority_fee_per_gas
 
 
-def to_replace(held: Sequence[Unsigned]) -> tuple[int, int]:
-    """Return the lowest price and tip that replace these transactions. Pools demand a tenth more of both."""
+def usual_bump(held: Sequence[Unsigned]) -> tuple[int, int]:
+    """Return the price and tip with which wallets replace these transactions: a tenth more of both."""
     if not held:
         return 0, 0
     price, tip = max(each.max_fee_per_gas for each in held), max(map(tip_of, held))

@@ -6,9 +6,9 @@ from django.conf import settings
 
 from transactions.chains import amount
 from transactions.ethereum import Unsigned
+from vertex.chain_settings import COIN
 from vertex.errors import ApiError
 from wallets.ethereum import admission, fees
-from wallets.ethereum.admission import MAX_GAS, PLAIN_GAS
 from wallets.ethereum.chain import Chain, before_signing, count_in, pause
 from wallets.ethereum.fees import Market, Rivals
 from wallets.ethereum.node import NodeUnavailable, Question
@@ -16,6 +16,9 @@ from wallets.ethereum.params import MAX_NONCE, TransactionRequest
 from wallets.steps import Steps
 
 MAX_PENDING = 500  # unmined transactions of an account. More are taken for an error of the node
+# These two only keep the vertex from adding to the node's estimate of the gas. They refuse nothing.
+_EXACT_UP_TO = 21_000  # for a transfer, which then has no part whose cost varies
+_COMMON_CAP = 2**24  # of chains with EIP-7825
 
 
 @dataclass(frozen=True)
@@ -62,10 +65,11 @@ def to_send(chain: Chain, request: TransactionRequest, rivals: Rivals) -> Steps[
         mined = count_in(count)
         if request.nonce is None:
             given = replace(given, nonce=max(given.nonce, mined))  # a block may have come between the two answers
-        fault = _nonce_fault(request, given, mined) or admission.known_fault(given, market, rivals.held)
+        fault = _nonce_fault(request, given, mined) or admission.block_fault(given, market)
+        fault = fault or _fee_fault(given) or rivals.fault(given)
         if fault := fault or (yield from admission.gas_fault(chain, request)):
             raise ApiError("executor_result", f"nothing was signed: {fault}")
-        replacing, _ = fees.to_replace([*rivals.held, *rivals.to_exceed(market)])
+        replacing, _ = fees.usual_bump([*rivals.held, *rivals.to_exceed(market)])
         least_price = max(market.next_base_fee + given.max_priority_fee_per_gas, replacing)
         data_fee = yield from admission.data_fee(chain, given)
         return Proposal(request, given, mined, balance.number(), least_price, data_fee)
@@ -85,7 +89,7 @@ def _filled(chain: Chain, request: TransactionRequest, rivals: Rivals) -> Steps[
     market = fees.market_of(chain)
     filled = fees.with_fees(request, market, rivals.to_exceed(market))
     if estimate is not None:
-        filled = replace(filled, gas=_gas(estimate, market))
+        filled = replace(filled, gas=_gas(request, estimate, market))
     if count is not None:
         filled = replace(filled, nonce=count_in(count))
     transaction = filled.unsigned()
@@ -97,11 +101,23 @@ def _filled(chain: Chain, request: TransactionRequest, rivals: Rivals) -> Steps[
     return transaction, market
 
 
-def _gas(question: Question, market: Market) -> int:
-    if not PLAIN_GAS <= (estimate := question.number()) <= MAX_NONCE // 2:
+def _gas(request: TransactionRequest, question: Question, market: Market) -> int:
+    """Return the node's estimate with a margin, because the state may change until the transaction runs."""
+    if not 0 < (estimate := question.number()) <= MAX_NONCE // 2:
         raise NodeUnavailable("its estimate of the gas is impossible")
-    most = max(estimate, min(market.gas_limit, MAX_GAS))
-    return estimate if estimate == PLAIN_GAS else min(estimate * 5 // 4, most)  # the state may change until it runs
+    if estimate <= _EXACT_UP_TO and not request.data:
+        return estimate
+    return min([estimate * 5 // 4, *(limit for limit in (market.gas_limit, _COMMON_CAP) if limit >= estimate)])
+
+
+def _fee_fault(given: Unsigned) -> str:
+    """Return a reason if the fee looks mistyped. A signature can't be taken back, and some node would take it."""
+    if given.max_fee <= (most := max(COIN, settings.VERTEX_ETHEREUM_MAX_FEE)):
+        return ""
+    return (
+        f"tx fee exceeds the configured cap: this vertex pays at most {amount(most, [given.chain_id])} for gas. Lower "
+        "the gas or the price, or raise VERTEX_ETHEREUM_MAX_FEE"
+    )
 
 
 def _nonce_fault(request: TransactionRequest, given: Unsigned, mined: int) -> str:

@@ -2,6 +2,15 @@
 
 from wallets.models.accounts import Account
 from wallets.models.history import PaymentCursor, PaymentNote, PaymentRecord, PaymentTerm
-from wallets.models.payments import Payment
+from wallets.models.payments import FinalizingChain, Payment, VersionRequest
 
-__all__ = ["Account", "Payment", "PaymentCursor", "PaymentNote", "PaymentRecord", "PaymentTerm"]
+__all__ = [
+    "Account",
+    "FinalizingChain",
+    "Payment",
+    "PaymentCursor",
+    "PaymentNote",
+    "PaymentRecord",
+    "PaymentTerm",
+    "VersionRequest",
+]

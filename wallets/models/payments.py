@@ -69,6 +69,7 @@ class Payment(models.Model):
     account_nonce = models.BigIntegerField(null=True)  # the account's first unmined nonce, at the last check
     outcome = models.CharField(max_length=9, choices=Outcome, default="", db_default="")
     mined_hash = models.CharField(max_length=66, null=True)  # of the transaction that has used its nonce
+    used_block = models.BigIntegerField(null=True)  # that transaction's block, or a later one if the node hides it
     is_final = models.BooleanField(default=False, db_default=False)  # whether that transaction can't be undone
 
     # The first version has the operators' order, until a worker has carried it out.
@@ -113,6 +114,11 @@ class Payment(models.Model):
         return self.is_released or self.signed is not None
 
     @property
+    def is_rejected(self) -> bool:
+        """True if the node refuses it and has never had it. The refusal of a version that it has had may pass."""
+        return bool(self.refusal) and not self.is_accepted
+
+    @property
     def payment_id(self) -> uuid.UUID:
         """The id of the first version with this nonce."""
         return self.original or self.id
@@ -132,3 +138,30 @@ class Payment(models.Model):
         """True if it would pay something, and has finally failed. That stays so, because its caller may pay anew."""
         is_unpaid = self.outcome not in (self.Outcome.PAID, self.Outcome.UNKNOWN)
         return self.is_final and is_unpaid and bool(self.unsigned.value or self.unsigned.data)
+
+
+class VersionRequest(models.Model):
+    """A speed-up or cancellation over REST that has an Idempotency-Key, and the version that answers it."""
+
+    user = models.ForeignKey(ApiUser, on_delete=models.CASCADE, related_name="+", db_index=False)
+    idempotency_key = models.CharField(max_length=200)
+    content = models.JSONField()  # the payment's id, the order and the named fees
+    version = models.ForeignKey(Payment, on_delete=models.CASCADE, related_name="+")
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(fields=["user", "idempotency_key"], name="one_version_per_idempotency_key")
+        ]
+
+
+class FinalizingChain(models.Model):
+    """A chain whose node has reported a finalized block.
+
+    It is stored because a node that has just started answers like one that never has such blocks.
+    """
+
+    chain = models.BigIntegerField(primary_key=True)
+
+    class Meta:
+        default_permissions = ()

@@ -7,12 +7,13 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from keys.calls.operations import check_idempotency_key
 from keys.selectors import seen_by
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, UserView, paged, valid
 from vertex.door import waiting_places
 from vertex.errors import get_or_refuse
-from vertex.openapi import refuses
+from vertex.openapi import IDEMPOTENCY_KEY, refuses
 from wallets.ethereum.chain import Chain
 from wallets.ethereum.node import NodeError
 from wallets.ethereum.payments import outcomes, replacing, states
@@ -35,7 +36,7 @@ _signs = refuses(
     *("not_found", "executor_result", "may_be_signed", "policy_validation_failed", "vertex_stopped"),
     *("key_id_not_exists", "share_erased", "share_superseded", "reshare_not_complete"),
 )
-_described = extend_schema(request=FeesSerializer, responses={200: WalletPaymentAnswer})
+_described = extend_schema(request=FeesSerializer, parameters=[IDEMPOTENCY_KEY], responses={200: WalletPaymentAnswer})
 
 
 def _find(request: Request, name: str) -> Payment:
@@ -51,10 +52,11 @@ def _answer(payment: Payment) -> Response:
 
 def _replace(request: Request, name: str, order: str) -> Response:
     fees, principal = valid(FeesSerializer, request.data), principal_in(request)
+    check_idempotency_key(key := request.META.get("HTTP_IDEMPOTENCY_KEY"))
     payment = _find(request, name)
     chain = Chain(payment.chain, Asker(user_in(request), principal.token_id or "", principal.time))
     with waiting_places.take(principal.actor):
-        run_alone(replacing.carry_out(chain, payment, order, **fees))
+        run_alone(replacing.carry_out(chain, payment, order, key, **fees))
     return _answer(payment)
 
 

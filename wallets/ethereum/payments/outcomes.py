@@ -3,7 +3,7 @@
 Only a transaction that the account has signed counts, so a node can't invent a cancellation.
 """
 
-from datetime import timedelta
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from django.db.models.functions import Now
@@ -11,20 +11,24 @@ from django.db.models.functions import Now
 from keys import clock
 from mpc.group import SECP256K1
 from transactions.ethereum import Unsigned, keccak256, recover_address
-from wallets.ethereum.chain import Chain, NodeFailed
-from wallets.ethereum.node import NodeBusy, NodeError, NodeUnavailable
+from wallets.ethereum.chain import Chain, NodeFailed, block_number
+from wallets.ethereum.node import NodeBusy, NodeError, NodeRefused, NodeUnavailable
 from wallets.ethereum.params import BadParams, TransactionRequest, mined_transaction, quantity
 from wallets.ethereum.payments import approvals, nonces
 from wallets.ethereum.payments.errors import Unconfirmed, not_paid
+from wallets.ethereum.payments.finality import Finality, finality_of
 from wallets.ethereum.payments.versions import Versions, is_cancellation, pays_the_same, rows_of, versions_of
 from wallets.history.notes import note_versions
 from wallets.models import Payment
 from wallets.steps import Steps
 
 Outcome = Payment.Outcome
-FINAL_AFTER = timedelta(hours=1)  # in a block, for nodes that report no finalized one
-_SLOT = 15  # seconds by which a block's time may precede its transactions
-UNMINED = {"used_at": None, "outcome": "", "mined_hash": None, "is_final": False}
+_CLOCK_SKEW = 15  # seconds by which a block's time may precede its transactions
+UNMINED = {"used_at": None, "used_block": None, "outcome": "", "mined_hash": None, "is_final": False}
+
+
+class _NotShown(NodeUnavailable):
+    """A node that answers, and doesn't show the transaction that has used a nonce."""
 
 
 class _Mined(NamedTuple):
@@ -32,6 +36,7 @@ class _Mined(NamedTuple):
     signed: bytes
     hash: str
     has_reverted: bool
+    block: int
     time: int = 0  # of its block, in Unix seconds. It is read only for a transaction from elsewhere
 
 
@@ -61,23 +66,26 @@ def settle(chain: Chain, versions: Versions) -> Steps[bool]:
         if any(each.used_at for each in versions.rows):
             _undo(first)
         return False
-    is_final = yield from is_finalized(chain, first)  # this comes first, because a block may be undone in between
+    finality = yield from finality_of(chain)  # this comes first, because a block may be undone in between
     try:
         mined = yield from _find(chain, versions)
-    except NodeError:
+    except NodeError as error:
         with nonces.locked(first):
             Payment.objects.filter(id__in=[each.id for each in versions.fixed], used_at=None).update(used_at=Now())
+        if isinstance(error, _NotShown):
+            _store_unknown(versions, (yield from _latest_block(chain)))
         raise
-    _store(first, mined, is_final=is_final)
+    _store(first, mined, finality)
     return True
 
 
-def is_finalized(chain: Chain, payment: Payment) -> Steps[bool]:
-    """Return whether the node reports that a finalized block has used the payment's nonce."""
-    try:
-        return (yield from chain.count(payment.sender, "finalized")) > (payment.nonce or 0)
-    except NodeError:
-        return False
+def _store_unknown(versions: Versions, latest_block: int) -> None:
+    """Record that an unknown transaction has the nonce. An outcome that was not final may have been undone."""
+    with nonces.locked(versions.first):
+        rows = Payment.objects.filter(id__in=[version.id for version in versions.fixed], is_final=False)
+        rows.filter(used_block=None, used_at__isnull=False).update(used_block=latest_block)
+        if rows.exclude(outcome="").exclude(due_at=None).update(outcome="", mined_hash=None, used_at=Now()):
+            note_versions(rows.order_by("began_at"))
 
 
 def _undo(first: Payment) -> None:
@@ -88,7 +96,7 @@ def _undo(first: Payment) -> None:
         note_versions(rows_of([first.payment_id]).order_by("began_at"))
 
 
-def _store(first: Payment, mined: _Mined, *, is_final: bool) -> None:
+def _store(first: Payment, mined: _Mined, finality: Finality) -> None:
     with nonces.locked(first):
         rows, now = list(rows_of([first.payment_id]).select_for_update().order_by("began_at")), clock.now()
         fixed = [each for each in rows if each.is_fixed]
@@ -98,7 +106,8 @@ def _store(first: Payment, mined: _Mined, *, is_final: bool) -> None:
             if row.is_fixed and not row.is_void:
                 if row.used_at is None or row.mined_hash not in (None, mined.hash):
                     row.used_at, row.is_final = now, False
-                row.is_final |= is_final or now - row.used_at >= FINAL_AFTER
+                row.used_block = mined.block
+                row.is_final |= finality.covers(row, now)
                 row.outcome, row.mined_hash = _outcome(row, fixed, mined), mined.hash
                 if row.unsigned == mined.transaction:
                     row.signed, row.is_accepted = mined.signed, True
@@ -114,7 +123,7 @@ def _outcome(version: Payment, fixed: list[Payment], mined: _Mined) -> Outcome:
         return Outcome.CANCELLED if is_cancellation(found, version.sender) else Outcome.REPLACED
     # A lagging node can give a payment the nonce of an earlier, equal one. A speed-up is later, and outbids it.
     outbids = any(each.is_accepted and each.unsigned.max_fee_per_gas < found.max_fee_per_gas for each in fixed)
-    outbids &= mined.time + _SLOT >= (fixed[0].began_at or version.created_at).timestamp()
+    outbids &= mined.time + _CLOCK_SKEW >= (fixed[0].began_at or version.created_at).timestamp()
     if not (fixed[0].names_nonce or outbids or found in (each.unsigned for each in fixed)):
         return Outcome.UNKNOWN
     return Outcome.REVERTED if mined.has_reverted else Outcome.PAID
@@ -152,12 +161,12 @@ def _find_in_blocks(chain: Chain, payment: Payment) -> Steps[_Mined]:
         parity = v if v < 2 else (v + 1) % 2
         signer = recover_address(keccak256(found.encode()), r, s, parity)
     except (BadParams, ValueError) as error:
-        raise NodeUnavailable("it doesn't show the transaction with this nonce") from error
+        raise _NotShown("it doesn't show the transaction with this nonce") from error
     # Anybody can make a high s of a valid signature, and no chain takes it (EIP-2).
     if signer != payment.sender or s > SECP256K1.order // 2:
         raise NodeUnavailable("it shows an invalid signature")
     if (mined := (yield from _if_mined(chain, found, found.signed(r, s, parity)))) is None:
-        raise NodeUnavailable("it has no receipt for the transaction with this nonce")
+        raise _NotShown("it has no receipt for the transaction with this nonce")
     return mined._replace(time=time)
 
 
@@ -169,22 +178,33 @@ def _if_mined(chain: Chain, transaction: Unsigned, signed: bytes) -> Steps[_Mine
         and str(receipt.get("transactionHash")).lower() == wanted
         and receipt.get("blockNumber")
     ):
-        return _Mined(transaction, signed, wanted, receipt.get("status") == "0x0")
+        return _Mined(transaction, signed, wanted, receipt.get("status") == "0x0", block_number(receipt["blockNumber"]))
     return None
 
 
 def _mined_with_nonce(chain: Chain, payment: Payment) -> Steps[dict[str, Any]]:
     """Return the account's transaction with this payment's nonce, or an empty dict. Raise NodeError."""
-    latest = yield from chain.answered("eth_blockNumber")
+    if payment.used_block is not None and (shown := (yield from _in_block(chain, payment, payment.used_block))):
+        return shown
     # Steps back from the latest block double, because many nodes keep only the state of recent blocks.
-    low, high, step = 1, latest.number(), 1
+    low, high, step = 1, (yield from _latest_block(chain)), 1
     while low < high and chain.asker.left:
-        probe = max(high - step, (low + high) // 2)
-        if (yield from chain.count(payment.sender, hex(probe))) > (payment.nonce or 0):
+        probe, count = max(high - step, (low + high) // 2), 0
+        with suppress(NodeRefused):  # it lacks that state, so only later blocks can be searched
+            count = yield from chain.count(payment.sender, hex(probe))
+        if count > (payment.nonce or 0):
             high, step = probe, 2 * step
         else:
             low = probe + 1
-    block = yield from chain.ask("eth_getBlockByNumber", hex(high), True)
+    return (yield from _in_block(chain, payment, high))
+
+
+def _latest_block(chain: Chain) -> Steps[int]:
+    return block_number((yield from chain.answered("eth_blockNumber")).answer())
+
+
+def _in_block(chain: Chain, payment: Payment, number: int) -> Steps[dict[str, Any]]:
+    block = yield from chain.ask("eth_getBlockByNumber", hex(number), True)
     listed = block.get("transactions") if isinstance(block, dict) else None
     wanted = (payment.sender.lower(), hex(payment.nonce or 0))
     transactions = (each for each in listed if isinstance(each, dict)) if isinstance(listed, list) else ()

@@ -1,6 +1,5 @@
 """New versions of a payment: its speed-up and its cancellation. The key's rules judge them like any transaction."""
 
-from contextlib import suppress
 from dataclasses import replace
 
 from django.db.models.functions import Now
@@ -12,9 +11,10 @@ from wallets.ethereum.chain import Chain, before_signing
 from wallets.ethereum.node import NodeError
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import nonces, outcomes, sending, signing
+from wallets.ethereum.payments.errors import Unconfirmed
 from wallets.ethereum.payments.states import status_of
 from wallets.ethereum.payments.versions import Versions, pays_the_same, versions_of
-from wallets.models import Payment
+from wallets.models import Payment, VersionRequest
 from wallets.steps import Steps
 
 MAX_FILLED = 10  # unused nonces before a payment that its speed-up or cancellation fills
@@ -39,10 +39,13 @@ def sign_and_send(chain: Chain, version: Payment, request: TransactionRequest) -
     return (yield from sending.deliver(chain, version))
 
 
-def carry_out(chain: Chain, payment: Payment, order: str, **fees: int | None) -> Steps[None]:
+def carry_out(
+    chain: Chain, payment: Payment, order: str, idempotency_key: str | None = None, **fees: int | None
+) -> Steps[None]:
     """Speed up or cancel a payment, and return once the node has that version. Raise ApiError.
 
     `fees` are `gas`, `price` and `tip`. The speed-up of a payment that is being cancelled speeds up the cancellation.
+    Calls with one `idempotency_key` sign at most one version.
     """
     check_running()
     versions = yield from signing.continue_all(chain.asker, payment)
@@ -57,17 +60,41 @@ def carry_out(chain: Chain, payment: Payment, order: str, **fees: int | None) ->
     if versions.rows != versions.fixed:
         raise ApiError("not_ready", "a version of this payment is being signed: repeat the call")
     request = _request(versions, cancels=Order.CANCEL in (order, versions.order), **fees)
+    is_repetition = _is_repetition(versions, request, order)
+    version = versions.leader if is_repetition else new_version(chain, payment, request)
+    if idempotency_key is not None:
+        version = _version_for_key(chain, idempotency_key, version, request, order)
     try:
-        if _is_repetition(versions, request, order):
-            yield from sending.deliver(chain, versions.leader, signs_again=True)
-        else:
-            yield from sign_and_send(chain, new_version(chain, payment, request), request)
-    except ApiError:
-        if not (first := versions_of(payment).origin_of(payment)).outcome:
-            raise
-        _check_in_time(first, order)
-    with suppress(NodeError):
-        _fill_before(payment, (yield from chain.count(payment.sender, "pending")))
+        if not version.is_fixed:
+            yield from sign_and_send(chain, version, request)
+        elif version == versions.leader or not version.is_accepted:
+            yield from sending.deliver(chain, version, signs_again=True)
+    except ApiError as error:
+        if (first := versions_of(payment).origin_of(payment)).outcome:
+            _check_in_time(first, order)
+            return
+        if isinstance(error, Unconfirmed):  # a node without a pool refuses it because of the unused nonces
+            yield from _fill_before(chain, payment)
+        raise
+    yield from _fill_before(chain, payment)
+
+
+def _version_for_key(chain: Chain, key: str, chosen: Payment, request: TransactionRequest, order: str) -> Payment:
+    """Return the version that an earlier call with this Idempotency-Key has got signed, or bind the `chosen` one.
+
+    The version is stored in place of the answer, because a repetition must go on after `may_be_signed`.
+    """
+    content = [str(chosen.payment_id), order, request.named_fees]
+    with nonces.locked(chosen):
+        stored, _ = VersionRequest.objects.get_or_create(
+            user=chain.asker.user, idempotency_key=key, defaults={"content": content, "version": chosen}
+        )
+        if stored.content != content:
+            raise ApiError("bad_request_params", "this Idempotency-Key was used for another request; choose a new one")
+        if stored.version.message is None or stored.version.named_fees != request.named_fees:
+            stored.version = chosen
+            stored.save(update_fields=["version"])
+        return stored.version
 
 
 def _check_in_time(first: Payment, order: str) -> None:
@@ -97,12 +124,15 @@ def _is_repetition(versions: Versions, request: TransactionRequest, order: str) 
         return False
     if request.price is not None or request.tip is not None:
         return True
-    is_stuck = leader.refusal or status_of(versions).state == "stuck"
-    return not is_stuck and (order == Order.CANCEL or not leader.is_accepted)
+    return not status_of(versions).needs_new_version and (order == Order.CANCEL or not leader.is_accepted)
 
 
-def _fill_before(payment: Payment, free: int) -> None:
+def _fill_before(chain: Chain, payment: Payment) -> Steps[None]:
     """Have workers fill the unused nonces before a payment, because no fee gets it mined without them."""
+    try:
+        free = yield from chain.count(payment.sender, "pending")
+    except NodeError:
+        return
     if 0 < len(before := range(free, payment.nonce or 0)) <= MAX_FILLED:
         with nonces.locked(payment) as stored:
             held = nonces.holders(stored.chain, stored.sender).filter(nonce__in=before).values_list("nonce", flat=True)

@@ -38,7 +38,7 @@ def rivals_of(chain: Chain, request: TransactionRequest, earlier: Sequence[Payme
     if len(earlier) >= MAX_VERSIONS * (2 if is_cancellation(request, request.sender) else 1):
         raise ApiError("executor_result", f"nothing was signed: this payment has {len(earlier)} versions already")
     is_meant = means_to_replace(request, earlier)
-    held = [] if is_meant else [each for each in earlier if not each.refusal and each.used_at is None]
+    held = [] if is_meant else [each for each in earlier if not each.is_rejected and each.used_at is None]
     with before_signing():
         for each in reversed(earlier):
             if each.signed is not None and (yield from is_known(chain, each)):
@@ -49,7 +49,7 @@ def rivals_of(chain: Chain, request: TransactionRequest, earlier: Sequence[Payme
     # The node may refuse the vertex's own prices because it has a transaction that the vertex doesn't know.
     sent = [each.unsigned for each in earlier if each.is_accepted or each in held or not _names_price(each)]
     untaken = [each.unsigned for each in earlier if not each.is_accepted]
-    return Rivals([each.unsigned for each in held], sent, untaken, fee_ceiling(earlier))
+    return Rivals([each.unsigned for each in held], sent, untaken, fee_ceiling(earlier), is_meant)
 
 
 def _names_price(version: Payment) -> bool:

@@ -1,7 +1,10 @@
 """The way of a version to the node."""
 
+import re
+
 from django.db.models.functions import Now
 
+from keys import clock
 from keys.stopping import check_running
 from vertex.errors import ApiError
 from wallets.ethereum.chain import Chain, reason_of
@@ -9,10 +12,13 @@ from wallets.ethereum.node import NodeError, NodeRefused, NodeUnavailable
 from wallets.ethereum.payments import nonces, outcomes, signing
 from wallets.ethereum.payments.errors import Advice, Unconfirmed
 from wallets.ethereum.payments.rivals import is_known
+from wallets.ethereum.payments.states import STUCK_AFTER, status_of
 from wallets.ethereum.payments.versions import pays_the_same, versions_of
 from wallets.history.notes import note_versions
 from wallets.models import Payment
 from wallets.steps import Steps
+
+_HAS_IT = re.compile(r"already ?(known|imported)|\bknown transaction", re.IGNORECASE)  # nodes have no code for this
 
 
 def send(chain: Chain, version: Payment) -> Steps[None]:
@@ -21,19 +27,35 @@ def send(chain: Chain, version: Payment) -> Steps[None]:
     yield from chain.check()
     rows = Payment.objects.filter(id=version.id)
     try:
-        answer = yield from chain.ask("eth_sendRawTransaction", f"0x{bytes(version.signed or b'').hex()}", part=0.6)
-        if str(answer).lower() != version.hash:
-            raise NodeUnavailable("it answered with another hash")
-    except NodeError as error:  # whatever the node says, it may have the transaction
-        if not (yield from is_known(chain, version)):
-            if isinstance(error, NodeRefused):
-                rows.filter(used_at=None).update(refusal=reason_of(error))
+        yield from _submit(chain, version)
+    except NodeRefused as error:
+        # A node without a pool refuses a nonce that comes early, which says nothing about the transaction.
+        if _HAS_IT.search(error.message) or (yield from _is_early(chain, version)):
+            raise
+        try:
+            yield from _submit(chain, version)  # the nonce before it may have arrived only now
+        except NodeRefused as verdict:
+            rows.filter(used_at=None).update(refusal=reason_of(verdict))
             raise
     if version.due_at is None:  # the chain may have been reset, so it holds its nonce again
         rows.update(due_at=Now() + nonces.SOON, **outcomes.UNMINED)
         note_versions(rows.all())
     if version.refusal or not version.is_accepted:
         rows.update(is_accepted=True, refusal="")
+
+
+def _submit(chain: Chain, version: Payment) -> Steps[None]:
+    try:
+        answer = yield from chain.ask("eth_sendRawTransaction", f"0x{bytes(version.signed or b'').hex()}", part=0.6)
+        if str(answer).lower() != version.hash:
+            raise NodeUnavailable("it answered with another hash")
+    except NodeError:  # whatever the node says, it may have the transaction
+        if not (yield from is_known(chain, version)):
+            raise
+
+
+def _is_early(chain: Chain, version: Payment) -> Steps[bool]:
+    return (yield from chain.afresh().count(version.sender, "pending")) < (version.nonce or 0)
 
 
 def deliver(chain: Chain, wanted: Payment, *, signs_again: bool = False) -> Steps[str]:
@@ -50,9 +72,14 @@ def deliver(chain: Chain, wanted: Payment, *, signs_again: bool = False) -> Step
     if (mined := (yield from outcomes.mined_hash(chain.afresh(), wanted))) is not None:
         return mined
     if wanted.used_at is not None:
-        why = "the node reports this nonce as used, and doesn't show by what. If that lasts, look it up on the chain"
-        raise Unconfirmed(wanted, why)
-    raise errors[0] if errors else Unconfirmed(wanted, "it is being cancelled or replaced, and may yet be mined first")
+        why = "the node reports this nonce as used, and doesn't show by what"
+        is_lasting = not wanted.outcome and clock.now() - wanted.used_at >= STUCK_AFTER
+        raise Unconfirmed(wanted, why, "check" if is_lasting else "repeat")
+    if errors:
+        raise errors[0]
+    why, leader = "it is being cancelled or replaced, and may yet be mined first", versions.leader
+    needs_more = leader.is_rejected and versions.kind_of(leader) in ("cancellation", "gap_filler")
+    raise Unconfirmed(wanted, why, "replace" if needs_more else "repeat")
 
 
 def _deliver_one(chain: Chain, version: Payment, *, signs_again: bool) -> Steps[str]:
@@ -63,7 +90,8 @@ def _deliver_one(chain: Chain, version: Payment, *, signs_again: bool) -> Steps[
     try:
         yield from send(chain, version)
     except NodeError as error:
-        advice: Advice = "replace" if isinstance(error, NodeRefused) else "repeat"
+        is_stuck = isinstance(error, NodeRefused) and status_of(versions_of(version)).needs_new_version
+        advice: Advice = "replace" if is_stuck else "repeat"
         raise Unconfirmed(version, reason_of(error), advice) from error
     return version.hash
 

@@ -1,6 +1,7 @@
 """The signing of a payment, in `web` or in a worker: the checks before it takes a nonce, and the calls that sign it."""
 
 import time
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 
@@ -13,8 +14,9 @@ from vertex.errors import ApiError
 from vertex.outages import cause_of_outage, despite_outages
 from wallets.ethereum import admission, proposals
 from wallets.ethereum.accounts import Signer, signer_of
-from wallets.ethereum.chain import Chain
+from wallets.ethereum.chain import Chain, before_signing
 from wallets.ethereum.fees import Rivals
+from wallets.ethereum.node import NodeRefused
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, nonces
 from wallets.ethereum.payments.rivals import means_to_replace, rivals_of
@@ -52,11 +54,8 @@ def _propose(chain: Chain, payment: Payment, request: TransactionRequest, earlie
     """Return the transaction for a version, and choose the approval that it needs."""
     same = [each for each in earlier if pays_the_same(each.unsigned, request) and each.user_id == payment.user_id]
     asked = request
-    if same and (same[-1].is_accepted or not same[-1].refusal):
-        gas = same[-1].unsigned.gas  # a node may estimate as if that version had run already
-        asked = replace(request, gas=gas if request.gas is None else request.gas)
-        if request.gas is not None and request.gas < gas:
-            yield from admission.check_lowered_gas(chain, request)
+    if same and not same[-1].is_rejected:
+        asked = replace(request, gas=(yield from _gas_of_speed_up(chain, request, same[-1].unsigned.gas)))
     if request.type is None and means_to_replace(request, earlier) and earlier[-1].unsigned.type < 2:
         asked = replace(asked, type=0)  # or its tip would have to exceed that whole price
     rivals = Rivals() if payment.fills_gap else (yield from rivals_of(chain, request, earlier))
@@ -73,6 +72,21 @@ def _propose(chain: Chain, payment: Payment, request: TransactionRequest, earlie
     proposal = proposal.within(int(payment.approval_fee))
     approvals.cover_fee(payment, proposal.transaction.max_fee)
     return proposal
+
+
+def _gas_of_speed_up(chain: Chain, request: TransactionRequest, earlier: int) -> Steps[int | None]:
+    """Return the gas for a speed-up, or None for a new estimate. Raise ApiError if the request lowers it too far.
+
+    The `earlier` gas stays while it suffices, because a node may estimate as if that version had run already.
+    """
+    gas = earlier if request.gas is None else request.gas
+    if request.gas is None or request.gas < earlier:
+        with before_signing(), suppress(NodeRefused):
+            if fault := (yield from admission.too_little_gas(chain, replace(request, gas=gas))):
+                if request.gas is None:
+                    return None
+                raise ApiError("executor_result", f"nothing was signed: {fault}")
+    return gas
 
 
 def continue_all(asker: Asker, payment: Payment) -> Steps[Versions]:

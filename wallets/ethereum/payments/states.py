@@ -37,6 +37,11 @@ class Status:
     def since(self) -> datetime:
         return self.versions.first.began_at or self.versions.first.created_at
 
+    @property
+    def needs_new_version(self) -> bool:
+        """True if sending the present version again is not expected to help."""
+        return self.state == "stuck" or self.versions.leader.is_rejected
+
     def of(self, origin: Payment) -> str:
         """Return the state of the original, or of a replacement. They wait together, and end differently."""
         return origin.outcome if origin.outcome and (origin.is_void or self.state not in UNMINED_STATES) else self.state
@@ -125,7 +130,9 @@ def _follows_gap(version: Payment) -> bool:
 
 
 def _cause(leader: Payment, *, is_late: bool) -> str:
-    if leader.refusal or not is_late:
+    if not (is_late or leader.is_rejected):
+        return ""
+    if leader.refusal:
         return leader.refusal
     if _follows_gap(leader):
         return f"the nonce {leader.account_nonce} before it is unused"

@@ -9,7 +9,7 @@ from django.db.models import Q, QuerySet
 
 from transactions.ethereum import Unsigned, parse_address
 from vertex.errors import ApiError
-from wallets.ethereum.fees import tip_of, to_replace
+from wallets.ethereum.fees import tip_of, usual_bump
 from wallets.ethereum.params import TransactionRequest
 from wallets.models import Payment
 
@@ -112,7 +112,7 @@ class Versions:
 def _answers(version: Payment, request: TransactionRequest) -> bool:
     if version.named_fees == request.named_fees:
         return True
-    if version.refusal and not version.is_accepted:
+    if version.is_rejected:
         return False
     signed, price, tip = version.unsigned, request.price or 0, request.tip or 0
     factor = 2 if request.nonce is None else 1
@@ -124,7 +124,7 @@ def _answers(version: Payment, request: TransactionRequest) -> bool:
         return False
     if request.nonce is not None:
         return True
-    bumps = zip((request.price, request.tip), to_replace([signed]), strict=True)
+    bumps = zip((request.price, request.tip), usual_bump([signed]), strict=True)
     return not (price or tip) or any(named is not None and named < least for named, least in bumps)
 
 

@@ -18,6 +18,7 @@ from wallets.ethereum.chain import Chain
 from wallets.ethereum.node import NodeError, NodeUnavailable, Question
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, nonces, orders, outcomes, queries, sending, signing
+from wallets.ethereum.payments.finality import finality_of
 from wallets.ethereum.payments.states import STUCK_AFTER
 from wallets.ethereum.payments.versions import versions_of
 from wallets.models import Payment
@@ -25,7 +26,8 @@ from wallets.signing import Asker
 from wallets.steps import Steps, run_together
 
 log = structlog.get_logger(__name__)
-CLOSES_AFTER = outcomes.FINAL_AFTER  # after its nonce was used, and after its last request
+CLOSES_AFTER = timedelta(hours=1)  # after its nonce was used, and after its last request
+LONGEST_WATCH = timedelta(days=30)  # of a mined payment whose block the node never finalizes
 LONGEST_PAUSE = timedelta(minutes=5)
 APPROVAL_PATIENCE = timedelta(minutes=10)  # for which a released payment that waits for operators holds up later ones
 _TASK, _LEASE, _AT_ONCE = "wallets.watch", 15.0, 200
@@ -71,7 +73,8 @@ def _pause(payment: Payment, now: datetime) -> timedelta:
     if payment.used_at is not None:
         return min(LONGEST_PAUSE, max(nonces.SOON, (now - payment.used_at) * 4))
     since = payment.ordered_at or payment.began_at or payment.created_at
-    return min(LONGEST_PAUSE / 5 if payment.order else LONGEST_PAUSE, max(nonces.SOON, (now - since) / 4))
+    is_urgent = payment.order or (payment.signed is not None and not (payment.is_accepted or payment.refusal))
+    return min(LONGEST_PAUSE / 5 if is_urgent else LONGEST_PAUSE, max(nonces.SOON, (now - since) / 4))
 
 
 def _chain_for(payment: Payment, now: datetime, asked: dict[bytes, Question]) -> Chain:
@@ -111,21 +114,32 @@ def _advance(chain: Chain, payment: Payment, count: int | Exception) -> Steps[No
 
 
 def _record_use(chain: Chain, payment: Payment, now: datetime) -> Steps[None]:
-    """Store the outcome, while the node has the state of that block. Stop watching when requests have long ceased."""
+    """Store the outcome, while the node has the state of that block. Stop watching once it is final and quiet."""
     if payment.original is None:
         orders.withdraw_proposals(payment)
-    is_old = payment.used_at is not None and now - payment.used_at >= CLOSES_AFTER
-    if not payment.is_final:
-        versions = versions_of(payment)
+    age = now - (payment.used_at or now)
+    has_ended = payment.is_final
+    if not has_ended:
+        finality, versions = (yield from finality_of(chain)), versions_of(payment)
         is_plain = payment.mined_hash is not None and [payment.mined_hash] == [each.hash for each in versions.rows]
-        if is_old or not is_plain or (yield from outcomes.is_finalized(chain, payment)):
+        if not is_plain or payment.used_block is None or finality.covers(payment, now):
             with suppress(NodeError):  # a repetition searches again
                 yield from outcomes.settle(chain, versions)
-    if is_old:
-        quiet = {"used_at__lte": now - CLOSES_AFTER, "asked_at__lte": now - CLOSES_AFTER, "operation": None}
-        with nonces.locked(payment) as stored:
-            if Payment.objects.filter(id=stored.id, **quiet).update(is_closed=True, due_at=None, decisions={}):
-                approvals.withdraw(stored)
+            payment.refresh_from_db()
+        stays_unknown = not payment.outcome and finality.covers(payment, now)
+        has_ended = payment.is_final or stays_unknown or age >= LONGEST_WATCH
+    # An unpaid request stays open until the end, because its repetition would otherwise be a second payment.
+    if age >= CLOSES_AFTER and (has_ended or (payment.outcome == Payment.Outcome.PAID and not payment.is_closed)):
+        _close(payment, now, ends_watch=has_ended)
+
+
+def _close(payment: Payment, now: datetime, *, ends_watch: bool) -> None:
+    """Let an equal request be a new payment, if requests for this one have long ceased."""
+    quiet = {"used_at__lte": now - CLOSES_AFTER, "asked_at__lte": now - CLOSES_AFTER, "operation": None}
+    with nonces.locked(payment) as stored:
+        due_at = None if ends_watch else stored.due_at
+        if Payment.objects.filter(id=stored.id, **quiet).update(is_closed=True, due_at=due_at, decisions={}):
+            approvals.withdraw(stored)
 
 
 def _holds_up_others(payment: Payment) -> bool:

@@ -12,7 +12,7 @@ from rich.table import Table
 from vertex_client.answers import Payment, PaymentRecord
 from vertex_client.arguments import printable
 from vertex_client.cli.failures import NEXT_STEPS
-from vertex_client.cli.session import AtOne, NameLists, Session, typed_id
+from vertex_client.cli.session import AtOne, IdempotencyKey, NameLists, Session, typed_id
 from vertex_client.cli.show import as_json, text_table, utc
 from vertex_client.cli.through import vertex_at
 from vertex_client.vertex import Vertex
@@ -124,13 +124,14 @@ def send_version(
     gas: Gas = None,
     max_fee_per_gas: Price = None,
     max_priority_fee_per_gas: Price = None,
+    idempotency_key: IdempotencyKey = None,
     at: AtOne = None,
 ) -> None:
     """Have the vertex sign and send the version that the command's name asks for."""
     fees = {"gas": gas, "max_fee_per_gas": max_fee_per_gas, "max_priority_fee_per_gas": max_priority_fee_per_gas}
     with vertex_at(context.obj, at, STEPS) as vertex:
         send = vertex.cancel_payment if context.command.name == "cancel" else vertex.speed_up_payment
-        _print(context.obj, send(typed_id("a payment", payment), **fees))
+        _print(context.obj, send(typed_id("a payment", payment), idempotency_key=idempotency_key, **fees))
 
 
 def _print(session: Session, payment: Payment) -> None:

@@ -2,6 +2,7 @@
 
 from datetime import date
 
+from vertex_client import arguments
 from vertex_client.answers import Page, Payment, PaymentRecord
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read
@@ -56,13 +57,14 @@ class PaymentRoutes:
         gas: int | None = None,
         max_fee_per_gas: int | None = None,
         max_priority_fee_per_gas: int | None = None,
+        idempotency_key: str | None = None,
     ) -> Call[Payment]:
         """Send the newest version again with higher fees, also if it is a cancellation.
 
-        The client doesn't retry this after a lost answer, because each call can raise the fees.
+        Each call raises the fees, unless it repeats an `idempotency_key`. So the client retries only a call with one.
         """
         fees = _fees(gas, max_fee_per_gas, max_priority_fee_per_gas)
-        return Call("POST", f"{_path(payment)}/speed-up", read(Payment), fees)
+        return _new_version(f"{_path(payment)}/speed-up", fees, idempotency_key)
 
     @Route
     def cancel_payment(
@@ -72,10 +74,17 @@ class PaymentRoutes:
         gas: int | None = None,
         max_fee_per_gas: int | None = None,
         max_priority_fee_per_gas: int | None = None,
+        idempotency_key: str | None = None,
     ) -> Call[Payment]:
         """Send a self-transfer of nothing with the payment's nonce. The payment can still be mined first."""
         fees = _fees(gas, max_fee_per_gas, max_priority_fee_per_gas)
-        return Call("POST", f"{_path(payment)}/cancel", read(Payment), fees)
+        return _new_version(f"{_path(payment)}/cancel", fees, idempotency_key)
+
+
+def _new_version(route: str, fees: dict[str, object], idempotency_key: str | None) -> Call[Payment]:
+    """Return the call. It gets no random Idempotency-Key, because a vertex of 0.3.0 would sign each retry."""
+    key = arguments.idempotency_key("idempotency_key", idempotency_key)
+    return Call("POST", route, read(Payment), fees, creates=key is not None, idempotency_key=key)
 
 
 def _path(payment: str | bytes) -> str:
