@@ -92,11 +92,14 @@ class Installation(Cluster):
 
     def upgrade(self, name):
         """Stop a vertex, run nothing but `migrate`, and start today's code on the same database, Redis and keystore."""
+        self.migrate(name)
+        self.start_again(name)
+
+    def migrate(self, name):
         vertex = self.vertex(name)
         vertex.stop()
         vertex.upgraded = True
         self.manage(name, "migrate", "--no-input", as_owner=True)
-        self._start_again(vertex)
 
     def refuse_old_form(self, name):
         """Restart the worker of an upgraded vertex with VERTEX_CORRECTED_ONLY."""
@@ -112,11 +115,11 @@ class Installation(Cluster):
         for app, migration in reversed(self.old.last_migrations().items()) if migrate else ():
             self.manage(name, "migrate", "--no-input", app, migration, as_owner=True)
         vertex.upgraded = False
-        self._start_again(vertex)
+        self.start_again(name)
 
-    def _start_again(self, vertex):
+    def start_again(self, name):
         for process in PROCESSES:
-            vertex.restart(process)
+            self.vertex(name).restart(process)
         self.wait_ready()
 
 

@@ -11,14 +11,14 @@ from tests.vertices.outside import until
 
 
 class Treasury:
-    """A 2-of-3 key of a, b and c. Only a may ask, and each signer's operators approve each call."""
+    """A 2-of-3 key of a, b and c. Only `callers` may ask, and each signer's operators approve each call."""
 
-    def __init__(self, companies):
+    def __init__(self, companies, callers="a"):
         self.companies = companies
         self.shares = dict(zip("abc", peers.make_key(companies.vertices[:3], "ed25519"), strict=True))
         self.public_key = self.shares["a"].public_key
         for share in self.shares.values():
-            peers.allow(share, ["a"], {"operator_approval": {"actions": ["sign"]}})
+            peers.allow(share, list(callers), {"operator_approval": {"actions": ["sign"]}})
             peers.wait_for_names(share)
 
     def begin(self, at, route, **body):
@@ -65,9 +65,9 @@ def change_quorums(release, old, folder, check):
         with check("after the upgrade of all but c, the move completes, and then the call with its approvals"):
             for name in "ac":
                 key.approve(name, "move")
-            if not release.limits_joiners:  # then the upgrade changes the terms
-                until(lambda: len(key.decisions("d", "move", "void")), 1)
-            same(key.approve("d", "move")["terms"]["callers"], ["a"])
+            same(key.decisions("d", "move", "void"), [])
+            terms = {} if release.limits_joiners else {"callers": ["a"]}  # its default, all parties, has stayed
+            same(key.approve("d", "move", **terms)["terms"]["callers"], ["a"])
             until(lambda: move()["state"], "done")
             key.approve("b", "call")
             until(lambda: call()["state"], "done")

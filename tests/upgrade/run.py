@@ -8,6 +8,7 @@ from cluster.process import base_env
 from mpc.params import VERSION as PROTOCOL
 from tests.upgrade.checkout import CHECKOUT
 from tests.upgrade.checks import until
+from tests.upgrade.decisions import approve_across_upgrade, upgrade_comparing_statements
 from tests.upgrade.installation import Installation
 from tests.upgrade.ledgers import Ledgers
 from tests.upgrade.moves import MovingKey
@@ -43,6 +44,7 @@ def upgrade_from(release, old, folder, check, way_back=True):
     if way_back and release.has_peers:
         _heading(f"a key of four vertices of {release.commit} changes its quorum during their upgrades")
         change_quorums(release, old, folder / "quorum-changes", check)
+        approve_across_upgrade(release, old, folder / "open-move", check)
     with (
         Listener() as listener,
         Installation(release, old, folder, listener.host) as installation,
@@ -102,7 +104,10 @@ def _upgrade(installation, release, program, peers, ledgers):
     until(lambda: [installation.vertex(name).ready for name in "bc"], [True, True])
     program.run("mixed.old_vertices")
     _heading("vertex a is upgraded")
-    installation.upgrade("a")
+    if release.has_peers:
+        upgrade_comparing_statements(installation, "a", peers.check)
+    else:
+        installation.upgrade("a")
     if release in RELEASES:  # a later commit can have today's version
         program.run("mixed.versions")
     program.run("mixed.same_protocol" if release.protocol == PROTOCOL else "mixed.other_protocol")
