@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.deploy.charts.helm import CHARTS, helm, template
+from tests.deploy.charts.helm import CHARTS, chart_and_values, helm, template
 
 SEVERAL = "several workers would not share the keystore's directory"
 # Each case has a set of values, the change, and a part of the refusal.
@@ -46,7 +46,6 @@ REFUSED = {
     "empty peer": ("least", "networkPolicy: {from: [{}]}", "/networkPolicy/from/0"),
     "misspelt selector": ("least", "networkPolicy: {from: [{podSelector: {matchLabel: {a: b}}}]}", "matchLabel"),
     "empty selector": ("least", "networkPolicy: {from: [{podSelector: {matchLabels: }}]}", "/networkPolicy/from/0"),
-    "mail without a rule": ("least", "files: {mail_url: true}", "could not reach the mail server"),
     "rule without peers": ("least", "networkPolicy: {outside: [{ports: [{port: 443}]}]}", "/networkPolicy/outside/0"),
     "label that evades the policy": ("least", "podLabels: {app.kubernetes.io/component: x}", "component"),
     "millibytes": ("least", "web: {resources: {limits: {memory: 512m}}}", "/web/resources/limits/memory"),
@@ -61,6 +60,12 @@ def test_mistake_is_refused(name, changes, reason):
     done = template(name, changes)
     assert (done.returncode, done.stdout) == (1, "")
     assert reason in done.stderr.partition("Error: ")[2]
+
+
+@pytest.mark.parametrize(("name", "warns"), [("least", True), ("vault", False)])
+def test_mail_without_a_network_rule_gets_a_warning(name, warns):
+    done = helm("install", "alpha", *chart_and_values(name), "--set=files.mail_url=true", "--dry-run=client")
+    assert (done.returncode, "blocks mail" in done.stdout) == (0, warns), done.stderr
 
 
 def test_several_workers_are_refused_without_the_schema_too():

@@ -43,19 +43,3 @@
 {{- if and $files.siem_header (not $files.siem_url) }}
   {{- fail "no event would reach the SIEM: set files.siem_url beside files.siem_header" }}
 {{- end }}
-
-{{- /* The mail server's port is in the Secret. It can be a usual one in any list, or one in `outside` that isn't HTTP's. */}}
-{{- if and $files.mail_url .Values.networkPolicy.enabled }}
-  {{- $mayPass := false }}
-  {{- range $list := list "servers" "outside" "keystore" }}
-    {{- range get $.Values.networkPolicy $list }}
-      {{- range .ports }}
-        {{- $isOther := and (eq $list "outside") (not (has (int .port) (list 80 443))) }}
-        {{- $mayPass = or $mayPass .endPort $isOther (has (int .port) (list 25 465 587 2525)) }}
-      {{- end }}
-    {{- end }}
-  {{- end }}
-  {{- if not $mayPass }}
-    {{- fail "workers could not reach the mail server: add a rule with its port to networkPolicy.outside" }}
-  {{- end }}
-{{- end }}
