@@ -24,7 +24,7 @@ from keystore import KeystoreError, keystore
 from keystore.vault import VaultKeystore
 from node import message_check, multiplication_check, queries, relay_check, server_checks
 from node.certificate_check import has_servers, refused_certificates
-from node.chain_check import wrong_nodes
+from node.chain_check import nodes_without_finality, wrong_nodes
 from node.clock_check import has_unread_clocks, read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
 from node.siem_check import siem_faults
@@ -182,6 +182,7 @@ def _certificates() -> Iterator[Fault]:
 
 def _chains() -> Iterator[Fault]:
     yield from starmap(Fault, wrong_nodes())
+    yield from starmap(Fault, nodes_without_finality())
 
 
 def _siem() -> Iterator[Fault]:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from node.chain_check import nodes_without_finality
 from tests.wallets.cases import HOUR, ONCE, SEND, UNSURE
 from tests.wallets.scene import BUSY, OTHER, SILENCE, refusing, scene, signed_elsewhere
 from wallets.ethereum.payments.states import STUCK_AFTER
@@ -54,6 +55,13 @@ def test_hour_counts_only_if_the_node_has_never_had_a_finalized_block(scene, fir
         assert scene.pay("A") == answer
 
 
+def test_doctor_names_a_node_that_has_lost_its_finalized_blocks(scene):
+    scene.pay()
+    for scene.has_finality, faults in ((False, 0), (True, 0), (False, 1)):
+        scene.work()
+        assert len(list(nodes_without_finality())) == faults
+
+
 def test_payment_is_watched_and_sent_again_until_it_is_final(scene):
     scene.become("nitro")
     scene.pay()
@@ -65,6 +73,15 @@ def test_payment_is_watched_and_sent_again_until_it_is_final(scene):
     scene.pay(to=OTHER)
     scene.work(later=HOUR)
     assert (Payment.objects.get(nonce=0).is_final, is_watched()) == (True, False)
+
+
+def test_missing_receipt_does_not_erase_an_outcome_that_the_block_still_shows(scene):
+    sent = scene.pay()
+    scene.work()
+    scene.lies["eth_getTransactionReceipt"] = lambda truth: None
+    scene.finalize()
+    scene.work(2, later=HOUR)
+    assert (scene.shown(sent)["state"], is_watched()) == ("paid", True)
 
 
 def test_chain_that_never_finalizes_is_not_watched_for_ever(scene):

@@ -35,6 +35,20 @@ def test_node_judges_the_prices_that_a_wallet_names(scene):
     assert (scene.order("cancel", sent)["state"], scene.pool[0]) == ("pending", scene.signed[3])
 
 
+def test_rejected_speed_up_leaves_a_payment_pending_that_the_node_has(scene):
+    scene.mines = False
+    sent = scene.pay()
+    assert (scene.pay(nonce=0, maxFeePerGas=21 * GWEI + 1), scene.shown(sent)["state"]) == (UNSURE, "pending")
+
+
+def test_stuck_cancellation_is_a_reason_to_replace(scene):
+    scene.mines = False
+    scene.order("cancel", scene.pay("A"))
+    assert (scene.pay("A"), scene.advice) == (UNSURE, "repeat")
+    scene.work(later=STUCK_AFTER)
+    assert (scene.pay("A"), scene.advice) == (UNSURE, "replace")
+
+
 def test_speed_up_gets_the_gas_that_the_payment_needs_after_a_fork(scene):
     scene.mines = False
     sent = scene.pay()
@@ -102,9 +116,9 @@ def test_idempotency_key_signs_one_version(scene, verb):
         assert len(scene.order(verb, name, "A")["versions"]) == 2
         scene.work(later=STUCK_AFTER)
     assert len(scene.order("cancel", sent, "C")["versions"]) == len(scene.order(verb, sent, "A")["versions"]) == 3
-    misuses = [(verb, other, "A", {}), (verb, sent, "A", {"gas": 30_000}), ("speed-up", sent, "C", {})]
-    for *call, fees in (*misuses, (verb, sent, "x" * 201, {})):
-        assert scene.order(*call, **fees)["err_type"] == "bad_request_params"
+    for key, fees in (("A", {"gas": 30_000}), ("x" * 201, {})):
+        assert scene.order(verb, sent, key, **fees)["err_type"] == "bad_request_params"
+    assert [len(scene.order(order, other, "A")["versions"]) for order in ("speed-up", "cancel")] == [2, 3]
 
 
 def test_idempotency_key_outlasts_the_wait_for_an_approval(scene):

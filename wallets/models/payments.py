@@ -143,16 +143,13 @@ class Payment(models.Model):
 class VersionRequest(models.Model):
     """A speed-up or cancellation over REST that has an Idempotency-Key, and the version that answers it."""
 
-    user = models.ForeignKey(ApiUser, on_delete=models.CASCADE, related_name="+", db_index=False)
-    idempotency_key = models.CharField(max_length=200)
-    content = models.JSONField()  # the payment's id, the order and the named fees
+    # The hash of payment, user, order and key. So a program may use its payment's key for both orders.
+    mark = models.BinaryField(primary_key=True, max_length=32)
+    named_fees = models.JSONField()
     version = models.ForeignKey(Payment, on_delete=models.CASCADE, related_name="+")
 
     class Meta:
         default_permissions = ()
-        constraints = [
-            models.UniqueConstraint(fields=["user", "idempotency_key"], name="one_version_per_idempotency_key")
-        ]
 
 
 class FinalizingChain(models.Model):

@@ -13,9 +13,10 @@ _OUTCOME = "GET /wallets/payments/{id} shows the outcome"
 _WORDS: dict[Advice, str] = {
     "repeat": "The vertex goes on with it. Repeat exactly the same request within an hour, which pays nothing twice",
     "replace": "Don't pay anew, because it may still be mined. Speed it up or cancel it, with nonce {nonce} or "
-    "POST /wallets/payments/{id}/speed-up or /cancel. If the speed-up is refused too, cancel. " + _OUTCOME,
+    "POST /wallets/payments/{id}/speed-up or /cancel. These two routes sign once for each Idempotency-Key. "
+    "If the speed-up is refused too, cancel. " + _OUTCOME,
     "check": "It gets no second nonce. Look up this nonce on the chain. Pay anew, with a new Idempotency-Key, only if "
-    "a finalized block has another payment there",
+    "its transaction is finalized, and has another recipient, value or data",
 }
 
 

@@ -165,8 +165,10 @@ def _find_in_blocks(chain: Chain, payment: Payment) -> Steps[_Mined]:
     # Anybody can make a high s of a valid signature, and no chain takes it (EIP-2).
     if signer != payment.sender or s > SECP256K1.order // 2:
         raise NodeUnavailable("it shows an invalid signature")
-    if (mined := (yield from _if_mined(chain, found, found.signed(r, s, parity)))) is None:
-        raise _NotShown("it has no receipt for the transaction with this nonce")
+    signed = found.signed(r, s, parity)
+    if (mined := (yield from _if_mined(chain, found, signed))) is None:
+        is_as_before = payment.mined_hash == f"0x{keccak256(signed).hex()}"
+        raise (NodeUnavailable if is_as_before else _NotShown)("it has no receipt for the transaction with this nonce")
     return mined._replace(time=time)
 
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 from django.db.models.functions import Now
 
 from keys.stopping import check_running
+from mpc.hashing import TH
 from transactions.ethereum import parse_address
 from vertex.errors import ApiError
 from wallets.ethereum.chain import Chain, before_signing
@@ -63,7 +64,7 @@ def carry_out(
     is_repetition = _is_repetition(versions, request, order)
     version = versions.leader if is_repetition else new_version(chain, payment, request)
     if idempotency_key is not None:
-        version = _version_for_key(chain, idempotency_key, version, request, order)
+        version = _version_for_key(idempotency_key, version, request, order)
     try:
         if not version.is_fixed:
             yield from sign_and_send(chain, version, request)
@@ -79,18 +80,17 @@ def carry_out(
     yield from _fill_before(chain, payment)
 
 
-def _version_for_key(chain: Chain, key: str, chosen: Payment, request: TransactionRequest, order: str) -> Payment:
+def _version_for_key(key: str, chosen: Payment, request: TransactionRequest, order: str) -> Payment:
     """Return the version that an earlier call with this Idempotency-Key has got signed, or bind the `chosen` one.
 
     The version is stored in place of the answer, because a repetition must go on after `may_be_signed`.
     """
-    content = [str(chosen.payment_id), order, request.named_fees]
+    mark = TH("version request", chosen.payment_id.bytes, chosen.user_id.bytes, order.encode(), key.encode())
     with nonces.locked(chosen):
-        stored, _ = VersionRequest.objects.get_or_create(
-            user=chain.asker.user, idempotency_key=key, defaults={"content": content, "version": chosen}
-        )
-        if stored.content != content:
-            raise ApiError("bad_request_params", "this Idempotency-Key was used for another request; choose a new one")
+        new = {"named_fees": request.named_fees, "version": chosen}
+        stored, _ = VersionRequest.objects.get_or_create(mark=mark, defaults=new)
+        if stored.named_fees != request.named_fees:
+            raise ApiError("bad_request_params", "this Idempotency-Key was used with other fees; choose a new one")
         if stored.version.message is None or stored.version.named_fees != request.named_fees:
             stored.version = chosen
             stored.save(update_fields=["version"])

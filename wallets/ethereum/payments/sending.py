@@ -78,7 +78,7 @@ def deliver(chain: Chain, wanted: Payment, *, signs_again: bool = False) -> Step
     if errors:
         raise errors[0]
     why, leader = "it is being cancelled or replaced, and may yet be mined first", versions.leader
-    needs_more = leader.is_rejected and versions.kind_of(leader) in ("cancellation", "gap_filler")
+    needs_more = versions.kind_of(leader) in ("cancellation", "gap_filler") and status_of(versions).needs_new_version
     raise Unconfirmed(wanted, why, "replace" if needs_more else "repeat")
 
 

@@ -119,7 +119,7 @@ def _of_account(queue: Iterable[Versions], now: datetime) -> Iterator[Status]:
         )
         if _follows_gap(leader := versions.leader) and is_cancellation(leader.unsigned, leader.sender):
             yield Status(versions, "pending", "the cancellation is mined only when the account reaches its nonce")
-        elif cause := failed or _cause(versions.leader, is_late=now - changed >= STUCK_AFTER):
+        elif cause := failed or _cause(versions, is_late=now - changed >= STUCK_AFTER):
             yield (stuck := Status(versions, "stuck", f"{cause}. Speed it up, or cancel it"))
         else:
             yield Status(versions, "pending" if any(each.signed for each in versions.rows) else "signing")
@@ -129,8 +129,10 @@ def _follows_gap(version: Payment) -> bool:
     return version.account_nonce is not None and version.account_nonce < (version.nonce or 0)
 
 
-def _cause(leader: Payment, *, is_late: bool) -> str:
-    if not (is_late or leader.is_rejected):
+def _cause(versions: Versions, *, is_late: bool) -> str:
+    leader = versions.leader
+    is_on_its_way = not leader.is_rejected or any(row.is_accepted and versions.may_send(row) for row in versions.rows)
+    if is_on_its_way and not is_late:
         return ""
     if leader.refusal:
         return leader.refusal
