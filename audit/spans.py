@@ -7,7 +7,7 @@ _MONTHS = ("JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT",
 _WEEKDAY = r"(?:(?:MON|TUE|WED|THU|FRI|SAT|SUN),? )?"
 _YEAR, _MONTH, _DAY = r"(?P<year>\d{4})", f"(?P<month>{'|'.join(_MONTHS)})", r"(?P<day>\d\d?)"
 _SECOND = r"(?P<second>\d\d)(?:[.,](?P<fraction>\d+))?"
-_CLOCK = rf"(?P<hour>\d\d?):(?P<minute>\d\d)(?::{_SECOND})?"
+_CLOCK = rf"(?P<hour>\d\d?):(?P<minute>\d\d)(?::{_SECOND})?(?: (?P<half>AM|PM))?"
 # A zone's name is ambiguous, so it may only follow its offset, as in Go and Java.
 _OFFSET = r"(?P<offset>[+-]\d\d(?::?[0-5]\d)?)(?: [A-Z]{3,5}| [+-]\d{2,4}|\[[\w/+-]+\])?"
 _ZONE = rf"(?: ?(?:Z|Z\[UTC\]|UTC|GMT|{_OFFSET}))?"
@@ -16,6 +16,7 @@ _FORMS = (
     rf"{_YEAR}(?P<month>\d\d)(?P<day>\d\d)T(?P<hour>\d\d)(?P<minute>\d\d)(?:{_SECOND})?{_ZONE}",  # ISO 8601, basic
     rf"{_WEEKDAY}{_DAY} {_MONTH} {_YEAR} {_CLOCK}{_ZONE}",  # mail, HTTP
     rf"{_WEEKDAY}{_MONTH} {_DAY} {_CLOCK}{_ZONE} {_YEAR}",  # date
+    rf"{_WEEKDAY}{_MONTH} {_DAY} {_YEAR} {_CLOCK} GMT(?P<offset>[+-]\d\d[0-5]\d)(?: \([^()]+\))?",  # JavaScript
     rf"{_WEEKDAY}{_MONTH} {_DAY} {_CLOCK} {_YEAR}{_ZONE}",  # git, OpenSSL
 )
 _LENGTHS = {
@@ -38,6 +39,10 @@ def span_of(text: str) -> tuple[datetime, datetime]:
     parts = found.groupdict("0") | {"offset": found["offset"] or "Z"}
     if parts["month"] in _MONTHS:
         parts["month"] = str(_MONTHS.index(parts["month"]) + 1)
+    if half := found.groupdict().get("half"):
+        if not 1 <= int(parts["hour"]) <= 12:
+            raise ValueError("not a time")
+        parts["hour"] = str(int(parts["hour"]) % 12 + (12 if half == "PM" else 0))
     standard = "{year}-{month:0>2}-{day:0>2}T{hour:0>2}:{minute:0>2}:{second:0>2}.{fraction}{offset}".format_map(parts)
     try:
         start = datetime.fromisoformat(standard).astimezone(UTC)

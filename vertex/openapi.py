@@ -106,6 +106,7 @@ class ErrorSerializer(serializers.Serializer[Any]):
         help_text="The hashes that may be signed already. For Ed25519 and BIP340, each message's SHA-256.",
     )
     peers = PeerOutcomeSerializer(many=True, required=False)
+    advice = serializers.CharField(required=False, help_text="For a wallet's payment: repeat, replace, check or none.")
     errors = serializers.ListField(  # type: ignore[assignment]
         child=serializers.CharField(), required=False, help_text="At /wallets/transit: type and text, as Vault has it."
     )

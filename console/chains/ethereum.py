@@ -78,7 +78,7 @@ class EthereumHints(Hints):
         elif "payment" in request:
             yield "data", _data(statement["data"])
             yield "the approval covers", coverage_of(statement)
-            yield "payment id", whole(request["payment"]["id"])
+            yield "the caller's reference", whole(request["payment"]["id"])
         elif wording.effects[-1].kind == "fee":
             transaction = Unsigned.decode(bytes.fromhex(request["msg"]))
             yield "data", _data(f"0x{transaction.data.hex()}")

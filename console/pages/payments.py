@@ -53,12 +53,13 @@ def signature_summary(case: Case, key: Text) -> Summary:
         wish, warnings = format_html("sign a message with {}", key), list(_why_unreadable(statement["request"]))
         return Summary(wish, final, warnings, _ed25519_facts(statement), replaces=["psbt"])
     wording = Wording(effects, case.loaded.stating(statement.get("decimals")), _text(statement))
+    wish = format_html("{}, with {}", html(wording.phrase()), key)
     if REPLACES in statement:
+        wish = format_html("{}, in place of an earlier payment", wish)
         replaced = f"This replaces the payment with nonce {statement[REPLACES]}, which this vertex has signed"
         final = f"{replaced}. It pays the same, and only one of them can be mined. {final}"
     if "payment" in statement["request"] and "open_until" not in statement:
         final += " Nothing is signed or sent until the program repeats its call."
-    wish = format_html("{}, with {}", html(wording.phrase()), key)
     facts = [*effect_facts(wording), *_message_facts(statement, wording)]
     return Summary(wish, final, list(map(html, wording.warnings())), facts, replaces=_REPLACED)
 

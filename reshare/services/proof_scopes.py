@@ -77,5 +77,5 @@ def _span(name: str, typed: str) -> tuple[datetime | None, datetime | None]:
     try:
         return span_of(cleaned(typed)) if cleaned(typed) else (None, None)
     except ValueError as error:
-        text = f"{name}: this is not a valid time. Write it like 2026-01-31 or 2026-01-31 14:05"
+        text = f"{name}: this is not a valid time. Write it like 2026-01-31 or 2026-01-31 14:05Z. In a URL, + is %2B"
         raise ApiError("bad_request_params", text) from error

@@ -24,6 +24,9 @@ PRINTED = {
     "Thu 2026-12-03 00:00:00 UTC": (0, 1),
     "Thu, 03 Dec 2026 00:00:00 GMT": (0, 1),
     "Thu Dec  3 00:00:00 UTC 2026": (0, 1),
+    "Thu Dec  3 12:00:00 AM UTC 2026": (0, 1),
+    "Wed 02 Dec 2026 07:00:00 PM -05": (0, 1),
+    "Thu Dec 03 2026 01:00:00 GMT+0100 (Central European Standard Time)": (0, 1),
     "Thu Dec 3 01:00:00 2026 +0100": (0, 1),
 }
 
@@ -34,7 +37,7 @@ def test_time_is_read_as_programs_print_it(text):
     assert span_of(text) == (start, start + timedelta(seconds=PRINTED[text][1]))
 
 
-@pytest.mark.parametrize("rest", ["-14", " 00:00 IST", " 00:00 01:00", " 00:00+01:99", " 00:00 GMT+1", " 01:00 PM"])
+@pytest.mark.parametrize("rest", ["-14", " 00:00 IST", " 00:00 01:00", " 00:00+01:99", " 00:00 GMT+1", " 13:00 PM"])
 def test_ambiguous_time_is_refused(rest):
     with pytest.raises(ValueError, match="not a time"):
         span_of(f"2026-12-03{rest}")

@@ -43,7 +43,7 @@ def test_speed_up_needs_no_second_approval_or_count_and_answers_the_first_reques
 
 def test_cancellation_of_a_refused_payment_frees_the_account(payer: Payer) -> None:
     payer.node.on(SEND, refuse("not by this node"), payer.recipient)
-    stuck = payer.fail("may_be_signed", "Speed it up or cancel it")["payment_id"]
+    stuck = payer.fail("may_be_signed", "speed-up or /cancel")["payment_id"]
     later = payer.other()
     assert rest(payer, "GET", f"/{later.pay()}")["blocked_by"] == stuck
     assert stuck in [each["payment_id"] for each in rest(payer, "GET", "?state=stuck")["results"]]

@@ -206,6 +206,8 @@ class Pool:
                 if number < len(self.mined) and not self.keeps_state:
                     raise Refusal("missing trie node")
                 return hex(number)
+            case "eth_getBlockByNumber", ["pending", True]:
+                return {"transactions": [each.json for each in self.pool.values() if each.prices[0] >= self.base_fee]}
             case "eth_getBlockByNumber", [number, True]:
                 listed = [each.json for each in self.mined[int(number, 16) - 1 :][:1]]
                 return {"transactions": listed, "timestamp": hex(int(time.time()) - self.age_of_blocks)}

@@ -110,7 +110,8 @@ class Scene(Pool):
     def plan(self, key: KeyShare, opened: list[Request], holders: Any) -> None:
         for request in opened:
             if request.row.decision is not None:
-                waits = ApiError("policy_validation_failed", "operators must approve", decision_id=request.row.decision)
+                text = "operators must approve, or use Prefer: respond-async"
+                waits = ApiError("policy_validation_failed", text, decision_id=request.row.decision)
                 self._end(request, waits)
             elif "only_asks" in request.row.item:
                 self._end(request, {})

@@ -110,7 +110,8 @@ def test_idempotency_key_signs_one_version(scene, verb):
     scene.mines = False
     sent, other = scene.pay("A"), scene.pay("B")
     scene.lies[SEND] = refusing("txpool is full")
-    assert [scene.order(verb, sent, "A")["err_type"] for _ in range(2)] == [UNSURE] * 2
+    assert scene.order(verb, sent, "A", gas=20_000)["err_type"] == "executor_result"
+    assert [scene.order(verb, sent, "A")["advice"] for _ in range(2)] == ["replace"] * 2
     scene.lies = {}
     for name in (sent, scene.signed[2].hash, scene.shown(sent)["payment_id"]):
         assert len(scene.order(verb, name, "A")["versions"]) == 2
@@ -125,7 +126,8 @@ def test_idempotency_key_outlasts_the_wait_for_an_approval(scene):
     scene.mines = False
     sent, dear = scene.pay(), {"max_fee_per_gas": str(900 * GWEI)}
     limit(scene, approve_above=0)
-    assert scene.order("speed-up", sent, "A", **dear)["err_type"] == REFUSED
+    waits = scene.order("speed-up", sent, "A", **dear)
+    assert (waits["err_type"], "respond-async" in waits["err_msg"]) == (REFUSED, False)
     decide_waiting_call(approve=True)
     assert len(scene.order("speed-up", sent, "A", **dear)["versions"]) == 2
     scene.order("speed-up", sent)

@@ -74,3 +74,4 @@ def test_approver_reads_which_nonces_the_approval_covers(key, operators, nonce):
     console = client_of("viewer")
     page = visible(console.get(f"/console/audit/decision/{Decision.objects.get().id}/change/", follow=True))
     assert ("replaces the payment with nonce 7" in page, "on another nonce" in page) == (nonce == 7, nonce == 8)
+    assert ("in place of an earlier payment" in page) == (nonce == 7)

@@ -192,7 +192,7 @@ def test_named_nonce_finds_its_payment_after_a_restore(scene):
 
 def test_repeated_cancellation_outbids_a_transaction_from_elsewhere(scene):
     first = scene.pay(maxFeePerGas=50 * GWEI)
-    scene.submit(signed_elsewhere(scene, max_fee_per_gas=56 * GWEI, max_priority_fee_per_gas=GWEI * 11 // 10))
+    scene.submit(signed_elsewhere(scene, max_fee_per_gas=200 * GWEI, max_priority_fee_per_gas=30 * GWEI))
     assert [scene.order("cancel", first).get("err_type") for _ in range(2)] == [UNSURE, None]
 
 

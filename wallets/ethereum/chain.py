@@ -84,6 +84,16 @@ class Chain:
         yield from self.check()
         return count_in((yield from self.answered("eth_getTransactionCount", sender, block)))
 
+    def transaction_in(self, block: str, sender: str, nonce: int) -> Steps[dict[str, Any]]:
+        """Return an account's transaction in a block, with `blockTimestamp`, or an empty dict. Raise NodeError."""
+        found = yield from self.ask("eth_getBlockByNumber", block, True, part=_PART)
+        listed = found.get("transactions") if isinstance(found, dict) else None
+        wanted = sender.lower(), hex(nonce)
+        for shown in listed if isinstance(listed, list) else ():
+            if isinstance(shown, dict) and (str(shown.get("from")).lower(), shown.get("nonce")) == wanted:
+                return shown | {"blockTimestamp": found.get("timestamp")}
+        return {}
+
 
 def pause() -> Steps[None]:
     """Let other work go on, and then give back the database connection, because the node's answer may take long."""

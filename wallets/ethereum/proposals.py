@@ -96,8 +96,10 @@ def _filled(chain: Chain, request: TransactionRequest, rivals: Rivals) -> Steps[
     most = max(settings.VERTEX_ETHEREUM_MAX_FEE, rivals.ceiling)
     if None in (request.gas, request.price) and transaction.max_fee > most:
         fee, ceiling = (amount(wei, [chain.id]) for wei in (transaction.max_fee, most))
-        text = f"the fee would be up to {fee}, and VERTEX_ETHEREUM_MAX_FEE allows {ceiling}"
-        raise ApiError("executor_result", f"nothing was signed: {text}. Name gas and fees yourself, or try later")
+        source = "VERTEX_ETHEREUM_MAX_FEE" if most == settings.VERTEX_ETHEREUM_MAX_FEE else "your earlier fee"
+        advice = "Name gas and fees yourself, or try later" if request.price is None else "Lower the price, or name gas"
+        text = f"the fee would be up to {fee}, and {source} allows {ceiling}"
+        raise ApiError("executor_result", f"nothing was signed: {text}. {advice}")
     return transaction, market
 
 

@@ -94,7 +94,8 @@ def _span(text: str) -> tuple[datetime, datetime]:
     try:
         return span_of(text)
     except ValueError:
-        raise ValueError("it is not a valid time. Write it like 2026-01-31 or 2026-01-31 14:05") from None
+        text = "it is not a valid time. Write it like 2026-01-31 or 2026-01-31 14:05Z. In a URL, + is %2B"
+        raise ValueError(text) from None
 
 
 _READERS: dict[str, Callable[[str], Any]] = {

@@ -12,12 +12,13 @@ from keys.selectors import seen_by
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, UserView, paged, valid
 from vertex.door import waiting_places
-from vertex.errors import get_or_refuse
+from vertex.errors import ApiError, get_or_refuse
 from vertex.openapi import IDEMPOTENCY_KEY, refuses
 from wallets.ethereum.chain import Chain
 from wallets.ethereum.node import NodeError
 from wallets.ethereum.payments import outcomes, replacing, states
 from wallets.ethereum.payments.versions import versions_of
+from wallets.json_rpc import ASYNC_ADVICE
 from wallets.models import Payment
 from wallets.signing import Asker
 from wallets.steps import run_alone
@@ -56,7 +57,11 @@ def _replace(request: Request, name: str, order: str) -> Response:
     payment = _find(request, name)
     chain = Chain(payment.chain, Asker(user_in(request), principal.token_id or "", principal.time))
     with waiting_places.take(principal.actor):
-        run_alone(replacing.carry_out(chain, payment, order, key, **fees))
+        try:
+            run_alone(replacing.carry_out(chain, payment, order, key, **fees))
+        except ApiError as error:
+            error.message = error.message.replace(ASYNC_ADVICE, "")
+            raise
     return _answer(payment)
 
 

@@ -12,9 +12,9 @@ Advice = Literal["repeat", "replace", "check", "none"]
 _OUTCOME = "GET /wallets/payments/{id} shows the outcome"
 _WORDS: dict[Advice, str] = {
     "repeat": "The vertex goes on with it. Repeat exactly the same request within an hour, which pays nothing twice",
-    "replace": "Don't pay anew, because it may still be mined. Speed it up or cancel it, with nonce {nonce} or "
-    "POST /wallets/payments/{id}/speed-up or /cancel. These two routes sign once for each Idempotency-Key. "
-    "If the speed-up is refused too, cancel. " + _OUTCOME,
+    "replace": "Don't pay anew, because it may still be mined. Send it again with nonce {nonce} and higher fees, or "
+    "call POST /wallets/payments/{id}/speed-up or /cancel, with a new Idempotency-Key if you use one. Cancel a payment "
+    "that the node refuses at any fee. " + _OUTCOME,
     "check": "It gets no second nonce. Look up this nonce on the chain. Pay anew, with a new Idempotency-Key, only if "
     "its transaction is finalized, and has another recipient, value or data",
 }
@@ -35,6 +35,10 @@ class PaymentError(ApiError):
         known = {"transaction_hash": payment.hash, "state": payment.outcome, "mined_hash": payment.mined_hash}
         self.facts: dict[str, Any] = {"payment_id": str(_public_id(payment)), "nonce": payment.nonce, "advice": advice}
         self.facts |= {name: value for name, value in known.items() if value}
+
+    @property
+    def body(self) -> dict[str, Any]:
+        return super().body | {"advice": self.facts["advice"]}
 
 
 class Unconfirmed(PaymentError):

@@ -206,9 +206,4 @@ def _latest_block(chain: Chain) -> Steps[int]:
 
 
 def _in_block(chain: Chain, payment: Payment, number: int) -> Steps[dict[str, Any]]:
-    block = yield from chain.ask("eth_getBlockByNumber", hex(number), True)
-    listed = block.get("transactions") if isinstance(block, dict) else None
-    wanted = (payment.sender.lower(), hex(payment.nonce or 0))
-    transactions = (each for each in listed if isinstance(each, dict)) if isinstance(listed, list) else ()
-    found = (each for each in transactions if (str(each.get("from")).lower(), each.get("nonce")) == wanted)
-    return next((each | {"blockTimestamp": block.get("timestamp")} for each in found), {})
+    return (yield from chain.transaction_in(hex(number), payment.sender, payment.nonce or 0))

@@ -89,11 +89,11 @@ def _version_for_key(key: str, chosen: Payment, request: TransactionRequest, ord
     with nonces.locked(chosen):
         new = {"named_fees": request.named_fees, "version": chosen}
         stored, _ = VersionRequest.objects.get_or_create(mark=mark, defaults=new)
-        if stored.named_fees != request.named_fees:
+        if stored.version.message is None or stored.version.named_fees != stored.named_fees:  # nothing was signed
+            stored.version, stored.named_fees = chosen, request.named_fees
+            stored.save()
+        elif stored.named_fees != request.named_fees:
             raise ApiError("bad_request_params", "this Idempotency-Key was used with other fees; choose a new one")
-        if stored.version.message is None or stored.version.named_fees != request.named_fees:
-            stored.version = chosen
-            stored.save(update_fields=["version"])
         return stored.version
 
 

@@ -1,14 +1,16 @@
 """The earlier versions that a request with a named nonce must outbid."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from django.conf import settings
 
+from transactions.ethereum import Unsigned
 from vertex.errors import ApiError
 from wallets.ethereum.chain import Chain, before_signing
 from wallets.ethereum.fees import Rivals
-from wallets.ethereum.node import NodeRefused
-from wallets.ethereum.params import TransactionRequest
+from wallets.ethereum.node import NodeError, NodeRefused
+from wallets.ethereum.params import BadParams, TransactionRequest, mined_transaction
 from wallets.ethereum.payments.versions import is_cancellation, pays_the_same
 from wallets.models import Payment
 from wallets.steps import Steps
@@ -48,8 +50,20 @@ def rivals_of(chain: Chain, request: TransactionRequest, earlier: Sequence[Payme
         return Rivals([each.unsigned for each in held])
     # The node may refuse the vertex's own prices because it has a transaction that the vertex doesn't know.
     sent = [each.unsigned for each in earlier if each.is_accepted or each in held or not _names_price(each)]
+    if earlier and earlier[-1].is_rejected and not held:
+        sent += yield from _unknown_rivals(chain, request)
     untaken = [each.unsigned for each in earlier if not each.is_accepted]
     return Rivals([each.unsigned for each in held], sent, untaken, fee_ceiling(earlier), is_meant)
+
+
+def _unknown_rivals(chain: Chain, request: TransactionRequest) -> Steps[list[Unsigned]]:
+    """Return the transaction in the node's pending block that a request replaces. A restored vertex may not know it."""
+    with suppress(NodeError, BadParams):
+        shown = yield from chain.transaction_in("pending", request.sender, request.nonce or 0)
+        rival = mined_transaction(shown, chain.id)
+        if is_cancellation(request, request.sender) or pays_the_same(request, rival):
+            return [rival]
+    return []
 
 
 def _names_price(version: Payment) -> bool:
