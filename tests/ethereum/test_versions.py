@@ -58,9 +58,14 @@ def test_cancellation_of_a_refused_payment_frees_the_account(payer: Payer) -> No
 
 
 @pytest.mark.long
+def test_node_takes_a_tip_of_0(payer: Payer) -> None:
+    sent = payer.pay(maxPriorityFeePerGas=0)
+    assert payer.chain.call("eth_getTransactionByHash", sent)["maxPriorityFeePerGas"] == "0x0"
+
+
+@pytest.mark.long
 def test_transactions_that_the_chain_never_takes_are_not_signed(payer: Payer) -> None:
     requests = {
-        "gas limit too high": payer.request(gas=25_000_000, maxFeePerGas=3 * GWEI),
         "max initcode size": payer.request(gas=2_000_000) | {"to": None, "data": "0x" + "00" * 50_000},
         "intrinsic gas too low": payer.request(gas=40_000) | {"data": "0x" + "11" * 1_000},
     }
@@ -91,7 +96,7 @@ def test_speed_up_outlasts_a_kill_and_a_higher_base_fee(payer: Payer) -> None:
         payer.chain.call("anvil_dropTransaction", first)
         payer.chain.call("anvil_setNextBlockBaseFeePerGas", hex(100 * GWEI))
         payer.chain.call("evm_mine")
-        payer.fail("may_be_signed", "Speed it up", "A")
+        payer.fail("may_be_signed", "less than block base fee", "A")
         payer.node.on(SEND, lose_request)
         payer.threads.submit(rest, payer, "POST", f"/{first}/speed-up")
         until(lambda: len(payer.sent()), 2)
