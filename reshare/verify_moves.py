@@ -5,6 +5,7 @@ forged. It is 2 if nothing was checked, because the file or a card can't be read
 Instead of 0, it is 4 if shares are recorded as lost and are too few to sign, and else 3 if a recovery kit stands.
 """
 
+import json
 import sys
 from argparse import ArgumentParser
 from collections.abc import Iterator
@@ -93,12 +94,27 @@ def _verified(file: Path) -> Evidence:
 
 def _why_no_proof(lines: Lines) -> str | None:
     if lines.contains('"move_id"', '"vertex-moves/'):
-        return None
+        return _other_json(lines)
     if lines.contains('"vertex-receipts/'):
         return "is a file of receipts for a vertex"
     if lines.contains('"preimage"'):
         return None
     return "is not a proof of moves" if next(iter(lines), None) else "is empty"
+
+
+def _other_json(lines: Lines) -> str | None:
+    """Return the kind of a file whose lines are all JSON objects, and none a proof's. Such a file is no forgery."""
+    fields: set[str] = set()
+    try:
+        for _, line in lines:
+            fields = set(json.loads(line).keys())
+            if {"line", "preimage"} & fields or {"move_id", "vertex"} <= fields or {"key", "receipts"} <= fields:
+                return None
+            if '"vertex-moves/' in line and "format" in fields:
+                return None
+    except (ValueError, AttributeError, RecursionError):  # the reader names the damage
+        return None
+    return "is a whole answer of GET /report" if "proof" in fields else "is not a proof of moves"
 
 
 class _JsonLines:

@@ -4,7 +4,7 @@ import re
 from unicodedata import category
 
 _AROUND = "\"'`“”„‘’‚«»‹›<>().,; "
-_DIGITS = re.compile(r"(?<!\S)digits:? ([0-9][0-9 .-]*)")
+_DIGITS = re.compile(r"(?<!\S)digits:? ([0-9](?:[ .-]*[0-9]){0,29}[0-9]*)[ .-]*")  # other numbers may follow
 _LABELS = re.compile(r"\A(name: .* )?card: ")
 
 

@@ -25,6 +25,7 @@ MAX_CARD = 2_000  # characters
 _HEAD = re.compile(rf"{PREFIX}[^:]*:")
 _CARD = re.compile(r"([A-Za-z0-9_.~%-]*)(?::([A-Za-z0-9_-]*))?")  # after the prefix; it also matches a card's beginning
 _IDENTITY_BYTES, _KEYS_BYTES = 33, 33 + 32
+_UNTIL_LENGTH = 92  # characters of the keys that include the signature's second byte, which is its length
 _DIGITS = 30
 
 
@@ -71,6 +72,15 @@ def parse_card(text: str) -> Card:
     if any(digits != pasting.bare_digits(card.digits) for digits in beside):
         raise BadCard("the digits beside it are not its own. Ask for the card again")
     return card
+
+
+def card_at_start(text: str) -> Card:
+    """Verify the card with which a text begins. It may be wrapped, and any words may follow. Raise BadCard."""
+    line = pasting.without_mail_marks(text).replace(" ", "")
+    if (found := _CARD.match(line, len(PREFIX))) and len(keys := found[2] or "") >= _UNTIL_LENGTH:
+        size = _KEYS_BYTES + 2 + base64.urlsafe_b64decode(keys[:_UNTIL_LENGTH])[_KEYS_BYTES + 1]
+        return _verify(found[1], keys[: (4 * size + 2) // 3])
+    return parse_card(text.split(maxsplit=1)[0])
 
 
 def _parts(line: str) -> tuple[str, str]:

@@ -73,13 +73,23 @@ def open_backups(options: Namespace) -> Iterator[str]:
 def recover(options: Namespace) -> Iterator[str]:
     """Write each key of which the files have shares. One generation of each must reach its threshold."""
     output, by_key, keys = Output.of(options), defaultdict(list), []
+    unreadable = []
     for path in options.backups:
-        for backup in _backups_at(path, options):
-            by_key[backup.share.scheme, backup.share.public_key].append(backup)
+        try:
+            for backup in _backups_at(path, options):
+                by_key[backup.share.scheme, backup.share.public_key].append(backup)
+        except InputError as error:  # the other files may be enough
+            unreadable.append(str(error))
+    if not by_key:
+        raise InputError("\n".join(unreadable))
     for backups in by_key.values():
-        used = _one_generation(backups)
+        try:
+            used = _one_generation(backups)
+        except InputError as error:
+            raise InputError("\n".join([str(error), *unreadable])) from None
         yield from (f"Not used, because of its generation: {each}" for each in backups if each not in used)
         keys.append(_combined(used))
+    yield from (f"Not used: {cause}" for cause in unreadable)
     yield from output.write(keys)
 
 

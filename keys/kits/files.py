@@ -2,13 +2,16 @@
 
 A file consists of blocks, so files can be joined. The readers keep one block in memory at a time. They raise InputError
 with the file's name, the line and the cause, and never repeat a file's content.
+
+Mail programs and forms wrap, join and quote lines. So white space may be anywhere, or nowhere.
 """
 
 import base64
 import re
 from collections.abc import Iterable, Iterator
+from io import StringIO
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from mpc.kit.parts import MAX_KIT_BYTES
 from vertex_input.errors import InputError
@@ -25,11 +28,40 @@ MAX_BYTES: Final = {KIT: MAX_KIT_BYTES, DRILL: 1_024, CHALLENGE: 1_024, PIECE: 1
 _WIDTH = 76
 _REMEDY = "Use another copy. To use only the other blocks, delete this one in a copy of the file"
 _BEGIN, _END = "-----BEGIN VERTEX {}-----", "-----END VERTEX {}-----"
-_MARK = re.compile(r"(-----(?:BEGIN|END) VERTEX [A-Z ]{1,20}-----)")
+_QUOTES, _INVISIBLE = re.compile(r"[\s>|]+"), re.compile("[\u00ad\u200b-\u200f\u2060\ufeff]")
+_LONGEST_MARK, _LONGEST_NOTES = 128, 1 << 16  # characters, with line breaks
+
+
+def _wrapped(text: str) -> str:
+    """Return the pattern of a text that may have white space before each character. `#` stands for a hex digit."""
+    return "".join(r"\s?" + ("[0-9a-f]" if letter == "#" else re.escape(letter)) for letter in text)
+
+
+_MARK = re.compile(
+    rf"-{_wrapped('----')}({_wrapped('BEGIN')}|{_wrapped('END')}){_wrapped('VERTEX')}"
+    rf"([A-Z\s]{{1,40}}){_wrapped('-----')}"
+)
+# The last note of a block has one of these forms, because only its length shows where the data begins in a joined line.
+_LAST_NOTES = (
+    *(f"{name}:{'-'.join(['####'] * 8)}" for name in ("Fingerprint", "Custodian", "Machine")),
+    *("Date:####-##-##", f"Kit:{'#' * 64}", f"Key:{'#' * 66}", f"Key:{'#' * 64}"),
+)
+_LAST_NOTE = re.compile("|".join(map(_wrapped, _LAST_NOTES)))
+_ROW = f"[A-Za-z0-9+/]{{{_WIDTH}}}"
+_OWN_NOTE = re.compile(rf"^[^:\n]*:.*?(?= {_ROW}(?!\S)|$)", re.MULTILINE)  # a line that a person has added
+_OWN_WORDS = re.compile(rf"\A[^A-Za-z0-9+/\n](?!{_ROW}).*(?=\n+{_ROW}\n)")  # words that a person has added to a note
+
+
+class _Mark(NamedTuple):
+    side: str  # BEGIN or END
+    kind: str
 
 
 def block(kind: str, data: bytes, **notes: str) -> str:
-    """Return a block, which ends with a line break. `notes` are for people: nothing authenticates or reads them."""
+    """Return a block, which ends with a line break. `notes` are for people: nothing authenticates them.
+
+    The last note must have a form of `_LAST_NOTES`.
+    """
     text = base64.b64encode(data).decode()
     named = (f"{name.replace('_', ' ').capitalize()}: {_one_line(value)}" for name, value in notes.items())
     rows = (text[start : start + _WIDTH] for start in range(0, len(text), _WIDTH))
@@ -38,54 +70,89 @@ def block(kind: str, data: bytes, **notes: str) -> str:
 
 def blocks_in(text: str, kind: str, name: str) -> Iterator[bytes]:
     """Yield the data of each block of a text, which must have at least one. `name` names the text in errors."""
-    return _blocks(enumerate(text.splitlines(), 1), kind, name)
+    return _intact(_blocks(enumerate(text.splitlines(), 1), kind, name))
 
 
 def blocks_at(path: Path, kind: str) -> Iterator[bytes]:
     """Yield the data of each block of a file of any size, like `blocks_in`."""
-    return _blocks(read_lines(path, 2 * MAX_KIT_BYTES), kind, str(path))
+    return _intact(blocks_or_faults_at(path, kind))
 
 
-def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[bytes]:
-    """Skip text between blocks, and an e-mail's quotation marks. A block with one damaged mark is an error."""
-    noun, begin, end = kind.lower(), _BEGIN.format(kind), _END.format(kind)
-    place, body, found = "", bytearray(), False
-    for number, line in _with_marks_apart(lines):
-        if place and line == end:
-            yield _decoded(body, place)
-            place, body, found = "", bytearray(), True
-        elif _MARK.fullmatch(line):
-            if place:
-                break
-            if line == end:
-                raise InputError(f"{name}, line {number}: the {noun} has lost its BEGIN line. {_REMEDY}")
-            if line != begin:
-                other = next((each.lower() for each in MAX_BYTES if line == _BEGIN.format(each)), "different block")
-                leak = ". If it has left its offline machine, it is no longer secret" * (other == SECRET_KEY.lower())
-                raise InputError(f"{name}, line {number} has a {other}, but a {noun} is needed here{leak}")
-            place = f"{name}: the {noun} from line {number}"
-        elif place and ":" not in line:
-            body += "".join(line.split()).lstrip(">").encode("ascii", "replace")
-            if len(body) > (MAX_BYTES[kind] + 2) // 3 * 4:
-                raise InputError(f"{place} is larger than the limit of {MAX_BYTES[kind]:,} bytes")
-    if place:
-        raise InputError(f"{place} is cut off before its END line. {_REMEDY}")
-    if not found:
-        raise InputError(f"{name} has no {noun}, which begins with {begin}")
-
-
-def _with_marks_apart(lines: Iterable[tuple[int, str]]) -> Iterator[tuple[int, str]]:
-    """Split lines at marks, because joined files may lack a line break between them."""
-    for number, line in lines:
-        for part in _MARK.split(line):
-            yield number, part
-
-
-def _decoded(body: bytearray, place: str) -> bytes:
+def blocks_or_faults_at(path: Path, kind: str) -> Iterator[bytes | InputError]:
+    """Do `blocks_at`, but yield each error and go on, because the other blocks may be enough."""
     try:
-        return base64.b64decode(body, validate=True)
+        yield from _blocks(read_lines(path, 2 * MAX_KIT_BYTES), kind, str(path))
+    except InputError as error:
+        yield error
+
+
+def _intact(blocks: Iterable[bytes | InputError]) -> Iterator[bytes]:
+    for found in blocks:
+        if isinstance(found, InputError):
+            raise found
+        yield found
+
+
+def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[bytes | InputError]:
+    """Skip the text between blocks. A block with one damaged mark is an error."""
+    noun, place, body, has_marks = kind.lower(), "", StringIO(), False
+    for number, text, mark in _split_at_marks(lines):
+        if place:
+            body.write(text)
+            if body.tell() > 3 * MAX_BYTES[kind] + _LONGEST_NOTES:
+                raise _too_large(place, kind)
+        if mark is None:
+            continue
+        if place and mark == _Mark("END", kind):
+            yield _decoded(body.getvalue(), place, kind)
+        elif place:
+            yield InputError(f"{place} is cut off before its END line. {_REMEDY}")
+        elif mark.kind != kind:
+            wrong = f"{name}, line {number} has a {mark.kind.lower()}, but a {noun} is needed here"
+            leak = f"{wrong}. If it has left its offline machine, it is no longer secret"
+            yield InputError(leak if mark.kind == SECRET_KEY else wrong)
+        elif mark.side == "END":
+            yield InputError(f"{name}, line {number}: the {noun} has lost its BEGIN line. {_REMEDY}")
+        place = f"{name}: the {noun} from line {number}" if mark == _Mark("BEGIN", kind) else ""
+        body, has_marks = StringIO(), True
+    if place:
+        yield InputError(f"{place} is cut off before its END line. {_REMEDY}")
+    if not has_marks:
+        yield InputError(f"{name} has no {noun}, which begins with {_BEGIN.format(kind)}")
+
+
+def _split_at_marks(lines: Iterable[tuple[int, str]]) -> Iterator[tuple[int, str, _Mark | None]]:
+    """Yield the text in parts, without a mail's quotation marks. Each has a line's number and the mark after it."""
+    kinds, held = {kind.replace(" ", ""): kind for kind in MAX_BYTES}, ""
+    for number, line in lines:
+        if line := _QUOTES.sub(" ", _INVISIBLE.sub("", line)).strip():
+            held, start = f"{held}{line}\n", 0
+            for found in _MARK.finditer(held):
+                side, kind = ("".join(part.split()) for part in found.groups())
+                yield number, held[start : found.start()], _Mark(side, kinds.get(kind, "different block"))
+                start = found.end()
+            end = max(start, len(held) - _LONGEST_MARK)  # the next line may complete a mark
+            yield number, held[start:end], None
+            held = held[end:]
+
+
+def _decoded(body: str, place: str, kind: str) -> bytes | InputError:
+    try:
+        data = base64.b64decode("".join(_without_notes(body).split()), validate=True)
     except ValueError:
-        raise InputError(f"{place} is damaged: characters are missing, or are not base64. {_REMEDY}") from None
+        return InputError(f"{place} is damaged: characters are missing, or are not base64. {_REMEDY}")
+    return data if len(data) <= MAX_BYTES[kind] else _too_large(place, kind)
+
+
+def _without_notes(body: str) -> str:
+    head = re.split(f"\n{_ROW}\n", body[:_LONGEST_NOTES], maxsplit=1)[0]
+    if ends := [found.end() for found in _LAST_NOTE.finditer(head)]:
+        return _OWN_WORDS.sub("", _OWN_NOTE.sub("", body[ends[-1] :]))
+    return _OWN_NOTE.sub("", body)
+
+
+def _too_large(place: str, kind: str) -> InputError:
+    return InputError(f"{place} is larger than the limit of {MAX_BYTES[kind]:,} bytes")
 
 
 def _one_line(note: str) -> str:

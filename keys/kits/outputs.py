@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import unicodedata
 import uuid
 from argparse import Namespace
 from collections import Counter
@@ -26,6 +27,30 @@ from vertex_input.files import read_text
 SCRYPT = {"n": 2**17, "r": 8, "p": 1, "dklen": 32}  # needs 128 MiB
 # The paths of the addresses on a key's page: Bitcoin's is at m/0/0, and the others are those of the key itself.
 _SHOWN: dict[str, list[tuple[int, ...]]] = {"ecdsa": [(), (0, 0)], "bip340": [(0, 0)], "ed25519": [()]}
+_NOTE = """\
+Which file goes into which wallet
+
+{}
+Vertex          key.json, with `vertex-client import --file`
+
+The wallet must show an address of addresses.txt. If it shows others, it has
+got the wrong file or network, and no funds are lost.
+For further accounts: vertex kit convert key.json --path m/0/7 --out FOLDER
+
+All files except this one and addresses.txt are secret."""
+_DESCRIPTORS = """\
+Sparrow, BDK    descriptors.txt. Its second line is for the change.
+Bitcoin Core    descriptors.txt, with importdescriptors. Set "timestamp": 0,
+                and "internal": true for the second line."""
+_WALLETS = {
+    "ecdsa": f"""\
+Ethereum        m.hex, as a private key. --password-file adds m.keystore.json.
+Electrum        zprv.txt, as a master key, or m-0-0.electrum.txt for one address.
+                With xprv.txt or a .wif file, Electrum shows an empty wallet.
+{_DESCRIPTORS}""",
+    "bip340": f"{_DESCRIPTORS}\nElectrum        none, because this is a taproot key",
+    "ed25519": "Solana          none, because wallets need a seed. Use `vertex kit sign`.",
+}
 
 
 def convert(options: Namespace) -> Iterator[str]:
@@ -60,10 +85,12 @@ class Output:
         for name, files in folders.items():
             yield f"Wrote {self.folder / name}"
             yield from (f"  {line}" for line in files["addresses.txt"].splitlines())
+        yield "README.txt there says which file goes into which wallet."
         yield "These files spend without any policy. Move the funds or import the key, and then destroy them."
 
     def _files(self, key: WholeKey) -> Iterator[tuple[str, str]]:
         paths = list(dict.fromkeys(_SHOWN[key.scheme] + self.paths))
+        yield "README.txt", _NOTE.format(_WALLETS[key.scheme])
         yield "key.json", key.reveal_json()
         lines = (f"{path_text(path)} {each}" for path in paths for each in self._addresses(key, path))
         yield "addresses.txt", "\n".join(lines)
@@ -72,12 +99,17 @@ class Output:
         wallet = self._wallet(key)
         xprv = wallet.xprv(key.secret.reveal())
         yield "xprv.txt", xprv
+        if key.scheme == "ecdsa":
+            yield "zprv.txt", wallet.zprv(key.secret.reveal())
         yield "descriptors.txt", "\n".join(wallet.descriptors_with(xprv))
         for path in paths:
             child, name = key.child(path), path_text(path).replace("/", "-")
             secret = child.secret.reveal()
             yield f"{name}.hex", secret.hex()
-            yield f"{name}.wif", wally.base58check_from_bytes(NETWORKS[self.network].wif + secret + b"\x01")
+            wif = wally.base58check_from_bytes(NETWORKS[self.network].wif + secret + b"\x01")
+            yield f"{name}.wif", wif
+            if key.scheme == "ecdsa":
+                yield f"{name}.electrum.txt", f"p2wpkh:{wif}"
             if key.scheme == "ecdsa" and self.password is not None:
                 yield f"{name}.keystore.json", _keystore(child, self.password)
 
@@ -94,10 +126,13 @@ class Output:
 
 
 def _password(path: Path) -> Secret:
-    """Refuse spaces at the ends, because wallets differ in whether they count."""
+    """Refuse a password that wallets read differently: some trim it, and some normalise it."""
     text = read_text(path, 1_024).strip("\n")
     if not text or "\n" in text or text != text.strip():
         raise InputError(f"{path} must have a password on one line, without spaces at its ends")
+    if not unicodedata.is_normalized("NFKC", text):
+        cause = "has a character that some wallets change, such as ² or a separate accent"
+        raise InputError(f"the password in {path} {cause}. Choose one of ASCII characters")
     return Secret(text.encode())
 
 

@@ -7,10 +7,10 @@ from datetime import UTC, date, datetime
 
 from keys.kits.custodians import fingerprint
 from keys.kits.days import days_at
-from keys.kits.files import DRILL, PIECE, block, blocks_at
+from keys.kits.files import DRILL, PIECE, block, blocks_or_faults_at
 from keys.kits.key_files import confirmed_machine, read_key, unsealed
 from keys.kits.outputs import Output
-from keys.kits.verifying import faults_of, saved_kits
+from keys.kits.verifying import checksum, faults_of, saved_kits
 from keys.kits.whole_key import WholeKey
 from keys.kits.writing import check_new, write_new
 from mpc.errors import Malformed
@@ -21,6 +21,10 @@ from mpc.wire import decode, encode
 from vertex_input.errors import InputError
 
 PURPOSE = "piece of a kit"
+_MISFIT = (
+    "{} does not fit {} ({}). If `open` has printed another checksum, the copies of the kit differ: "
+    "let all custodians open the same copy"
+)
 
 
 def drill(options: Namespace) -> Iterator[str]:
@@ -49,32 +53,65 @@ def open_pieces(options: Namespace) -> Iterator[str]:
 
 
 def recover(options: Namespace) -> Iterator[str]:
-    """Combine the pieces, and write the key of each kit that custodians have opened."""
-    output, key = Output.of(options), read_key(options.key)
-    pieces, unmatched = defaultdict(list), {}
-    for path in options.piece:
-        for sealed in blocks_at(path, PIECE):
-            with faults_of(str(path)):
-                piece = decode(recovery.Piece, unsealed(key, sealed, PURPOSE, str(path)))
-            pieces[piece.kit].append(piece)
-            unmatched[piece.kit] = f"{path} has a piece of another kit, {piece.kit.hex()[:16]}, which was not given"
-    keys, failed = [], []
+    """Combine the pieces, and write the key of each kit that custodians have opened. Leave out unusable pieces."""
+    output, (pieces, unreadable) = Output.of(options), _read_pieces(options)
     selects = options.public_key or options.public_keys
+    unused = {
+        place: f"{place} is of another kit, {kit_id.hex()[:16]}, which was not given"
+        for kit_id, of_kit in pieces.items()
+        for place in of_kit
+        if not selects
+    }
+    keys, failed, used = [], [], set[str]()
     for saved in saved_kits(options):
-        unmatched.pop(saved.header.id, None)
-        if not saved.wanted or not (selects or saved.header.id in pieces):
+        given = pieces.get(saved.header.id, {})
+        # An unreadable piece may be of this kit, whose key must then not be left out silently.
+        if not saved.wanted or not (selects or given or unreadable):
             yield f"{saved.title}: skipped, because {'it has no pieces' if saved.wanted else 'you did not name it'}"
             continue
         kit = saved.verified()
+        fitting = {place: piece for place, piece in given.items() if _fits(kit, piece)}
+        used |= fitting.keys()
+        unused |= {place: _MISFIT.format(place, saved.place, checksum(kit)) for place in given}
         try:
-            keys.append(WholeKey(kit.header.scheme, recovery.recover(kit, pieces[kit.header.id]), kit.chain_code))
+            keys.append(WholeKey(kit.header.scheme, recovery.recover(kit, fitting.values()), kit.chain_code))
         except Malformed as error:
             failed.append(((kit.header.scheme, kit.header.public_key, kit.chain_code), f"{saved.title}: {error}"))
-    recovered = {(each.scheme, each.public_key, each.chain_code) for each in keys}
+    recovered = {(key.scheme, key.public_key, key.chain_code) for key in keys}
     faults = [fault for of_key, fault in failed if of_key not in recovered]  # one kit of a key is enough
-    if faults or (unmatched and not selects):
-        raise InputError("\n".join(["no key was written:", *unmatched.values(), *faults]))
+    causes = [*unreadable, *(cause for place, cause in unused.items() if place not in used)]
+    if faults or not keys:
+        others = [f"The pieces are enough for --public-key {key.name}" for key in keys]
+        raise InputError("\n".join(["no key was written:", *causes, *faults, *others]))
+    yield from (f"Not used: {cause}" for cause in causes)
     yield from output.write(keys)
+
+
+def _read_pieces(options: Namespace) -> tuple[dict[bytes, dict[str, recovery.Piece]], list[str]]:
+    """Return the pieces by their kit's id and their place, and the cause for each one that can't be read."""
+    key, unreadable = read_key(options.key), []
+    pieces: dict[bytes, dict[str, recovery.Piece]] = defaultdict(dict)
+    for path in options.piece:
+        for number, sealed in enumerate(blocks_or_faults_at(path, PIECE), 1):
+            place = f"piece {number} in {path}"
+            if isinstance(sealed, InputError):
+                unreadable.append(str(sealed))
+                continue
+            try:
+                with faults_of(place):
+                    piece = decode(recovery.Piece, unsealed(key, sealed, PURPOSE, place))
+                pieces[piece.kit][place] = piece
+            except InputError as error:
+                unreadable.append(str(error))
+    return pieces, unreadable
+
+
+def _fits(kit: Kit, piece: recovery.Piece) -> bool:
+    try:
+        recovery.check_piece(kit, piece)
+    except Malformed:
+        return False
+    return True
 
 
 def _open(options: Namespace, machine: bytes | None) -> Iterator[str]:
@@ -94,7 +131,7 @@ def _open(options: Namespace, machine: bytes | None) -> Iterator[str]:
             blocks.append(_drill_block(kit, piece, None if options.undated else _today(), notes))
         else:
             blocks.append(block(PIECE, seal(machine, encode(piece), PURPOSE), **notes, machine=fingerprint(machine)))
-        yield f"{saved.title}: opened as custodian {piece.number}"
+        yield f"{saved.title}: opened as custodian {piece.number} ({checksum(kit)})"
     if options.out:
         write_new(options.out, "".join(blocks), secret=False)
 

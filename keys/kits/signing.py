@@ -4,6 +4,7 @@ import base64
 import hashlib
 import json
 import os
+import re
 from argparse import Namespace
 from collections.abc import Iterator
 
@@ -21,15 +22,20 @@ from vertex_input.inputs import name_of, read_input
 from vertex_input.values import unquoted
 
 _MAX_FILE = 1 << 16
+_PRINTED = re.compile(r"Transaction Message:(.*(?:\n[^:\n]+$)*)", re.MULTILINE)  # by --dump-transaction-message
 
 
 def sign(options: Namespace) -> Iterator[str]:
     """Yield the effects of a transaction's message, its signature, and the transaction if it has no other signer."""
     key = read_whole_key(options.key, "ed25519").child(read_path(options.path))
     address, name = solana.address_of(key.public_key), name_of(options.message)
-    text = "".join(unquoted(read_input(options.message, _MAX_FILE)).split())
+    text = unquoted(read_input(options.message, _MAX_FILE))
+    if printed := _PRINTED.findall(text):
+        if len(printed) > 1:
+            raise InputError(f"{name} has several messages: give one at a time")
+        text = printed[0]
     try:
-        message = base64.b64decode(text, validate=True)
+        message = base64.b64decode("".join(text.split()), validate=True)
         signers = decode(message).signers
     except ValueError as error:
         raise InputError(f"{name} must have the message of a Solana transaction in base64: {error}") from None

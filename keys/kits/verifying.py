@@ -11,6 +11,7 @@ from keys.kits.custodians import PREFIX, digits, fingerprint
 from keys.kits.files import KIT, blocks_at
 from keys.kits.key_files import read_public
 from mpc.errors import Malformed
+from mpc.hashing import TH
 from mpc.kit.header import Header, check_certificate
 from mpc.kit.parts import Kit, verified
 from mpc.schemes import scheme_of
@@ -55,9 +56,9 @@ def verify(options: Namespace) -> Iterator[str]:
             raise InputError(f"{saved.place} lacks the custodian {min(expected - found)}")
         if header.threshold != options.threshold:
             raise InputError(f"{saved.place} has the threshold {header.threshold}, not {options.threshold}")
-        saved.verified()
+        kit = saved.verified()
         count += 1
-        yield f"{saved.title}: any {header.threshold} of the {len(found)} custodians can recover it"
+        yield f"{saved.title}: any {header.threshold} of the {len(found)} custodians can recover it ({checksum(kit)})"
     yield f"Kits verified: {count}"
 
 
@@ -76,6 +77,11 @@ def saved_kits(options: Namespace) -> Iterator[SavedKit]:
             yield SavedKit(place, header, not named or any(form in named for form in forms), data)
     if missing:
         raise InputError(f"the files have no kit for {next(iter(missing.values()))}")
+
+
+def checksum(kit: Kit) -> str:
+    """Return the words that are equal for copies whose pieces combine. A party can replace its part and keep the id."""
+    return f"checksum {TH('kit/checksum', *(point.to_bytes() for point in kit.points))[:16].hex()}"
 
 
 def key_title(scheme: str, public_key: bytes) -> str:

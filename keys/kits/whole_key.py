@@ -53,11 +53,11 @@ class WholeKey(Confidential):
 
 
 def read_whole_key(path: Path, scheme: str | None) -> WholeKey:
-    """Return the key in a `key.json`, or in the answer of an export, which names no scheme. Raises InputError."""
+    """Return the key in a `key.json`, or in the answer of an export, which may name no scheme. Raises InputError."""
     text = read_text(path)
     if not text.lstrip().startswith("{"):
         raise InputError(f"{path} does not begin with a JSON object: give a recovered key.json, or an export's answer")
-    fields = parse_json(text, str(path))
+    fields = {name: value for name, value in parse_json(text, str(path)).items() if value is not None}
     for name in ("private_key", "chain_code"):
         if not isinstance(fields.get(name), str) or not re.fullmatch("[0-9a-fA-F]{64}", fields[name]):
             raise InputError(f"{path} has no {name} of 64 hex digits: give a recovered key.json, or an export's answer")
@@ -70,6 +70,8 @@ def read_whole_key(path: Path, scheme: str | None) -> WholeKey:
         raise InputError(f'the key_format in {path} must be exactly "scalar". For a seed, use a wallet')
     with faults_of(f"{path} is damaged, or has no key of {stated}"):
         secret = scalar_of(stated, bytes.fromhex(fields["private_key"]), "scalar")
+    if secret.reveal().hex() != fields["private_key"].lower() and "public_key" not in fields:  # it was reduced
+        raise InputError(f"{path} has no key of {stated} that a vertex has exported: check --scheme")
     key = WholeKey(stated, secret, bytes.fromhex(fields["chain_code"]))
     if fields.get("public_key", key.name) != key.name:
         raise InputError(f"{path} is damaged, because private_key does not fit public_key. Use another copy")

@@ -60,6 +60,8 @@ class ExportAnswer(serializers.Serializer[Any]):
     chain_code = serializers.CharField(
         required=False, help_text="Only at the recipient: 32 bytes in hex. Derived addresses need it."
     )
+    scheme = serializers.CharField(required=False, help_text="Only at the recipient, like `public_key`.")
+    public_key = serializers.CharField(required=False, help_text="With it, a reader can check the private key.")
 
 
 class BackupAnswer(serializers.Serializer[Any]):

@@ -18,7 +18,7 @@ from keys.calls import answers, operations
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.waiting import end_if_refused
-from keys.selectors import key_of
+from keys.selectors import key_of, public_key_hex
 from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
@@ -118,6 +118,8 @@ class ExportHandler(SessionHandler):
         if result is not None and session.operation_id:
             public, chain_code = bytes.fromhex(session.params["answer_to"]), session.share.chain_code or b""
             secret = {"private_key": result.reveal().hex(), "chain_code": chain_code.hex()}
+            scheme = session.share.scheme
+            secret |= {"scheme": scheme, "public_key": public_key_hex(scheme, session.share.public_key) or ""}
             answer = answers.seal_answer(session.operation_id, secret, public=public)
         with transaction.atomic():
             lease.update(state=ProtocolSession.State.DONE, finished_at=timezone.now(), lease_until=None)

@@ -63,14 +63,20 @@ def open_piece(kit: Kit, key: X25519PrivateKey) -> Piece:
     return Piece(header.id, index + 1, header.group.encode_scalar(header.group.sum_scalars(values)))
 
 
+def check_piece(kit: Kit, piece: Piece) -> None:
+    """Raise Malformed unless the piece fits this kit. A wrong piece can claim any number, so don't blame by that."""
+    group = kit.header.group
+    _check_place(kit.header, piece)
+    if group.base_mul(group.decode_scalar(piece.value)) != evaluate(group, kit.points, piece.number):
+        raise Malformed(f"the piece of custodian {piece.number} does not fit the kit")
+
+
 def recover(kit: Kit, pieces: Iterable[Piece]) -> Secret:
     """Return the private key, encoded as by an export. Raises Malformed for a wrong piece, and for too few."""
     header, group, values = kit.header, kit.header.group, {}
     for piece in pieces:
-        _check_place(header, piece)
+        check_piece(kit, piece)
         values[piece.number] = group.decode_scalar(piece.value)
-        if group.base_mul(values[piece.number]) != evaluate(group, kit.points, piece.number):
-            raise Malformed(f"the piece of custodian {piece.number} does not fit the kit")
     if len(values) < header.threshold:
         raise Malformed(f"the kit needs the pieces of {header.threshold} different custodians, and got {len(values)}")
     terms = (group.mul_add(lagrange(group, number, values), value) for number, value in values.items())

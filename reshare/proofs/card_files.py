@@ -5,18 +5,18 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from keys.cards import pasting
-from keys.cards.signed import PREFIX, BadCard, Card, parse_card
+from keys.cards.signed import MAX_CARD, PREFIX, BadCard, Card, card_at_start, parse_card
 from vertex_input.errors import InputError
 from vertex_input.inputs import name_of, read_input
 
 MAX_BYTES = 1 << 20
-_CARD = re.compile(rf"{PREFIX}[\w.~%-]*:?[\w-]*?(?={PREFIX}|[^\w-]|\Z)", re.ASCII)
+_START = re.compile(r"[\s>]*".join(PREFIX))
 
 
 def read_cards(paths: Iterable[Path]) -> dict[str, str]:
     """Return the names on the cards in these files, by their digits. Raise InputError.
 
-    A file has one card, which a mail may have wrapped, or several unbroken ones among any other text.
+    The cards may be wrapped, quoted, and among any other text.
     """
     cards = (card for path in paths for card in _cards_in(read_input(path, MAX_BYTES), name_of(path)))
     return {card.digits: card.name for card in cards}
@@ -28,7 +28,7 @@ def _cards_in(text: str, name: str) -> list[Card]:
     try:
         return [parse_card(text)]
     except BadCard:
-        found = list(_CARD.finditer(text))
+        found = list(_START.finditer(text))
     if not found:
         raise InputError(f"{name} has no card: save the output of `vertex card`, with the line that has {PREFIX}")
     cards = [_card_at(each, name) for each in found]
@@ -40,7 +40,7 @@ def _cards_in(text: str, name: str) -> list[Card]:
 
 def _card_at(found: re.Match[str], name: str) -> Card:
     try:
-        return parse_card(found[0])
+        return card_at_start(found.string[found.start() : found.start() + 2 * MAX_CARD])
     except BadCard as error:
         line = found.string.count("\n", 0, found.start()) + 1
         raise InputError(f"{name}, the card in line {line}: {error}") from error

@@ -84,7 +84,7 @@ def test_imported_key_signs_and_is_exported_unchanged(new_parties: Callable[...,
     body["room_uuid"] = name = room(importer, 2)
     answers = parallel_map(both, lambda party: party.user.ok(call, body | {"key_id": party.key_id}))
     assert answers[0] == {}
-    assert set(answers[1]) == {"private_key", "chain_code"}
+    assert set(answers[1]) == {"private_key", "chain_code", "scheme", "public_key"}
     assert is_the_same(scheme, secret, bytes.fromhex(answers[1]["private_key"]))
     # The two parties refuse to use their shares from now on, because somebody has a copy of the whole private key.
     for party in (importer, recipient):

@@ -17,13 +17,18 @@ class Network(NamedTuple):
     zpub: bytes  # SLIP-132
     xprv: bytes
     wif: bytes
+    zprv: bytes
 
 
 _MAIN = Network(
-    "bc", wally.WALLY_NETWORK_BITCOIN_MAINNET, *map(bytes.fromhex, ("0488b21e", "04b24746", "0488ade4", "80"))
+    "bc",
+    wally.WALLY_NETWORK_BITCOIN_MAINNET,
+    *map(bytes.fromhex, ("0488b21e", "04b24746", "0488ade4", "80", "04b2430c")),
 )
 _TEST = Network(
-    "tb", wally.WALLY_NETWORK_BITCOIN_TESTNET, *map(bytes.fromhex, ("043587cf", "045f1cf6", "04358394", "ef"))
+    "tb",
+    wally.WALLY_NETWORK_BITCOIN_TESTNET,
+    *map(bytes.fromhex, ("043587cf", "045f1cf6", "04358394", "ef", "045f18bc")),
 )
 NETWORKS = {"main": _MAIN, "test": _TEST, "signet": _TEST, "regtest": _TEST._replace(segwit="bcrt")}
 

@@ -61,6 +61,10 @@ class Wallet:
         """Return the extended form of the wallet's private key (32 bytes): an xprv, or a tprv on test networks."""
         return self._extended(NETWORKS[self.network].xprv, b"\0" + private_key)
 
+    def zprv(self, private_key: bytes) -> str:
+        """Return the private counterpart of `zpub`. From an xprv, Electrum would make other addresses."""
+        return self._extended(NETWORKS[self.network].zprv, b"\0" + private_key)
+
     def child(self, path: Sequence[int]) -> bytes:
         """Return the public key (33 bytes) at a path, before any taproot tweak. The empty path is the key itself."""
         if not all(0 <= index < HARDENED for index in path):

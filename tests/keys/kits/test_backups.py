@@ -76,4 +76,5 @@ def test_refusal_of_backups_names_the_cause(vertex, back_up):
         "sealed": "machine's key with --key",
     }.items():
         assert cause in refusal("recover-backups", "a", *given.split(), "--out=out"), given
+    assert "Not used: cut: " in run("recover-backups", "cut", "a", "b", "--out=spare")
     assert "its generation: later: " in run("recover-backups", "later", "a", "b", "--out=out")

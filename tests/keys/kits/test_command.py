@@ -124,6 +124,7 @@ def test_notes_and_text_around_a_block_are_not_data():
 
 SEALED = next(blocks_at(CORPUS / "pieces-1.txt", PIECE))
 VERIFY_BAD, OPEN = f"verify bad {EXPECTED}", "open ecdsa.txt --key custodian-1.txt"
+ECDSA_EXPORT = json.dumps({"private_key": "77" * 32, "chain_code": "00" * 32})
 # The command, the cause, and the text of the file `bad`.
 REFUSED = {
     "absent": (f"verify absent {EXPECTED}", "No such file", ""),
@@ -159,12 +160,15 @@ REFUSED = {
     "secret as machine": (f"{OPEN} {TO} --to machine.txt --out out", "must stay offline", ""),
     "drill to a machine": (f"{OPEN} {TO} --drill", "a drill seals nothing", ""),
     "one piece twice": (f"recover all {RECOVER} --piece pieces-1.txt", "2 different custodians, and got 1", ""),
-    "mixed kits": (f"recover ecdsa.txt {RECOVER}", "pieces-1.txt has a piece of another kit", ""),
+    "mixed kits": (f"recover ecdsa.txt {RECOVER}", "in pieces-1.txt is of another kit", ""),
     "other machine": (f"recover all {RECOVER} --key custodian-1.txt", f"another key than {ONE}", ""),
     "damaged piece": (f"recover all {RECOVER} --piece bad", "bad is damaged", block(PIECE, changed(SEALED, 50))),
     "drill as piece": (f"recover all {RECOVER} --piece bad", "has a drill, but a piece", block(DRILL, b"x")),
     "existing folder": (f"recover all {RECOVER} --out .", "File exists", ""),
     "hardened path": (f"recover all {RECOVER} --path m/44h", "can't be hardened", ""),
+    "superscript": (f"recover all {RECOVER} --password-file bad", "some wallets change", "Tresor²"),
+    "separate accent": (f"recover all {RECOVER} --password-file bad", "some wallets change", "Tu\u0308r"),
+    "other scheme": ("convert bad --scheme ed25519 --out out", "check --scheme", ECDSA_EXPORT),
     "empty password": (f"recover all {RECOVER} --password-file bad", "must have a password", "\n"),
 }
 

@@ -1,6 +1,7 @@
 """Tests that a whole key's files give a vertex's addresses, are imported again, and sign for Solana."""
 
 import json
+import re
 from base64 import b64encode
 
 import pytest
@@ -95,6 +96,23 @@ def test_only_a_transaction_of_the_account_is_signed(export, tmp_path):
         assert cause in refusal("sign", message, "--key", export, "--path", PATH)
     message.write_text(solana_message(ACCOUNT, payer=SIGNER))
     assert run("sign", message, "--key", export, "--path", PATH).splitlines()[-1].startswith(f"Signer: {ACCOUNT}=")
+
+
+def test_message_is_read_as_solanas_command_prints_it(export, tmp_path):
+    message, text = tmp_path / "message", solana_message(ACCOUNT)
+    line = f"Transaction Message: {text[:50]}\n{text[50:]}\n"
+    for printed in (line, f"Blockhash: {SIGNER}\n{line}Absent Signers (Pubkey):\n {ACCOUNT}\n"):
+        message.write_text(printed)
+        assert f"Signer: {ACCOUNT}=" in run("sign", message, "--key", export, "--path", PATH)
+    message.write_text(2 * line)
+    assert "several messages" in refusal("sign", message, "--key", export, "--path", PATH)
+
+
+@pytest.mark.parametrize("scheme", SCHEMES)
+def test_note_names_files_that_exist(export, scheme):
+    folder = converted(export, scheme)
+    named = set(re.findall(r"[\w.-]+\.(?:txt|json|hex)", (folder / "README.txt").read_text())) - {"m.keystore.json"}
+    assert {"key.json"} < named <= {path.name for path in folder.iterdir()}
 
 
 def test_nonces_differ_even_without_randomness(export, monkeypatch):

@@ -46,6 +46,7 @@ def test_recipient_gets_the_key_and_exported_shares_stop_signing(vertex: Vertex,
     answer = decrypted_answer(to_b, key)
     secret = bytes.fromhex(answer["private_key"])
     assert answer["chain_code"] == bytes(a.share.chain_code).hex()
+    assert (answer["scheme"], answer["public_key"][-64:]) == (scheme, bytes(a.share.public_key).hex()[-64:])
     if scheme != "ed25519":
         assert PublicKey.from_secret(secret).format() == bytes(b.share.public_key or b"")
     for party in (b, c):
@@ -78,7 +79,7 @@ def test_exported_key_can_be_read_once_with_the_answer_key(vertex: Vertex) -> No
     operation = vertex.export(parties, parties[0], key.public)[0]
     assert answers.answer_of(operation).body == {}
     assert answers.public_result(operation) == {}
-    assert set(decrypted_answer(operation, key)) == {"private_key", "chain_code"}
+    assert set(decrypted_answer(operation, key)) == {"private_key", "chain_code", "scheme", "public_key"}
     operation.refresh_from_db()
     assert operation.result == {}
 

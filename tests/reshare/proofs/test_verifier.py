@@ -8,6 +8,7 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from textwrap import wrap
 
 import pytest
 
@@ -99,6 +100,19 @@ def test_saved_proofs_and_cards_give_the_same_report(run):
     assert run(PROOF + PROOF) == clean
 
 
+@pytest.mark.parametrize(
+    "form", ["{card}\ndigits {digits}\n030 1234567", "{number}. A\n{card}\ndigits {digits}", "Hi,\n{wrapped}\nBye"]
+)
+def test_text_around_cards_is_not_read_as_data(run, form):
+    parts = [
+        form.format(
+            card=card, digits=parse_card(card).digits, number=number, wrapped="\n> ".join(wrap(card, 9 * number))
+        )
+        for number, card in enumerate(EACH_CARD, 1)
+    ]
+    assert run(cards=parts) == run(cards=["\n".join(parts)]) == run()
+
+
 def test_proof_that_lacks_any_line_is_refused(run):
     for number in range(1, len(LINES)):
         code, printed = run("".join(LINES[:number]))
@@ -121,6 +135,8 @@ BAD = {
     "empty cards": ({"cards": [""]}, 2, "is empty"),
     "proof as cards": ({"cards": [PROOF]}, 2, "is a proof"),
     "cards as proof": ({"proof": CARDS}, 2, "is not a proof"),
+    "answer of the API": ({"proof": json.dumps({"verdict": "", "proof": PROOF})}, 2, "answer of GET /report"),
+    "a move": ({"proof": json.dumps({"move_id": "1", "state": "done"})}, 2, "is not a proof"),
     "cards too large": ({"cards": [CARDS * 2_000]}, 2, "larger than the limit"),
     "proof too large": ({"proof": PROOF * 3}, 2, "larger than the limit"),
 }

@@ -129,6 +129,8 @@ class PrivateKey:
 
     private_key: str | None = field(default=None, repr=False)
     chain_code: str | None = field(default=None, repr=False)  # derived addresses need it; older vertices omit it
+    scheme: str | None = None  # older vertices omit these two
+    public_key: str | None = None
 
 
 @dataclass(frozen=True)

@@ -97,7 +97,8 @@ def _recognised(text: str, scheme: Scheme | None, key_format: KeyFormat | None) 
 
 
 def _of_vertex(fields: dict[str, Any], scheme: Scheme | None) -> WalletKey:
-    """Read the answer of a vertex's export, or the `key.json` of `vertex kit`, which also has scheme and public key."""
+    """Read the answer of a vertex's export, or the `key.json` of `vertex kit`. Scheme and public key may be absent."""
+    fields = {name: value for name, value in fields.items() if value is not None}
     for name in ("private_key", "chain_code"):
         if not isinstance(fields.get(name), str) or not re.fullmatch("[0-9a-fA-F]{64}", fields[name]):
             raise InputError(f"this JSON object needs 64 hex digits as {name}: copy it again, or give {FORMS}")
