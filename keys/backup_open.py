@@ -16,6 +16,7 @@ from keys.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
 from keys.kits.writing import write_new
 from mpc.errors import Malformed
 from mpc.sealing import SealError, seal, unseal
+from server.core_dumps import forbid_core_dumps
 from vertex.standalone import Failed, run
 from vertex_input.errors import InputError
 from vertex_input.inputs import STANDARD_INPUT, name_of, parse_json, read_input
@@ -91,6 +92,7 @@ def backup_in(text: str, name: str) -> str:
 def main(arguments: list[str] | None = None, prog: str = "python -m keys.backup_open") -> int:
     parser = ArgumentParser(prog=prog, description=HELP)
     add_arguments(parser)
+    forbid_core_dumps()
     return run(perform, parser, arguments)
 
 

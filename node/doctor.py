@@ -22,7 +22,7 @@ from keys import lost_periods
 from keys.models import Operator, Recipient, Stop
 from keystore import KeystoreError, keystore
 from keystore.vault import VaultKeystore
-from node import message_check, multiplication_check, queries, relay_check, server_checks
+from node import arithmetic_check, message_check, multiplication_check, queries, relay_check, server_checks
 from node.certificate_check import has_servers, refused_certificates
 from node.chain_check import nodes_without_finality, wrong_nodes
 from node.clock_check import has_unread_clocks, read_offsets, wrong_clocks
@@ -215,6 +215,8 @@ def _peers_advice() -> str:
 
 
 def _multiplication() -> Iterator[Fault]:
+    if not arithmetic_check.multiplies_correctly():
+        yield Fault(arithmetic_check.FAULT, arithmetic_check.REMEDY)
     yield from starmap(Fault, multiplication_check.refused_signers())
 
 

@@ -14,6 +14,7 @@ from keys.calls.sealed_secrets import ensure_box
 from keys.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
+from node import arithmetic_check
 from peers.own_keys import ensure_card
 from server.tuning import tune_process
 from vertex import liveness, metrics, probe
@@ -25,11 +26,13 @@ log = structlog.get_logger()
 
 @worker_init.connect
 def _worker_init(**kwargs: Any) -> None:
-    """Check that the keystore can be used and belongs to this database. Otherwise end the worker.
+    """Check the arithmetic, and that the keystore can be used and belongs to this database. Otherwise end the worker.
 
     Wait while PostgreSQL or Redis is down.
     """
     tune_process()
+    if not arithmetic_check.multiplies_correctly():
+        raise SystemExit(f"this worker can't start, because {arithmetic_check.FAULT}: {arithmetic_check.REMEDY}")
     # Celery sets its handler later, and a container's first process ignores a signal without one.
     usual = signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     try:

@@ -10,6 +10,8 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from server.core_dumps import forbid_core_dumps
+
 _HUGE_PAGE, _MADV_COLLAPSE = 2 << 20, 25
 
 
@@ -20,6 +22,7 @@ def collect_rarely() -> None:
 
 def tune_process() -> None:
     """Let threads work with few interruptions. Call this once all modules are loaded, and before threads start."""
+    forbid_core_dumps()
     faulthandler.enable(file=2)  # otherwise a crash in compiled code leaves no line in the log; it prints no values
     gc.freeze()  # a collection of all loaded modules would take 0.1 s in the middle of a signature
     collect_rarely()

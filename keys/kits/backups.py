@@ -7,6 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+
 from keys.backup_container import BACKUP, Container, Content, parse_content
 from keys.backup_open import backup_in, read_backup_key
 from keys.kits.custodians import fingerprint
@@ -73,10 +75,11 @@ def open_backups(options: Namespace) -> Iterator[str]:
 def recover(options: Namespace) -> Iterator[str]:
     """Write each key of which the files have shares. One generation of each must reach its threshold."""
     output, by_key, keys = Output.of(options), defaultdict(list), []
+    machine = read_key(options.key, options.passphrase_file) if options.key else None
     unreadable = []
     for path in options.backups:
         try:
-            for backup in _backups_at(path, options):
+            for backup in _backups_at(path, machine, options.backup_key):
                 by_key[backup.share.scheme, backup.share.public_key].append(backup)
         except InputError as error:  # the other files may be enough
             unreadable.append(str(error))
@@ -119,16 +122,16 @@ def _refusal(cause: str, backups: Sequence[Backup]) -> InputError:
     return InputError("\n".join([f"no key was written: {cause}", *map(str, backups)]))
 
 
-def _backups_at(path: Path, options: Namespace) -> Iterator[Backup]:
+def _backups_at(path: Path, machine: X25519PrivateKey | None, backup_keys: Sequence[Path]) -> Iterator[Backup]:
     text, name = read_input(path), name_of(path)
     if "-----" not in text:
-        yield _opened(text, name, options.backup_key)[1]
+        yield _opened(text, name, backup_keys)[1]
         return
     for sealed in blocks_in(text, SHARE, name):
-        if not options.key:
+        if machine is None:
             raise InputError(f"{name} is sealed to a recovering machine: name that machine's key with --key")
         with faults_of(f"{name} is damaged"):
-            sent = decode(SentShare, unsealed(read_key(options.key), sealed, _PURPOSE, name))
+            sent = decode(SentShare, unsealed(machine, sealed, _PURPOSE, name))
             yield Backup(name, sent.generation, sent.share.check())
 
 

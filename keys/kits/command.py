@@ -7,6 +7,7 @@ from typing import Any
 
 from keys.kits import backups, key_files, outputs, pieces, signing, verifying
 from mpc.schemes import SCHEMES
+from server.core_dumps import forbid_core_dumps
 from transactions.bitcoin.addresses import NETWORKS
 from vertex.standalone import Failed, run
 from vertex_input.errors import InputError
@@ -19,6 +20,7 @@ _FILE: dict[str, Any] = {"type": Path, "metavar": "FILE"}
 
 def main(arguments: list[str] | None = None, prog: str = "vertex kit") -> int:
     """Run a subcommand. Return 0, or 1 after a message about the cause."""
+    forbid_core_dumps()
     return run(_perform, _parser(prog), arguments)
 
 
@@ -42,7 +44,8 @@ def _parser(prog: str) -> ArgumentParser:
             group(command)
         return command
 
-    add("new", key_files.new, "Make the key of a custodian or of a recovering machine.", _own_key)
+    each = add("new", key_files.new, "Make the key of a custodian or of a recovering machine.", _own_key)
+    each.add_argument("--no-passphrase", action="store_true", help="don't ask for a passphrase at a terminal")
     add("show", key_files.show, "Print a key's public half and fingerprint.", _own_key)
     each = add("answer", key_files.answer, "Print the code in a vertex's challenge, to enrol a custodian.", _own_key)
     each.add_argument("challenge", type=Path, nargs="?", default=STANDARD_INPUT, help="file (default: standard input)")
@@ -78,11 +81,17 @@ def _parser(prog: str) -> ArgumentParser:
 
     each = add("recover-backups", backups.recover, "Combine backups of shares, and write the keys.", _backups, _output)
     each.add_argument("--key", **_FILE, help="this machine's key, for files from `open-backup`")
+    _passphrase(each)
     return parser
 
 
 def _own_key(parser: ArgumentParser) -> None:
     parser.add_argument("--key", **_FILE, required=True, help="secret key of this custodian or machine")
+    _passphrase(parser)
+
+
+def _passphrase(parser: ArgumentParser) -> None:
+    parser.add_argument("--passphrase-file", **_FILE, help="passphrase of --key, instead of typing it")
 
 
 def _kits(parser: ArgumentParser) -> None:

@@ -8,10 +8,11 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from keys.kits import custodians
+from keys.kits import custodians, passphrases
 from keys.kits.files import CHALLENGE, SECRET_KEY, block, blocks_at, blocks_in
-from keys.kits.writing import write_new
+from keys.kits.writing import check_new, write_new
 from mpc.sealing import KEY_BYTES, SealError, unseal
+from mpc.secret import Secret
 from vertex_input.errors import InputError
 from vertex_input.files import read_text
 from vertex_input.inputs import name_of, read_input
@@ -19,34 +20,49 @@ from vertex_input.inputs import name_of, read_input
 
 def new(options: Namespace) -> Iterator[str]:
     """Write a new key, and yield its public half."""
-    write_new(options.key, secret_text(X25519PrivateKey.generate()))
-    yield from show(options)
+    check_new(options.key)
+    if options.no_passphrase and options.passphrase_file:
+        raise InputError("give either --passphrase-file or --no-passphrase")
+    passphrase = None if options.no_passphrase else passphrases.choose(options.passphrase_file)
+    key = X25519PrivateKey.generate()
+    write_new(options.key, secret_text(key, passphrase))
+    yield from _described(key)
 
 
 def show(options: Namespace) -> Iterator[str]:
     """Yield a key's public half and fingerprint."""
-    public = _public(read_key(options.key))
+    yield from _described(read_key(options.key, options.passphrase_file))
+
+
+def _described(key: X25519PrivateKey) -> Iterator[str]:
+    public = _public(key)
     yield f"Public key:  {custodians.public_text(public)}"
     yield f"Fingerprint: {custodians.fingerprint(public)}"
 
 
 def answer(options: Namespace) -> Iterator[str]:
     """Yield the code in each challenge."""
-    key = read_key(options.key)
+    key = read_key(options.key, options.passphrase_file)
     for sealed in blocks_in(read_input(options.challenge), CHALLENGE, name_of(options.challenge)):
         yield custodians.answer(key, sealed)
 
 
-def secret_text(key: X25519PrivateKey) -> str:
-    """Return the text of a key's file. It includes the public half, because any 32 damaged bytes are a key too."""
-    return block(SECRET_KEY, key.private_bytes_raw() + _public(key), fingerprint=custodians.fingerprint(_public(key)))
+def secret_text(key: X25519PrivateKey, passphrase: Secret | None = None) -> str:
+    """Return the text of a key's file. A plain one has the public half too, because any 32 damaged bytes are a key."""
+    fingerprint = custodians.fingerprint(_public(key))
+    if passphrase is None:
+        return block(SECRET_KEY, key.private_bytes_raw() + _public(key), fingerprint=fingerprint)
+    encrypted = passphrases.encrypt(key.private_bytes_raw(), passphrase)
+    return block(SECRET_KEY, encrypted, needs="its passphrase, and Vertex 0.3.1 or newer", fingerprint=fingerprint)
 
 
-def read_key(path: Path) -> X25519PrivateKey:
-    """Return the key in a file. Raises InputError."""
+def read_key(path: Path, passphrase_file: Path | None = None) -> X25519PrivateKey:
+    """Return the key in a file. Ask at the terminal if it has a passphrase and no file names it. Raises InputError."""
     data, *more = islice(blocks_at(path, SECRET_KEY), 2)
     if more:
         raise InputError(f"{path} has several secret keys: keep each in a file of its own")
+    if passphrases.is_encrypted(data):
+        return X25519PrivateKey.from_private_bytes(passphrases.decrypt(data, str(path), passphrase_file))
     key = X25519PrivateKey.from_private_bytes(data[:KEY_BYTES].ljust(KEY_BYTES))
     if _public(key) != data[KEY_BYTES:]:
         raise InputError(f"the secret key in {path} is damaged. Use another copy")

@@ -89,7 +89,7 @@ def recover(options: Namespace) -> Iterator[str]:
 
 def _read_pieces(options: Namespace) -> tuple[dict[bytes, dict[str, recovery.Piece]], list[str]]:
     """Return the pieces by their kit's id and their place, and the cause for each one that can't be read."""
-    key, unreadable = read_key(options.key), []
+    key, unreadable = read_key(options.key, options.passphrase_file), []
     pieces: dict[bytes, dict[str, recovery.Piece]] = defaultdict(dict)
     for path in options.piece:
         for number, sealed in enumerate(blocks_or_faults_at(path, PIECE), 1):
@@ -116,7 +116,7 @@ def _fits(kit: Kit, piece: recovery.Piece) -> bool:
 
 def _open(options: Namespace, machine: bytes | None) -> Iterator[str]:
     """Write pieces for a machine, or drills if there is none."""
-    key, blocks = read_key(options.key), []
+    key, blocks = read_key(options.key, options.passphrase_file), []
     own = fingerprint(key.public_key().public_bytes_raw())
     if options.out:
         check_new(options.out)

@@ -28,14 +28,19 @@ _PURPOSE: Final = "kit row"
 def encrypt(group: Group, secret: int, key: bytes, label: bytes, draw: Draw) -> bytes:
     """Return the proof that encrypts `secret` to the X25519 key `key`.
 
-    All draws depend on the label, because a row that is opened both ways reveals the secret.
+    A row that is opened both ways reveals the secret. So all rows come from one seed that depends on the label: a
+    process that is resumed twice from a snapshot then repeats either the whole proof, or no row.
     """
+    seed = draw(f"kit/{label.hex()}", 32)
+
+    def expand(name: str, size: int) -> bytes:
+        return XOF(size, "kit/row", seed, label, name.encode())
+
     committed, answers = [], []
     for row in range(ROWS):
-        name = f"kit/{label.hex()}/{row}"
-        r = group.random_scalar(draw, name)
+        r = group.random_scalar(expand, f"{row}")
         values = group.encode_scalar(r), group.encode_scalar(group.mul_add(1, secret, r))
-        openings = [values[side] + draw(f"{name}/{side}", 32) for side in (0, 1)]
+        openings = [values[side] + expand(f"{row}/{side}", 32) for side in (0, 1)]
         sealed = [_sealed(openings[side], key, label, row, side) for side in (0, 1)]
         committed += [group.base_mul(r).to_bytes(), *sealed]
         answers.append((openings[0] + sealed[1], openings[1] + sealed[0]))
@@ -43,18 +48,24 @@ def encrypt(group: Group, secret: int, key: bytes, label: bytes, draw: Draw) -> 
     return challenge + b"".join(answers[row][_side(challenge, row)] for row in range(ROWS))
 
 
-def verify(group: Group, point: Point, key: bytes, label: bytes, proof: bytes) -> None:
-    """Raise Malformed unless the holder of `key` can decrypt the discrete logarithm of `point` from the proof."""
-    committed, negated = [], group.negate(point)
+def verify(group: Group, point: Point, key: bytes, label: bytes, proof: bytes, *, is_stored: bool = False) -> None:
+    """Raise Malformed unless the holder of `key` can decrypt the discrete logarithm of `point` from the proof.
+
+    A repeated mask can reveal that logarithm. A proof that `is_stored` may have one, because its kit must still open.
+    """
+    committed, masks, negated = [], set(), group.negate(point)
     for row, side, opening, other in _rows(proof):
         opened = group.base_mul(group.decode_scalar(opening[:32]))
         mask = group.add(opened, negated) if side else opened
         if mask.is_identity:
             raise Malformed("a row of an encryption to a custodian has no mask")
+        masks.add(mask.to_bytes())
         sealed = _sealed(opening, key, label, row, side)
         committed += [mask.to_bytes(), *((other, sealed) if side else (sealed, other))]
     if _challenge(label, committed) != proof[:_CHALLENGE]:
         raise Malformed("the proof of an encryption to a custodian is wrong")
+    if len(masks) < ROWS and not is_stored:
+        raise Malformed("two rows of an encryption to a custodian have the same mask")
 
 
 def decrypt(group: Group, point: Point, key: X25519PrivateKey, label: bytes, proof: bytes) -> int:

@@ -66,7 +66,7 @@ def encryptions(header: Header, party: bytes, part: Part) -> Iterator[tuple[Poin
         yield evaluate(header.group, points, number), _label(header, party, number, part.points), proof
 
 
-def check_part(header: Header, party: bytes, part: Part) -> None:
+def check_part(header: Header, party: bytes, part: Part, *, is_stored: bool = False) -> None:
     """Raise Malformed unless this party has signed the part, and each custodian can decrypt its value."""
     if len(part.points) != header.threshold:
         raise Malformed("a part of the kit is for another threshold")
@@ -75,7 +75,7 @@ def check_part(header: Header, party: bytes, part: Part) -> None:
     if not verify(party, "kit/part", (header.id, *part.points, *part.proofs), part.signature):
         raise Malformed("a part was changed, or belongs to another kit or party")
     for custodian, (point, label, proof) in zip(header.custodians, encryptions(header, party, part), strict=True):
-        encryption.verify(header.group, point, custodian.key, label, proof)
+        encryption.verify(header.group, point, custodian.key, label, proof, is_stored=is_stored)
 
 
 def adds_up(kit: Kit) -> bool:
@@ -96,7 +96,7 @@ def verified(encoded: bytes) -> Kit:
     if len(kit.parts) != len(header.parties):
         raise Malformed("the kit does not have one part of each party")
     for party, part in zip(header.parties, kit.parts, strict=True):
-        check_part(header, party, part)
+        check_part(header, party, part, is_stored=True)
     if not adds_up(kit):
         raise Malformed("the kit's parts do not add up to its public key")
     return kit

@@ -1,6 +1,7 @@
 """Tests of the seeded HPKE sender, and of the verifiable encryption to a custodian."""
 
 from functools import cache
+from itertools import chain, count, repeat
 from unittest.mock import patch
 
 import pytest
@@ -104,7 +105,7 @@ def test_proof_with_three_bad_rows_that_passes_by_luck_still_opens():
 
     for attempt in range(100):
         with patch.object(encryption, "_sealed", sealed):
-            cheated = encrypt(G, SECRET, PUBLIC, LABEL, Draws(f"cheater {attempt}"))
+            cheated = encrypt(G, SECRET, PUBLIC, LABEL, Draws(f"lucky cheater {attempt}"))
         try:
             verify(G, POINT, PUBLIC, LABEL, cheated)
             break
@@ -121,3 +122,24 @@ def test_repeated_randomness_opens_no_row_both_ways():
         for at in range(16, 18_448, 144)
     ]
     assert len({*opened, *((each + SECRET) % G.order for each in opened)}) == 512
+
+
+@pytest.mark.parametrize("shared", [0, 1, 200])
+def test_process_that_is_resumed_twice_repeats_all_rows_or_none(shared):
+    def resumed(copy):
+        sources = chain(repeat(Draws("before"), shared), repeat(Draws(copy)))
+        return encrypt(G, SECRET, PUBLIC, LABEL, lambda label, size: next(sources)(label, size))
+
+    one, other = resumed("one"), resumed("other")
+    opened = [[int.from_bytes(each[at : at + 32]) for at in range(16, 18_448, 144)] for each in (one, other)]
+    distances = {(a - b) % G.order for a, b in zip(*opened, strict=True)}
+    assert one == other or distances.isdisjoint({0, SECRET, G.order - SECRET})
+
+
+def test_repeated_mask_is_refused_unless_its_kit_is_stored():
+    masks = chain([5], count(5))
+    with patch.object(type(G), "random_scalar", lambda *_: next(masks)):
+        cheated = encrypt(G, SECRET, PUBLIC, LABEL, Draws("cheater"))
+    with pytest.raises(Malformed, match="same mask"):
+        verify(G, POINT, PUBLIC, LABEL, cheated)
+    verify(G, POINT, PUBLIC, LABEL, cheated, is_stored=True)

@@ -1,0 +1,85 @@
+"""The passphrase of a key's file, and the encryption with it.
+
+    encrypted = 0x01 ‖ salt (16 B) ‖ AES-256-GCM of the secret (48 B) ‖ checksum (4 B)
+
+docs/kits.md has the parameters. The checksum tells a damaged file from a wrong passphrase.
+"""
+
+import getpass
+import hashlib
+import os
+import sys
+import unicodedata
+import warnings
+from pathlib import Path
+
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from mpc.secret import Secret
+from vertex_input.errors import InputError
+from vertex_input.files import read_text
+
+_VERSION, _SALT, _CHECKSUM = b"\x01", 16, 4
+_LENGTH = 1 + _SALT + 48 + _CHECKSUM
+_NONCE = bytes(12)  # each salt gives a new key
+
+
+def choose(file: Path | None) -> Secret | None:
+    """Return the passphrase for a new key: that in a file, one typed at a terminal, or None. Raises InputError."""
+    if file is not None:
+        return _in_file(file)
+    if not (sys.stdin and sys.stdin.isatty()):
+        return None
+    typed = _ask("Passphrase for the new key, which is lost without it (empty for none): ")
+    if _ask("The same again: ") != typed:
+        raise InputError("the two passphrases differ, so no key was made: repeat the command")
+    return Secret(typed) if typed else None
+
+
+def encrypt(secret: bytes, passphrase: Secret) -> bytes:
+    """Return the encrypted form of a secret of 32 bytes."""
+    salt = os.urandom(_SALT)
+    return _with_checksum(_VERSION + salt + _cipher(passphrase, salt).encrypt(_NONCE, secret, None))
+
+
+def is_encrypted(data: bytes) -> bool:
+    """Return whether data is an intact result of `encrypt`."""
+    return len(data) == _LENGTH and data.startswith(_VERSION) and data == _with_checksum(data[:-_CHECKSUM])
+
+
+def decrypt(data: bytes, name: str, file: Path | None) -> bytes:
+    """Return the secret in intact data, with the passphrase from a file or the terminal. Raises InputError."""
+    passphrase = Secret(_ask(f"Passphrase of {name}: ")) if file is None else _in_file(file)
+    try:
+        return _cipher(passphrase, data[1 : 1 + _SALT]).decrypt(_NONCE, data[1 + _SALT : -_CHECKSUM], None)
+    except InvalidTag:
+        raise InputError(f"the passphrase of {name} is wrong. The file is intact, so try again") from None
+
+
+def _cipher(passphrase: Secret, salt: bytes) -> AESGCM:
+    return AESGCM(hashlib.scrypt(passphrase.reveal(), salt=salt, n=2**17, r=8, p=1, dklen=32, maxmem=2**28))
+
+
+def _with_checksum(data: bytes) -> bytes:
+    return data + hashlib.sha256(data).digest()[:_CHECKSUM]
+
+
+def _in_file(path: Path) -> Secret:
+    passphrase = _normalised(read_text(path, 1_024))
+    if not passphrase or b"\n" in passphrase:
+        raise InputError(f"{path} must have a passphrase on one line")
+    return Secret(passphrase)
+
+
+def _ask(prompt: str) -> bytes:
+    try:
+        with warnings.catch_warnings(action="error", category=getpass.GetPassWarning):  # it would show the typed text
+            return _normalised(getpass.getpass(prompt))
+    except (getpass.GetPassWarning, EOFError, UnicodeError):
+        raise InputError("the key's passphrase was not read: type it at a terminal, or use --passphrase-file") from None
+
+
+def _normalised(text: str) -> bytes:
+    """Return the same bytes for a passphrase, whichever keyboard or editor has written it."""
+    return unicodedata.normalize("NFKC", text).strip().encode()

@@ -1,0 +1,56 @@
+"""A custodian's key with a passphrase, from a file and at a real terminal."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from keys.kits.files import SECRET_KEY, block, blocks_at
+from tests.keys.kits.offline import CORPUS, CUSTODIANS, PASSWORD, frozen, refusal, run
+from tests.mpc.pairs import flip
+
+pytestmark = pytest.mark.check
+ENCRYPTED = CORPUS / "custodian-1-encrypted.txt"
+COMMAND = [sys.executable, "-c", "import sys; from keys.kits.command import main; sys.exit(main())"]
+
+
+def at_terminal(*arguments, typed):
+    """Return the status and the output of a command that gets one of `typed` after each prompt."""
+    keyboard, terminal = os.openpty()
+    streams = {"stdin": terminal, "stderr": terminal, "stdout": subprocess.PIPE}
+    with subprocess.Popen([*COMMAND, *arguments], **streams, text=True, start_new_session=True) as process:
+        os.close(terminal)
+        for line in typed:
+            shown = b""
+            while not shown.endswith(b": "):
+                shown += os.read(keyboard, 1_000)
+            assert b"horse" not in shown
+            os.write(keyboard, f"{line}\n".encode())
+        output = process.stdout.read()
+    os.close(keyboard)
+    return process.returncode, output
+
+
+def test_frozen_key_opens_only_with_its_passphrase(tmp_path):
+    given = ("--passphrase-file", tmp_path / "passphrase")
+    given[1].write_text(PASSWORD.replace("ü", "u\u0308") + " \r\n", "utf-16")
+    assert run("show", "--key", ENCRYPTED, *given) == run("show", "--key", CUSTODIANS[0])
+    assert "has passed" in run("drill", frozen("ed25519").kit, "--key", ENCRYPTED, *given)
+    (tmp_path / "key").write_text(block(SECRET_KEY, flip(*blocks_at(ENCRYPTED, SECRET_KEY), 30)))
+    assert "is damaged" in refusal("show", "--key", tmp_path / "key", *given)
+    given[1].write_text("wrong horse")
+    assert "is wrong. The file is intact" in refusal("show", "--key", ENCRYPTED, *given)
+    given[1].write_text(" \n")
+    assert "must have a passphrase" in refusal("new", "--key", tmp_path / "new", *given)
+
+
+def test_new_key_gets_the_passphrase_that_is_typed_twice(tmp_path):
+    key = ("--key", tmp_path / "key")
+    assert (at_terminal("new", *key, typed=["horse", "horsey"]), key[1].exists()) == ((1, ""), False)
+    status, public = at_terminal("new", *key, typed=["horse", "horse"])
+    assert (status, at_terminal("show", *key, typed=["horse"])) == (0, (0, public))
+    without = subprocess.run([*COMMAND, "show", *key], input="", capture_output=True, text=True, start_new_session=True)
+    assert (without.returncode, "--passphrase-file" in without.stderr) == (1, True)
+    plain = ("--key", tmp_path / "plain")
+    assert at_terminal("new", *plain, "--no-passphrase", typed=[]) == (0, run("show", *plain))
