@@ -103,18 +103,22 @@ def _why_no_proof(lines: Lines) -> str | None:
 
 
 def _other_json(lines: Lines) -> str | None:
-    """Return the kind of a file whose lines are all JSON objects, and none a proof's. Such a file is no forgery."""
+    """Return the kind of a file whose lines are all JSON, and none a proof's. Such a file is no forgery."""
     fields: set[str] = set()
     try:
         for _, line in lines:
-            fields = set(json.loads(line).keys())
+            fields = set(entry) if isinstance(entry := json.loads(line), dict) else set()
             if {"line", "preimage"} & fields or {"move_id", "vertex"} <= fields or {"key", "receipts"} <= fields:
                 return None
             if '"vertex-moves/' in line and "format" in fields:
                 return None
-    except (ValueError, AttributeError, RecursionError):  # the reader names the damage
+    except (ValueError, RecursionError):  # the reader names the damage
         return None
-    return "is a whole answer of GET /report" if "proof" in fields else "is not a proof of moves"
+    return (
+        "is a whole answer of GET /report, which has the proof in its field `proof`"
+        if "proof" in fields
+        else "is not a proof of moves"
+    )
 
 
 class _JsonLines:

@@ -3,7 +3,7 @@
 from argparse import Namespace
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from keys.backup_container import BACKUP, Container, Content, parse_content
 from keys.backup_open import backup_in, read_backup_key
 from keys.kits.custodians import fingerprint
-from keys.kits.files import SHARE, block, blocks_in
+from keys.kits.files import SHARE, block, blocks_or_faults_in
 from keys.kits.key_files import confirmed_machine, read_key, unsealed
-from keys.kits.outputs import Output
+from keys.kits.outputs import Output, left_out
 from keys.kits.verifying import faults_of, key_title
 from keys.kits.whole_key import WholeKey
 from keys.kits.writing import write_new
@@ -76,13 +76,11 @@ def recover(options: Namespace) -> Iterator[str]:
     """Write each key of which the files have shares. One generation of each must reach its threshold."""
     output, by_key, keys = Output.of(options), defaultdict(list), []
     machine = read_key(options.key, options.passphrase_file) if options.key else None
-    unreadable = []
+    unreadable: list[str] = []
     for path in options.backups:
-        try:
-            for backup in _backups_at(path, machine, options.backup_key):
+        with _faults_into(unreadable):
+            for backup in _backups_at(path, machine, options.backup_key, unreadable):
                 by_key[backup.share.scheme, backup.share.public_key].append(backup)
-        except InputError as error:  # the other files may be enough
-            unreadable.append(str(error))
     if not by_key:
         raise InputError("\n".join(unreadable))
     for backups in by_key.values():
@@ -92,8 +90,8 @@ def recover(options: Namespace) -> Iterator[str]:
             raise InputError("\n".join([str(error), *unreadable])) from None
         yield from (f"Not used, because of its generation: {each}" for each in backups if each not in used)
         keys.append(_combined(used))
-    yield from (f"Not used: {cause}" for cause in unreadable)
     yield from output.write(keys)
+    yield from left_out(unreadable)
 
 
 def _one_generation(backups: Sequence[Backup]) -> list[Backup]:
@@ -122,15 +120,29 @@ def _refusal(cause: str, backups: Sequence[Backup]) -> InputError:
     return InputError("\n".join([f"no key was written: {cause}", *map(str, backups)]))
 
 
-def _backups_at(path: Path, machine: X25519PrivateKey | None, backup_keys: Sequence[Path]) -> Iterator[Backup]:
+@contextmanager
+def _faults_into(causes: list[str]) -> Iterator[None]:
+    """Note an InputError and go on, because the other backups may be enough."""
+    try:
+        yield
+    except InputError as error:
+        causes.append(str(error))
+
+
+def _backups_at(
+    path: Path, machine: X25519PrivateKey | None, backup_keys: Sequence[Path], unreadable: list[str]
+) -> Iterator[Backup]:
     text, name = read_input(path), name_of(path)
     if "-----" not in text:
         yield _opened(text, name, backup_keys)[1]
         return
-    for sealed in blocks_in(text, SHARE, name):
+    for sealed in blocks_or_faults_in(text, SHARE, name):
+        if isinstance(sealed, InputError):
+            unreadable.append(str(sealed))
+            continue
         if machine is None:
             raise InputError(f"{name} is sealed to a recovering machine: name that machine's key with --key")
-        with faults_of(f"{name} is damaged"):
+        with _faults_into(unreadable), faults_of(f"{name} is damaged"):
             sent = decode(SentShare, unsealed(machine, sealed, _PURPOSE, name))
             yield Backup(name, sent.generation, sent.share.check())
 

@@ -9,6 +9,7 @@ Mail programs and forms wrap, join and quote lines. So white space may be anywhe
 import base64
 import re
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from io import StringIO
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -28,7 +29,7 @@ MAX_BYTES: Final = {KIT: MAX_KIT_BYTES, DRILL: 1_024, CHALLENGE: 1_024, PIECE: 1
 _WIDTH = 76
 _REMEDY = "Use another copy. To use only the other blocks, delete this one in a copy of the file"
 _BEGIN, _END = "-----BEGIN VERTEX {}-----", "-----END VERTEX {}-----"
-_QUOTES, _INVISIBLE = re.compile(r"[\s>|]+"), re.compile("[\u00ad\u200b-\u200f\u2060\ufeff]")
+_QUOTES, _INVISIBLE = re.compile(r"(?:[\s>|]|\\[rn])+"), re.compile("[\u00ad\u200b-\u200f\u2060\ufeff]")
 _LONGEST_MARK, _LONGEST_NOTES = 128, 1 << 16  # characters, with line breaks
 
 
@@ -40,7 +41,9 @@ def _wrapped(text: str) -> str:
 _MARK = re.compile(
     rf"-{_wrapped('----')}({_wrapped('BEGIN')}|{_wrapped('END')}){_wrapped('VERTEX')}"
     rf"([A-Z\s]{{1,40}}){_wrapped('-----')}"
+    "(?!-{0,4}BEGIN)"  # a mark that is cut off must not take the dashes of the next one
 )
+_BARE_MARK = re.compile("VERTEX(?:(?<=-----BEGINVERTEX)|(?<=-----ENDVERTEX))[A-Z]{1,20}-----")
 # The last note of a block has one of these forms, because only its length shows where the data begins in a joined line.
 _LAST_NOTES = (
     *(f"{name}:{'-'.join(['####'] * 8)}" for name in ("Fingerprint", "Custodian", "Machine")),
@@ -70,7 +73,7 @@ def block(kind: str, data: bytes, **notes: str) -> str:
 
 def blocks_in(text: str, kind: str, name: str) -> Iterator[bytes]:
     """Yield the data of each block of a text, which must have at least one. `name` names the text in errors."""
-    return _intact(_blocks(enumerate(text.splitlines(), 1), kind, name))
+    return _intact(blocks_or_faults_in(text, kind, name))
 
 
 def blocks_at(path: Path, kind: str) -> Iterator[bytes]:
@@ -78,8 +81,13 @@ def blocks_at(path: Path, kind: str) -> Iterator[bytes]:
     return _intact(blocks_or_faults_at(path, kind))
 
 
+def blocks_or_faults_in(text: str, kind: str, name: str) -> Iterator[bytes | InputError]:
+    """Do `blocks_in`, but yield each error and go on, because the other blocks may be enough."""
+    return _blocks(enumerate(text.splitlines(), 1), kind, name)
+
+
 def blocks_or_faults_at(path: Path, kind: str) -> Iterator[bytes | InputError]:
-    """Do `blocks_at`, but yield each error and go on, because the other blocks may be enough."""
+    """Do `blocks_or_faults_in` for a file of any size."""
     try:
         yield from _blocks(read_lines(path, 2 * MAX_KIT_BYTES), kind, str(path))
     except InputError as error:
@@ -105,13 +113,13 @@ def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[
             continue
         if place and mark == _Mark("END", kind):
             yield _decoded(body.getvalue(), place, kind)
-        elif place:
+        elif place and (mark != _Mark("BEGIN", kind) or re.search(r"\w{20}", body.getvalue())):  # or prose names it
             yield InputError(f"{place} is cut off before its END line. {_REMEDY}")
-        elif mark.kind != kind:
+        elif mark.kind != kind and (mark.side == "BEGIN" or not has_marks):
             wrong = f"{name}, line {number} has a {mark.kind.lower()}, but a {noun} is needed here"
             leak = f"{wrong}. If it has left its offline machine, it is no longer secret"
             yield InputError(leak if mark.kind == SECRET_KEY else wrong)
-        elif mark.side == "END":
+        elif mark == _Mark("END", kind):
             yield InputError(f"{name}, line {number}: the {noun} has lost its BEGIN line. {_REMEDY}")
         place = f"{name}: the {noun} from line {number}" if mark == _Mark("BEGIN", kind) else ""
         body, has_marks = StringIO(), True
@@ -127,7 +135,8 @@ def _split_at_marks(lines: Iterable[tuple[int, str]]) -> Iterator[tuple[int, str
     for number, line in lines:
         if line := _QUOTES.sub(" ", _INVISIBLE.sub("", line)).strip():
             held, start = f"{held}{line}\n", 0
-            for found in _MARK.finditer(held):
+            has_mark = _BARE_MARK.search(held.replace(" ", "").replace("\n", ""))  # much faster
+            for found in _MARK.finditer(held) if has_mark else ():
                 side, kind = ("".join(part.split()) for part in found.groups())
                 yield number, held[start : found.start()], _Mark(side, kinds.get(kind, "different block"))
                 start = found.end()
@@ -137,11 +146,15 @@ def _split_at_marks(lines: Iterable[tuple[int, str]]) -> Iterator[tuple[int, str
 
 
 def _decoded(body: str, place: str, kind: str) -> bytes | InputError:
-    try:
-        data = base64.b64decode("".join(_without_notes(body).split()), validate=True)
-    except ValueError:
-        return InputError(f"{place} is damaged: characters are missing, or are not base64. {_REMEDY}")
-    return data if len(data) <= MAX_BYTES[kind] else _too_large(place, kind)
+    readings = [_without_notes(body)]
+    if body.startswith("\n") and body.endswith("\n"):  # its lines may be intact, with notes that a person has edited
+        readings.append("".join(line for line in body.splitlines() if ":" not in line))
+    for reading in readings:
+        if (text := "".join(reading.split())) and len(text) % 4 == 0:
+            with suppress(ValueError):
+                data = base64.b64decode(text, validate=True)
+                return data if len(data) <= MAX_BYTES[kind] else _too_large(place, kind)
+    return InputError(f"{place} is damaged: characters are missing, or are not base64. {_REMEDY}")
 
 
 def _without_notes(body: str) -> str:

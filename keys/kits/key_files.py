@@ -97,7 +97,7 @@ def unsealed(key: X25519PrivateKey, sealed: bytes, purpose: str, name: str) -> b
         return unseal(key, sealed, purpose)
     except SealError:
         own = custodians.fingerprint(_public(key))
-        remedy = "give the recovering machine's key as --key, or have it opened again"
+        remedy = "give the recovering machine's key as --key, or ask its sender for a new one"
         raise InputError(f"{name} is damaged, or is sealed to another key than {own}: {remedy}") from None
 
 

@@ -7,7 +7,7 @@ import unicodedata
 import uuid
 from argparse import Namespace
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -33,19 +33,21 @@ Which file goes into which wallet
 {}
 Vertex          key.json, with `vertex-client import --file`
 
-The wallet must show an address of addresses.txt. If it shows others, it has
-got the wrong file or network, and no funds are lost.
-For further accounts: vertex kit convert key.json --path m/0/7 --out FOLDER
+Compare the wallet's first address with addresses.txt. For Bitcoin (network:
+{network}) that is the line m/0/0. If it differs, the wallet has got the wrong
+file or network, and no funds are lost. For further accounts:
+  vertex kit convert key.json --network {network} --path m/0/7 --out FOLDER
 
 All files except this one and addresses.txt are secret."""
 _DESCRIPTORS = """\
-Sparrow, BDK    descriptors.txt. Its second line is for the change.
+Sparrow, BDK    descriptors.txt. Its second line is for change addresses.
 Bitcoin Core    descriptors.txt, with importdescriptors. Set "timestamp": 0,
                 and "internal": true for the second line."""
 _WALLETS = {
     "ecdsa": f"""\
 Ethereum        m.hex, as a private key. --password-file adds m.keystore.json.
-Electrum        zprv.txt, as a master key, or m-0-0.electrum.txt for one address.
+Electrum        zprv.txt, as a master key. For the one address of a path,
+                import its file, such as m.electrum.txt or m-0-0.electrum.txt.
                 With xprv.txt or a .wif file, Electrum shows an empty wallet.
 {_DESCRIPTORS}""",
     "bip340": f"{_DESCRIPTORS}\nElectrum        none, because this is a taproot key",
@@ -56,6 +58,15 @@ Electrum        zprv.txt, as a master key, or m-0-0.electrum.txt for one address
 def convert(options: Namespace) -> Iterator[str]:
     """Write the files of a key that is already whole."""
     yield from Output.of(options).write([read_whole_key(options.file, options.scheme)])
+    if options.scheme:
+        yield "Compare these addresses with your records, because a wrong --scheme can give an unrelated key."
+
+
+def left_out(causes: Sequence[str]) -> Iterator[str]:
+    """Yield the last lines of a recovery that has not used all of its input."""
+    yield from (f"Not used: {cause}" for cause in causes)
+    if causes:
+        yield "The keys above are complete. If the unused files belong to further keys, those were NOT recovered."
 
 
 @dataclass(frozen=True, eq=False)
@@ -90,7 +101,7 @@ class Output:
 
     def _files(self, key: WholeKey) -> Iterator[tuple[str, str]]:
         paths = list(dict.fromkeys(_SHOWN[key.scheme] + self.paths))
-        yield "README.txt", _NOTE.format(_WALLETS[key.scheme])
+        yield "README.txt", _NOTE.format(_WALLETS[key.scheme], network=self.network)
         yield "key.json", key.reveal_json()
         lines = (f"{path_text(path)} {each}" for path in paths for each in self._addresses(key, path))
         yield "addresses.txt", "\n".join(lines)

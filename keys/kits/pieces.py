@@ -9,7 +9,7 @@ from keys.kits.custodians import fingerprint
 from keys.kits.days import days_at
 from keys.kits.files import DRILL, PIECE, block, blocks_or_faults_at
 from keys.kits.key_files import confirmed_machine, read_key, unsealed
-from keys.kits.outputs import Output
+from keys.kits.outputs import Output, left_out
 from keys.kits.verifying import checksum, faults_of, saved_kits
 from keys.kits.whole_key import WholeKey
 from keys.kits.writing import check_new, write_new
@@ -62,9 +62,12 @@ def recover(options: Namespace) -> Iterator[str]:
         for place in of_kit
         if not selects
     }
+    # One piece of an unknown kit is a stray. With those of several custodians, the kit's file was forgotten.
+    missing = {kit_id for kit_id, of_kit in pieces.items() if len({piece.number for piece in of_kit.values()}) > 1}
     keys, failed, used = [], [], set[str]()
     for saved in saved_kits(options):
         given = pieces.get(saved.header.id, {})
+        missing.discard(saved.header.id)
         # An unreadable piece may be of this kit, whose key must then not be left out silently.
         if not saved.wanted or not (selects or given or unreadable):
             yield f"{saved.title}: skipped, because {'it has no pieces' if saved.wanted else 'you did not name it'}"
@@ -80,11 +83,11 @@ def recover(options: Namespace) -> Iterator[str]:
     recovered = {(key.scheme, key.public_key, key.chain_code) for key in keys}
     faults = [fault for of_key, fault in failed if of_key not in recovered]  # one kit of a key is enough
     causes = [*unreadable, *(cause for place, cause in unused.items() if place not in used)]
-    if faults or not keys:
-        others = [f"The pieces are enough for --public-key {key.name}" for key in keys]
+    if faults or not keys or (missing and not selects):
+        others = [f"One key has enough pieces. To recover it alone, add --public-key {key.name}" for key in keys]
         raise InputError("\n".join(["no key was written:", *causes, *faults, *others]))
-    yield from (f"Not used: {cause}" for cause in causes)
     yield from output.write(keys)
+    yield from left_out(causes)
 
 
 def _read_pieces(options: Namespace) -> tuple[dict[bytes, dict[str, recovery.Piece]], list[str]]:

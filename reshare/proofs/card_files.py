@@ -28,19 +28,20 @@ def _cards_in(text: str, name: str) -> list[Card]:
     try:
         return [parse_card(text)]
     except BadCard:
-        found = list(_START.finditer(text))
-    if not found:
+        cards = [card for start in _START.finditer(text) if (card := _card_at(start, name))]
+    if not cards:
         raise InputError(f"{name} has no card: save the output of `vertex card`, with the line that has {PREFIX}")
-    cards = [_card_at(each, name) for each in found]
     beside = pasting.card_and_digits(pasting.without_mail_marks(text))[1]
     if set(beside) - {pasting.bare_digits(card.digits) for card in cards}:
         raise InputError(f"{name} has digits that belong to none of its cards. Ask for the cards again")
     return cards
 
 
-def _card_at(found: re.Match[str], name: str) -> Card:
+def _card_at(found: re.Match[str], name: str) -> Card | None:
     try:
         return card_at_start(found.string[found.start() : found.start() + 2 * MAX_CARD])
     except BadCard as error:
+        if found.string[found.end() : found.end() + 1].isspace():  # a sentence that announces a card
+            return None
         line = found.string.count("\n", 0, found.start()) + 1
         raise InputError(f"{name}, the card in line {line}: {error}") from error

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from keys.backup_container import Container, parse_content
+from keys.kits.files import SHARE, block
 from mpc.identity import encode_keygen_id
 from mpc.schemes import SCHEMES
 from mpc.wire import encode
@@ -77,4 +78,6 @@ def test_refusal_of_backups_names_the_cause(vertex, back_up):
     }.items():
         assert cause in refusal("recover-backups", "a", *given.split(), "--out=out"), given
     assert "Not used: cut: " in run("recover-backups", "cut", "a", "b", "--out=spare")
+    Path("joined").write_text(block(SHARE, bytes(99)) + Path("sealed").read_text())
+    assert "Not used: joined is damaged" in run("recover-backups", "a", "joined", "--key", MACHINE, "--out=both")
     assert "its generation: later: " in run("recover-backups", "later", "a", "b", "--out=out")

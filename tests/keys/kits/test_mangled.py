@@ -51,21 +51,29 @@ def mangled(text, random):
 
 
 @pytest.mark.parametrize("sample", SAMPLES)
-def test_mangled_block_is_read_unless_it_has_lost_a_character(sample):
+def test_mangled_block_is_read_unless_a_character_is_wrong(sample):
     kind, text = SAMPLES[sample]
     cut = text.index("\n-----END") - 9
     for seed in range(8 if sample == "frozen kit" else 300):
         assert list(blocks_in(mangled(text, Random(seed)), kind, "mail")) == data_of(text), seed
-        damaged = text[:cut] + re.sub(r"\w", "", text[cut:], count=1)
-        with pytest.raises(InputError, match="characters are missing"):
+        damaged = text[:cut] + re.sub(r"\w", "?", text[cut:], count=1)
+        with pytest.raises(InputError, match="are not base64"):
             list(blocks_in(mangled(damaged, Random(seed)), kind, "mail"))
+
+
+def test_word_after_a_note_is_no_data_even_if_it_is_base64():
+    text = MACHINE.read_text()
+    assert list(blocks_in(text.replace(FINGERPRINT, f"{FINGERPRINT} mine"), SECRET_KEY, "key")) == data_of(text)
 
 
 @pytest.mark.parametrize(
     ("old", "new"),
     [
-        (FINGERPRINT, f"{FINGERPRINT} mine"),
+        (FINGERPRINT, f"{FINGERPRINT} (Ann)"),
         (FINGERPRINT, f"{FINGERPRINT}, in the safe\nOwner: Ann"),
+        (FINGERPRINT, f"{FINGERPRINT}ok"),
+        ("\n", "\\n"),
+        ("-----BEGIN", "It starts with ----- BEGIN VERTEX SECRET KEY -----\n-----BEGIN"),
         (FINGERPRINT, "ask Ann"),
         (f"Fingerprint: {FINGERPRINT}\n", ""),
         ("-----END", "Date: 2026-12-31\n-----END"),
@@ -73,4 +81,5 @@ def test_mangled_block_is_read_unless_it_has_lost_a_character(sample):
 )
 def test_custodian_may_change_the_notes(old, new):
     text = MACHINE.read_text()
-    assert list(blocks_in(text.replace(old, new), SECRET_KEY, "key")) == data_of(text)
+    for form in (text, re.sub(r"(\S{76})\n", r"\1", text)):
+        assert list(blocks_in(form.replace(old, new), SECRET_KEY, "key")) == data_of(text)

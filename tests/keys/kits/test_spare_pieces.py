@@ -44,7 +44,7 @@ def test_bad_piece_is_named_by_its_place_and_stops_only_a_recovery_that_needs_it
         "piece 1 in pieces is of another kit": sealed(replace(two, kit=bytes(32))),
         "piece 1 in pieces is damaged": sealed(two, CUSTODIANS[0]),
         "pieces: the piece from line 1 is damaged": sealed(two).replace("\n", "\n?", 1),
-        "pieces: the piece from line 1 is cut off": sealed(two)[:99],
+        "pieces: the piece from line 1 is cut off": sealed(two)[:-9],
     }
     for number, (cause, spare) in enumerate(spares.items()):
         Path("pieces").write_text(spare + sealed(one))
@@ -54,7 +54,10 @@ def test_bad_piece_is_named_by_its_place_and_stops_only_a_recovery_that_needs_it
         assert f"Not used: {cause}" in run(*RECOVER, "--out", number)
         assert Path(str(number), KEY.name, "m.hex").read_text().strip() == SECRET.hex()
     error = refusal(*RECOVER, frozen("bip340").kit, "--out=out")
-    assert f"enough for --public-key {KEY.name}" in error
+    assert f"add --public-key {KEY.name}" in error
+    of_another_kit = [replace(piece, kit=bytes(32)) for piece in (one, two)]
+    Path("pieces").write_text("".join(map(sealed, (one, two, *of_another_kit))))
+    assert "which was not given" in refusal(*RECOVER, "--out=out")
 
 
 def test_copies_with_one_id_and_different_parts_have_different_checksums(kit):

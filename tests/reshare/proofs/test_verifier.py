@@ -101,7 +101,12 @@ def test_saved_proofs_and_cards_give_the_same_report(run):
 
 
 @pytest.mark.parametrize(
-    "form", ["{card}\ndigits {digits}\n030 1234567", "{number}. A\n{card}\ndigits {digits}", "Hi,\n{wrapped}\nBye"]
+    "form",
+    [
+        "{card}\ndigits {digits}\n030 1234567",
+        "{number}. A\n{card}\ndigits {digits}",
+        "Hi, our vertex-card:\n{wrapped}\nBye",
+    ],
 )
 def test_text_around_cards_is_not_read_as_data(run, form):
     parts = [
@@ -136,6 +141,7 @@ BAD = {
     "proof as cards": ({"cards": [PROOF]}, 2, "is a proof"),
     "cards as proof": ({"proof": CARDS}, 2, "is not a proof"),
     "answer of the API": ({"proof": json.dumps({"verdict": "", "proof": PROOF})}, 2, "answer of GET /report"),
+    "a list": ({"proof": '[{"move_id": "1"}]'}, 2, "is not a proof"),
     "a move": ({"proof": json.dumps({"move_id": "1", "state": "done"})}, 2, "is not a proof"),
     "cards too large": ({"cards": [CARDS * 2_000]}, 2, "larger than the limit"),
     "proof too large": ({"proof": PROOF * 3}, 2, "larger than the limit"),
