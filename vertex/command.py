@@ -15,6 +15,7 @@ import django
 from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility, get_commands, load_command_class
 
+from server.core_dumps import forbid_core_dumps
 from vertex import supported
 from vertex.version import VERSION
 from vertex_input.environment import mistyped
@@ -65,6 +66,7 @@ def main() -> NoReturn:
     if name in STANDALONE:
         sys.exit(_run_standalone(name, arguments, prog, wants_help=wants_help))
 
+    forbid_core_dumps()  # the settings can have the master key
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
     if wants_help:
         _use_placeholders()

@@ -46,6 +46,9 @@ def _parser(prog: str) -> ArgumentParser:
 
     each = add("new", key_files.new, "Make the key of a custodian or of a recovering machine.", _own_key)
     each.add_argument("--no-passphrase", action="store_true", help="don't ask for a passphrase at a terminal")
+    each = add("encrypt", key_files.encrypt, "Copy a key with a first or another passphrase.", _own_key)
+    each.add_argument("--out", **_FILE, required=True, help="new file for the key")
+    each.add_argument("--new-passphrase-file", **_FILE, help="passphrase of that file, instead of typing it")
     add("show", key_files.show, "Print a key's public half and fingerprint.", _own_key)
     each = add("answer", key_files.answer, "Print the code in a vertex's challenge, to enrol a custodian.", _own_key)
     each.add_argument("challenge", type=Path, nargs="?", default=STANDARD_INPUT, help="file (default: standard input)")

@@ -1,4 +1,4 @@
-"""The key of a custodian or of a recovering machine: the commands `new`, `show` and `answer` of `vertex kit`."""
+"""The key of a custodian or of a recovering machine: the commands `new`, `encrypt`, `show` and `answer`."""
 
 import os
 from argparse import Namespace
@@ -27,6 +27,16 @@ def new(options: Namespace) -> Iterator[str]:
     key = X25519PrivateKey.generate()
     write_new(options.key, secret_text(key, passphrase))
     yield from _described(key)
+
+
+def encrypt(options: Namespace) -> Iterator[str]:
+    """Write a copy of a key with a new passphrase."""
+    check_new(options.out)
+    key = read_key(options.key, options.passphrase_file)
+    if (passphrase := passphrases.choose(options.new_passphrase_file)) is None:
+        raise InputError("a passphrase is needed: type it at a terminal, or use --new-passphrase-file")
+    write_new(options.out, secret_text(key, passphrase))
+    yield f"Wrote {options.out}. Drill with it, and then destroy {options.key} and its copies."
 
 
 def show(options: Namespace) -> Iterator[str]:
@@ -66,6 +76,8 @@ def read_key(path: Path, passphrase_file: Path | None = None) -> X25519PrivateKe
     key = X25519PrivateKey.from_private_bytes(data[:KEY_BYTES].ljust(KEY_BYTES))
     if _public(key) != data[KEY_BYTES:]:
         raise InputError(f"the secret key in {path} is damaged. Use another copy")
+    if passphrase_file is not None:
+        raise InputError(f"{path} has no passphrase: leave out --passphrase-file. `vertex kit encrypt` adds one")
     return key
 
 

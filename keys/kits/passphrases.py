@@ -31,9 +31,12 @@ def choose(file: Path | None) -> Secret | None:
         return _in_file(file)
     if not (sys.stdin and sys.stdin.isatty()):
         return None
-    typed = _ask("Passphrase for the new key, which is lost without it (empty for none): ")
+    if not sys.stdout.isatty():  # a script that was started at a terminal must not wait for an answer
+        sys.stderr.write("No passphrase is asked for, because the output is redirected. See `vertex kit encrypt`.\n")
+        return None
+    typed = _ask("New passphrase, without which the key is lost (empty for none): ")
     if _ask("The same again: ") != typed:
-        raise InputError("the two passphrases differ, so no key was made: repeat the command")
+        raise InputError("the two passphrases differ, so nothing was written: repeat the command")
     return Secret(typed) if typed else None
 
 

@@ -93,7 +93,7 @@ class Load:
             key.begin(member, "POST /ecdsa/reshare/existing-party", body)
         time.sleep(5)
         pid = self.world.cluster.vertex(here).children[WORKER].pid
-        self._record("worker PSS", pss(pid) / 1e6, "MB", 300.0)
+        self._record("worker RSS", rss(pid) / 1e6, "MB", 300.0)
 
     def _slow(self, key: Life, slow: str) -> None:
         """Measure signatures while other sessions wait for a slow party."""
@@ -142,14 +142,14 @@ class Load:
         return [each.name for each in self.figures if each.bar is not None and each.value > each.bar]
 
 
-def pss(leader: int) -> float:
-    """Return the memory of a process group in bytes (proportional set size)."""
+def rss(leader: int) -> float:
+    """Return the resident memory of a process group in bytes. A worker shows its mappings only to root."""
     total = 0.0
     for path in Path("/proc").iterdir():
         try:
             if path.name.isdigit() and int((path / "stat").read_text().rpartition(")")[2].split()[2]) == leader:
-                rollup = (path / "smaps_rollup").read_text()
-                total += 1024 * sum(int(line.split()[1]) for line in rollup.splitlines() if line.startswith("Pss:"))
+                status = (path / "status").read_text()
+                total += 1024 * sum(int(line.split()[1]) for line in status.splitlines() if line.startswith("VmRSS:"))
         except (FileNotFoundError, ProcessLookupError):
             continue
     return total

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from contextlib import suppress
 
 import pytest
 
@@ -15,10 +16,10 @@ ENCRYPTED = CORPUS / "custodian-1-encrypted.txt"
 COMMAND = [sys.executable, "-c", "import sys; from keys.kits.command import main; sys.exit(main())"]
 
 
-def at_terminal(*arguments, typed):
+def at_terminal(*arguments, typed, redirected=False):
     """Return the status and the output of a command that gets one of `typed` after each prompt."""
     keyboard, terminal = os.openpty()
-    streams = {"stdin": terminal, "stderr": terminal, "stdout": subprocess.PIPE}
+    streams = {"stdin": terminal, "stderr": terminal, "stdout": subprocess.DEVNULL if redirected else terminal}
     with subprocess.Popen([*COMMAND, *arguments], **streams, text=True, start_new_session=True) as process:
         os.close(terminal)
         for line in typed:
@@ -27,9 +28,12 @@ def at_terminal(*arguments, typed):
                 shown += os.read(keyboard, 1_000)
             assert b"horse" not in shown
             os.write(keyboard, f"{line}\n".encode())
-        output = process.stdout.read()
+        output = b""
+        with suppress(OSError):  # the command has closed the terminal
+            while more := os.read(keyboard, 1_000):
+                output += more
     os.close(keyboard)
-    return process.returncode, output
+    return process.returncode, output.decode().replace("\r", "").lstrip()
 
 
 def test_frozen_key_opens_only_with_its_passphrase(tmp_path):
@@ -47,10 +51,20 @@ def test_frozen_key_opens_only_with_its_passphrase(tmp_path):
 
 def test_new_key_gets_the_passphrase_that_is_typed_twice(tmp_path):
     key = ("--key", tmp_path / "key")
-    assert (at_terminal("new", *key, typed=["horse", "horsey"]), key[1].exists()) == ((1, ""), False)
+    assert (at_terminal("new", *key, typed=["horse", "horsey"])[0], key[1].exists()) == (1, False)
     status, public = at_terminal("new", *key, typed=["horse", "horse"])
     assert (status, at_terminal("show", *key, typed=["horse"])) == (0, (0, public))
     without = subprocess.run([*COMMAND, "show", *key], input="", capture_output=True, text=True, start_new_session=True)
     assert (without.returncode, "--passphrase-file" in without.stderr) == (1, True)
     plain = ("--key", tmp_path / "plain")
     assert at_terminal("new", *plain, "--no-passphrase", typed=[]) == (0, run("show", *plain))
+    status, said = at_terminal("new", "--key", tmp_path / "script", typed=[], redirected=True)
+    assert (status, said.startswith("No passphrase")) == (0, True)
+
+
+def test_existing_key_gets_a_passphrase(tmp_path):
+    passphrase, copy = tmp_path / "passphrase", tmp_path / "copy"
+    passphrase.write_text("horse")
+    assert "has no passphrase" in refusal("show", "--key", CUSTODIANS[0], "--passphrase-file", passphrase)
+    run("encrypt", "--key", CUSTODIANS[0], "--out", copy, "--new-passphrase-file", passphrase)
+    assert run("show", "--key", copy, "--passphrase-file", passphrase) == run("show", "--key", CUSTODIANS[0])
