@@ -337,7 +337,9 @@ class _Copier:
                 SELECT id, jsonb_array_elements_text(terms), time FROM wallets_paymentrecord"""
         )
         self._connection.execute("DELETE FROM wallets_paymentcursor")
-        self._connection.execute("INSERT INTO wallets_paymentcursor (id, seq) SELECT 1, max(seq) FROM audit_event")
+        self._connection.execute(
+            "INSERT INTO wallets_paymentcursor (id, seq, joined_until) SELECT 1, max(seq), now() FROM audit_event"
+        )
 
     def _row(self, query: str, *parameters: str) -> tuple[Any, ...]:
         row = self._connection.execute(query, parameters).fetchone()
