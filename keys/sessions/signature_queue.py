@@ -56,7 +56,9 @@ class Runners:
             self._free.acquire()  # wait until a thread is free, and leave the entries to other workers until then
             try:
                 entry, reconciled = redis_commands.send(("BLPOP", _list(), WAIT), reconciled_command())
-                if entry is not None:
+                if entry is not None and self._ending.is_set():  # the threads may have ended during the wait
+                    redis_commands.send(("LPUSH", _list(), entry[1]))
+                elif entry is not None:
                     self._threads.submit(self._turn, UUID(bytes=entry[1]), bool(reconciled))
                     continue
             except Exception:

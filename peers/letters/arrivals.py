@@ -107,7 +107,10 @@ class Readers:
     def _take(self) -> None:
         while not self._ending.is_set():
             try:
-                if entry := redis_commands.send(("BLPOP", _signals(), WAIT))[0]:
+                entry = redis_commands.send(("BLPOP", _signals(), WAIT))[0]
+                if entry and self._ending.is_set():  # the threads may have ended during the wait
+                    redis_commands.send(("LPUSH", _signals(), entry[1]))
+                elif entry:
                     self._signal(entry[1].decode())
             except Exception:
                 log.exception("letter_queue_failed")
