@@ -39,7 +39,7 @@ def _wrapped(text: str) -> str:
 
 
 _MARK = re.compile(
-    rf"-{_wrapped('----')}({_wrapped('BEGIN')}|{_wrapped('END')}){_wrapped('VERTEX')}"
+    rf"-{_wrapped('----')}(?:({_wrapped('BEGINVERTEX')})|{_wrapped('ENDVERTEX')})"
     rf"([A-Z\s]{{1,40}}){_wrapped('-----')}"
     "(?!-{0,4}BEGIN)"  # a mark that is cut off must not take the dashes of the next one
 )
@@ -56,8 +56,8 @@ _OWN_WORDS = re.compile(rf"\A[^A-Za-z0-9+/\n](?!{_ROW}).*(?=\n+{_ROW}\n)")  # wo
 
 
 class _Mark(NamedTuple):
-    side: str  # BEGIN or END
     kind: str
+    begins: bool
 
 
 def block(kind: str, data: bytes, **notes: str) -> str:
@@ -104,6 +104,7 @@ def _intact(blocks: Iterable[bytes | InputError]) -> Iterator[bytes]:
 def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[bytes | InputError]:
     """Skip the text between blocks. A block with one damaged mark is an error."""
     noun, place, body, has_marks = kind.lower(), "", StringIO(), False
+    begin, end = _Mark(kind, begins=True), _Mark(kind, begins=False)
     for number, text, mark in _split_at_marks(lines):
         if place:
             body.write(text)
@@ -111,17 +112,17 @@ def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[
                 raise _too_large(place, kind)
         if mark is None:
             continue
-        if place and mark == _Mark("END", kind):
+        if place and mark == end:
             yield _decoded(body.getvalue(), place, kind)
-        elif place and (mark != _Mark("BEGIN", kind) or re.search(r"\w{20}", body.getvalue())):  # or prose names it
+        elif place and (mark != begin or re.search(r"\w{20}", body.getvalue())):  # or prose names it
             yield InputError(f"{place} is cut off before its END line. {_REMEDY}")
-        elif mark.kind != kind and (mark.side == "BEGIN" or not has_marks):
+        elif mark.kind != kind and (mark.begins or not has_marks):
             wrong = f"{name}, line {number} has a {mark.kind.lower()}, but a {noun} is needed here"
             leak = f"{wrong}. If it has left its offline machine, it is no longer secret"
             yield InputError(leak if mark.kind == SECRET_KEY else wrong)
-        elif mark == _Mark("END", kind):
+        elif mark == end:
             yield InputError(f"{name}, line {number}: the {noun} has lost its BEGIN line. {_REMEDY}")
-        place = f"{name}: the {noun} from line {number}" if mark == _Mark("BEGIN", kind) else ""
+        place = f"{name}: the {noun} from line {number}" if mark == begin else ""
         body, has_marks = StringIO(), True
     if place:
         yield InputError(f"{place} is cut off before its END line. {_REMEDY}")
@@ -137,8 +138,8 @@ def _split_at_marks(lines: Iterable[tuple[int, str]]) -> Iterator[tuple[int, str
             held, start = f"{held}{line}\n", 0
             has_mark = _BARE_MARK.search(held.replace(" ", "").replace("\n", ""))  # much faster
             for found in _MARK.finditer(held) if has_mark else ():
-                side, kind = ("".join(part.split()) for part in found.groups())
-                yield number, held[start : found.start()], _Mark(side, kinds.get(kind, "different block"))
+                kind = kinds.get("".join(found[2].split()), "different block")
+                yield number, held[start : found.start()], _Mark(kind, begins=bool(found[1]))
                 start = found.end()
             end = max(start, len(held) - _LONGEST_MARK)  # the next line may complete a mark
             yield number, held[start:end], None
