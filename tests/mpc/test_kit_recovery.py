@@ -70,6 +70,10 @@ def test_changed_dated_drill_is_refused(change, cause):
         check_dated_drill(small_kit().header, change(dated))
 
 
+def test_last_day_is_in_range():
+    assert prove_dated_drill(small_kit(), pieces_of(small_kit())[0], 100_000).days == 100_000
+
+
 @pytest.mark.parametrize("days", [-1, 100_001])
 def test_day_out_of_range_is_refused(days):
     with pytest.raises(Malformed, match="out of range"):
