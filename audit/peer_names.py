@@ -38,6 +38,9 @@ class Directory(Protocol):
     def holders(self, parties: Collection[bytes]) -> Mapping[bytes, str | None]:
         """Return the peer's name for each party of a peer, and None for each party of this vertex. Make one query."""
 
+    def stated_forms(self, parties: Collection[bytes]) -> Mapping[bytes, bool]:
+        """Return for each party of a peer whether that peer's last letter stated the corrected multiplication."""
+
     def names_by_digits(self) -> Mapping[str, str]:
         """Return the names of all peers, by the digits of their identity keys."""
 
@@ -61,6 +64,11 @@ def holders_of(ids: Collection[str]) -> dict[str, str | None]:
     parties = {each: bytes.fromhex(found[1] or found[2]) for each in ids if (found := _PARTY.fullmatch(each))}
     holders = _DIRECTORY[0].holders(set(parties.values())) if parties else {}
     return {each: holders[party] for each, party in parties.items() if party in holders}
+
+
+def stated_forms(parties: Collection[bytes]) -> Mapping[bytes, bool]:
+    """Return for each party of a peer whether that peer's last letter stated the corrected multiplication."""
+    return _DIRECTORY[0].stated_forms(parties)
 
 
 def peers_by_digits() -> Mapping[str, str]:

@@ -62,7 +62,8 @@ HARMLESS = _by_kind(
             share.not_restored share.row_restored share.suspended share.suspension_lifted""",
         "The events are in the database again, and their file stays.": "audit.sealed",
         "It concerns an alarm or a notification, on which no permission depends.": """
-            audit.head_conflict audit.log_replaced peer.unfinished webhook.created webhook.disabled webhook.retried""",
+            audit.head_conflict audit.log_replaced party.downgraded peer.unfinished
+            webhook.created webhook.disabled webhook.retried""",
         "The journal holds the vote. Without a vote, the deletion waits for a confirmation.": "deletion.confirmed",
         "The signers keep their receipts, and the journal holds what this party did because of them.": """
             receipts.received reshare.told""",

@@ -217,7 +217,7 @@ def _peers_advice() -> str:
 def _multiplication() -> Iterator[Fault]:
     if not arithmetic_check.multiplies_correctly():
         yield Fault(arithmetic_check.FAULT, arithmetic_check.REMEDY)
-    yield from starmap(Fault, multiplication_check.refused_signers())
+    yield from starmap(Fault, multiplication_check.faults())
 
 
 def _is_quick() -> bool:

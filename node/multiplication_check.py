@@ -8,13 +8,20 @@ from audit.names import TypedName
 from keys.names import names
 from mpc.identity import encode_keygen_id
 from node import queries
+from peers.alarms import downgraded_signers
 
 _MAX_LISTED = 10
 
 
-def refused_signers() -> Iterator[tuple[str, str]]:
-    """Yield a fault and its remedy if this vertex refuses a form that parties of its keys need."""
-    old, _ = _lagging()
+def faults() -> Iterator[tuple[str, str]]:
+    """Yield a fault and its remedy for downgrades, and if this vertex refuses a form that parties of its keys need."""
+    downgraded, old, _ = _lagging()
+    if downgraded:
+        yield (
+            f"these parties knew the corrected form, and went back to the old one: {downgraded}",
+            "ask their operators why. Have them upgrade and sign once with each, or reshare without them. "
+            "Only VERTEX_CORRECTED_ONLY=1 refuses their signatures",
+        )
     if old and settings.VERTEX_CORRECTED_ONLY:
         yield (
             f"this vertex refuses to sign with parties that need the old form: {old}",
@@ -25,8 +32,10 @@ def refused_signers() -> Iterator[tuple[str, str]]:
 def advice() -> str:
     """Return whether the old form can be refused now, or which parties prevent that."""
     is_on = settings.VERTEX_CORRECTED_ONLY
-    old, unknown = _lagging()
+    _, old, unknown = _lagging()
     sentences = ["The old form is refused." if is_on else "Any signer can still choose the old form."]
+    if recent := _listed(set(downgraded_signers())):
+        sentences.append(f"Within the last day, these parties went back to it: {recent}.")
     if old:
         sentences.append(f"At their last contact, these parties needed it: {old}.")
     if unknown:
@@ -36,14 +45,17 @@ def advice() -> str:
     return " ".join(sentences)
 
 
-def _lagging() -> tuple[str, str]:
-    """Return the parties that need the old form, and those of which that is unknown, each as a text."""
-    parties = {encode_keygen_id(party): is_old for party, is_old in queries.parties_without_correction()}
+def _lagging() -> tuple[str, str, str]:
+    """Return the parties that went back to the old form, those that need it, and the unknown ones, each as a text."""
+    parties = {encode_keygen_id(party): state for party, state in queries.parties_without_correction()}
     named = {
         party: f"{party} ({name})" if isinstance(name, TypedName) else name for party, name in names(parties).items()
     }
-    old = {named.get(party, party) for party, is_old in parties.items() if is_old}
-    return _listed(old), _listed({named.get(party, party) for party in parties} - old)
+    downgraded, old, unknown = (
+        {named.get(party, party) for party in parties if parties[party] == state}
+        for state in ("downgraded", "old", "unknown")
+    )
+    return _listed(downgraded), _listed(old - downgraded), _listed(unknown - old - downgraded)
 
 
 def _listed(parties: set[str]) -> str:

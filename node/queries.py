@@ -75,13 +75,16 @@ def report_of_copies() -> str | None:
         return str(row[0]) if row else None
 
 
-def parties_without_correction() -> list[tuple[bytes, bool]]:
+def parties_without_correction() -> list[tuple[bytes, str]]:
     """Return the other parties of ECDSA keys that are not known to offer the corrected multiplication.
 
-    Each comes with whether it is known as old: by its own last signature, or else by its peer's last letter.
+    Each is `unknown`, `downgraded` or `old`: by its own last signature, or else by its peer's last letter.
     """
     query = """
-        SELECT party, coalesce(offer.corrected, activity.corrected) IS NOT NULL
+        SELECT party, CASE
+               WHEN coalesce(offer.corrected, activity.corrected) IS NULL THEN 'unknown'
+               WHEN activity.corrected OR coalesce(offer.downgraded_at, activity.downgraded_at) IS NOT NULL
+               THEN 'downgraded' ELSE 'old' END
           FROM (SELECT DISTINCT decode(jsonb_array_elements_text(parties), 'hex') AS party FROM keys_keyshare
                  WHERE scheme = 'ecdsa' AND state = ANY(%s)) AS signer
           LEFT JOIN keys_partyoffer AS offer USING (party)

@@ -10,13 +10,13 @@ from audit.models.events import BY_PEERS
 from audit.searching import whole_pattern
 from keys.services.party_lists import digits_of
 from peers import queries, selectors
-from peers.models import FormerCard, Peer
+from peers.models import FormerCard, Peer, PeerParty
 
 _PREFIX = "peer:"
 # The events that can mention another vertex's party.
 _WITH_PARTIES = (
     *(f"{kind}.failed" for kind in ("export", "import", "keygen", "kit", "reshare", "sign")),
-    *("audit.head_conflict", "audit.log_replaced"),
+    *("audit.head_conflict", "audit.log_replaced", "party.downgraded"),
     *("pair.banned", "party.named", "receipts.conflict", "receipts.refused", "share.restored"),
 )
 _FOUND = 10_000  # maximum number of such events that a search finds
@@ -28,6 +28,10 @@ class PeerDirectory:
 
     def holders(self, parties: Collection[bytes]) -> dict[bytes, str | None]:
         return {bytes(party): name for party, name in queries.holders_of(parties)}
+
+    def stated_forms(self, parties: Collection[bytes]) -> dict[bytes, bool]:
+        rows = PeerParty.objects.filter(party__in=parties).values_list("party", "peer__activity__corrected")
+        return {bytes(party): corrected for party, corrected in rows if corrected is not None}
 
     def names_by_digits(self) -> dict[str, str]:
         return {_digits_of(key): name for key, name in Peer.objects.values_list("identity_key", "name")}

@@ -35,7 +35,7 @@ from console.toolkit.trouble import Health, Trouble, siem_health
 from keys import lost_periods
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from node.health import CHECKS, readiness
-from peers.alarms import UNFINISHED, alarming_peers
+from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
 from peers.models import Plan
 from reshare.models import Reshare
 from reshare.orders.kept_backups import asked_reshares
@@ -100,6 +100,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "held": revived.held().count() if periods else 0,
         "trouble": trouble,
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
+        "downgraded": downgraded_signers()[:_SHOWN],
         "payments": Counter(each.state for each in unmined()),
         "losses": ledger.losses(),
         "lost_keys": lost_keys(),

@@ -154,6 +154,7 @@ SENTENCES: dict[str, str] = {
     "operator.session_ended": "{actor} ended a session of {subject} at the console",
     "operator_token.created": "{actor} made an API token for {subject}",
     "pair.banned": "This vertex no longer signs with {peer} under {subject}, because a check failed",
+    "party.downgraded": "{subject} went back from the corrected multiplication to the old one",
     "party.named": "{actor} named a party of a key “{name}”",
     "passkey.registered": "{subject} added the passkey “{name}”",
     "passkey.removed": "{actor} removed the passkey “{name}” of {subject}",

@@ -262,6 +262,12 @@ groups:
         annotations:
           summary: "The keystore of {{ $labels.vertex }} was restored from a copy."
           description: Destroy the copy, because it may hold erased shares. Then decide on the reshare's page.
+      - alert: VertexSignerDowngraded
+        expr: max by (vertex) (vertex_downgraded_signers) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A co-signer of {{ $labels.vertex }} went back to the old multiplication."
+          description: The console's overview names it. Ask its operators why, or reshare without it.
       - alert: VertexSharesSuspended
         expr: max by (vertex) (vertex_suspended_shares) > 0
         labels: { severity: critical }

@@ -111,6 +111,8 @@ class PartyOffer(models.Model):
 
     party = models.BinaryField(primary_key=True, max_length=32)
     corrected = models.BooleanField()
+    downgraded_at = models.DateTimeField(null=True)  # its last old offer after it was known as corrected
 
     class Meta:
         default_permissions = ()
+        indexes = [models.Index(fields=["downgraded_at"], name="offer_by_downgrade")]

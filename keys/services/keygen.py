@@ -19,6 +19,7 @@ from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.receipts import receipts
 from keys.receipts.storage_proofs import is_keygen_receipt, issue_keygen_receipt, keygen_statement, stored_parties
 from keys.selectors import key_of
+from keys.services.offers import refuse_old_partners
 from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
@@ -85,6 +86,7 @@ def generation_open(
             f"this party and the keygen_ids are {len(parties)} parties, but num_parties is {num_parties}",
         )
     bans.refuse_banned(key, parties)
+    refuse_old_partners(key, parties)
 
     def begin(session: ProtocolSession) -> None:
         locked = KeyShare.objects.select_for_update().get(id=key.id)

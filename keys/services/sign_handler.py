@@ -7,7 +7,6 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any, ClassVar, cast
 
-from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
@@ -18,8 +17,8 @@ from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, use_permits
 from keys.policies.waiting import end_if_refused
 from keys.services import queries
+from keys.services.offers import check_offers
 from keys.services.signature_counts import Ending, Outcome, count, outcome_of
-from keys.sessions.faults import OldFormRefused
 from keys.sessions.handler import SessionHandler, handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.services import running_fields
@@ -188,14 +187,6 @@ def end_of(item: Item, result: Any) -> tuple[Outcome | None, ApiError | None]:
         return "failed", ApiError("may_be_signed", result.reason)
     error = result if isinstance(result, ApiError) else None
     return outcome_of(error), error
-
-
-def check_offers(offered: Offered) -> None:
-    """Record the other signers' offers for `doctor`. Raise OldFormRefused if this vertex refuses one of them."""
-    queries.store_offers({party: form.is_corrected for party, form in offered.forms.items()})
-    old = [party for party, form in offered.forms.items() if not form.is_corrected]
-    if old and settings.VERTEX_CORRECTED_ONLY:
-        raise OldFormRefused(old)
 
 
 def begin(session: ProtocolSession, lease: Lease, sid: bytes) -> None:

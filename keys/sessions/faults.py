@@ -14,6 +14,7 @@ OLD_FORM_EXPLAINED = (
     "one signer offers only the old multiplication, and another has VERTEX_CORRECTED_ONLY: "
     "`vertex doctor` names the parties that must upgrade"
 )
+TO_ALLOW_OLD_FORM = "To allow the old form, set VERTEX_CORRECTED_ONLY=0 and restart the vertex"
 
 
 @dataclass(frozen=True)
@@ -72,6 +73,6 @@ class OldFormRefused(PartyFault):
         names = ", ".join(sorted(map(encode_keygen_id, parties)))
         text = (
             f"these signers offer only the old multiplication, which VERTEX_CORRECTED_ONLY refuses here: {names}. "
-            "Sign with other parties, or ask these to upgrade"
+            f"Sign with other parties, or ask these to upgrade. {TO_ALLOW_OLD_FORM}"
         )
         super().__init__(text, OLD_FORM, parties)

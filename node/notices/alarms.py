@@ -9,6 +9,7 @@ from keys.models import KeyShare, Message, Stop
 from node.health import readiness
 from node.notices.drills import lapsing_drills
 from node.notices.notice import Notice
+from peers.alarms import downgraded_signers
 from reshare.models import Reshare
 from vertex import metrics
 from wallets.ethereum.payments.states import unmined
@@ -31,6 +32,7 @@ ALARMS = {
     "unsigned_receipt": ("a receipt of a quorum change lacks the signature of its vertex", 1),
     "disputed": ("a statement about a share or a copy was signed, but not by its vertex", 1),
     "old_quorum": ("old or parked shares of a key could still sign", 5),
+    "downgraded": ("a signer went back from the corrected multiplication to the old one", 0),
     "failing": ("signatures fail", 1),
     "suspended": ("shares don't sign until operators decide", 0),
 }
@@ -90,4 +92,5 @@ def _standing() -> Iterator[tuple[str, str, str]]:
         yield "disputed", bytes(gid).hex(), "audit/deletion/"
     if KeyShare.objects.exclude(suspended="").filter(erased_at=None).exists():
         yield "suspended", "", ""
+    yield from (("downgraded", signer, "") for signer in downgraded_signers())
     yield from (("stuck", str(each.id), f"payments/{each.id}/") for each in unmined() if each.state == "stuck")

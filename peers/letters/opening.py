@@ -6,16 +6,17 @@ from datetime import datetime, timedelta
 from django.conf import settings
 
 from keys.models import PartyOffer
+from keys.services.offers import record_downgrade
 from peers.letters import queries
 from peers.letters.envelope import BadLetter
 from peers.letters.kinds import Content
 from peers.letters.refusals import count_refusal
 from peers.letters.sending import channel_to, send_if_possible
-from peers.models import Peer
+from peers.models import Activity, Peer
 from vertex import redis_commands
 
 MAX_SKEW = 900  # seconds by which a letter's time may differ from this vertex's
-_CONTACT_EVERY = timedelta(seconds=5)  # the precision of a peer's last contact
+CONTACT_EVERY = timedelta(seconds=5)  # the precision of a peer's last contact
 
 
 @dataclass(frozen=True)
@@ -58,8 +59,20 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> Received | None:
     received = Received(peer, relay, claims.content, claims.iat, now)
     if not received.is_timely:
         count_refusal(letterbox, "clock")
-    elif last_contact is None or last_contact < now - _CONTACT_EVERY or corrected != claims.corrected:
-        queries.record_contact(peer.id, corrected=claims.corrected)
-        if corrected != claims.corrected:  # its parties' offers are those of another release
-            PartyOffer.objects.filter(party__in=peer.parties.values("party")).delete()
+    elif last_contact is None or last_contact < now - CONTACT_EVERY or corrected != claims.corrected:
+        _record_contact(peer, was_corrected=corrected, corrected=claims.corrected)
     return received
+
+
+def _record_contact(peer: Peer, *, was_corrected: bool | None, corrected: bool) -> None:
+    """Record a letter's arrival, and the form of the multiplication that it states."""
+    activity = Activity.objects.filter(peer=peer)
+    offers = PartyOffer.objects.filter(party__in=peer.parties.values("party"))
+    if not corrected:
+        knew = offers.filter(corrected=True).exists() if was_corrected is None else was_corrected
+        if knew or activity.exclude(downgraded_at=None).exists():
+            record_downgrade(activity, peer.actor)
+    queries.record_contact(peer.id, corrected=corrected)
+    if corrected != was_corrected:  # its parties' offers are those of another release, but their downgrades stay
+        offers.filter(downgraded_at=None).delete()
+        offers.update(corrected=corrected)

@@ -27,9 +27,19 @@ _CODES = {
     "moving": (_CONFLICT, "a move of this key is open at {vertex}"),
     "backup": (_CONFLICT, "{vertex} knows a backup of a share, which a scheduled refresh would outdate"),
     "changed": (_CONFLICT, "{vertex} has left the key out, because it has changed there: ask again"),
-    "custodian": (_BAD, "{vertex} has not enrolled the custodian {custodian}, or has removed it: enrol it there"),
+    "custodian": (
+        _BAD,
+        "{vertex} has not enrolled the custodian {custodian}, or has removed it: enrol it there. "
+        "A request can't bring a removed custodian, nor any to a vertex of 0.3.0",
+    ),
+    "custodian_name": (_BAD, "another custodian at {vertex} has the name of {custodian}: choose another name"),
     "custodian_owner": (_BAD, "{vertex} has enrolled the custodian {custodian} with another owner: agree on one"),
     "old_release": (_BAD, "{vertex} runs release 0.2.0, which can't make recovery kits: upgrade it, and ask again"),
+    "old_form": (
+        _BAD,
+        "{about} offers only the old multiplication, which {vertex} refuses: upgrade {about}. "
+        "To allow the old form, set VERTEX_CORRECTED_ONLY=0 at {vertex} and restart it",
+    ),
     "many_kits": (_BAD, "this key has as many kits as a reshare can carry: repeat the custodians of one of them"),
     "released": (_FAILED, "{vertex} has sent its part as often as one approval allows: find the fault, and ask again"),
     "stored_there": (_FAILED, "the session has failed at {vertex}, but {about} reports a kit: download it there"),

@@ -11,6 +11,7 @@ from keys.policies.check import Permit, ask_rule_servers, denials_recorded, poli
 from keys.policies.request import Action
 from keys.selectors import key_of
 from keys.services.keygen import party_list
+from keys.services.offers import refuse_old_partners
 from keys.sessions.relays import resolve
 from keys.sessions.rooms import Room, RoomRefused
 from keys.sessions.services import in_flight, session_open
@@ -198,6 +199,7 @@ def _open(
     old = role != Role.JOINING
     if role != Role.DEPARTING:
         bans.refuse_banned(key, parties)
+        refuse_old_partners(key, parties)
     refresh = bool(extra.get("refresh"))
     new = [party.hex() for party in parties]
     moved = approved_key(key, new, threshold, refresh=refresh)

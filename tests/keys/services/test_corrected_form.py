@@ -13,6 +13,7 @@ from keys.services import sign_handler
 from keys.services.signature_counts import outcome_of
 from keys.sessions import driver
 from keys.sessions.faults import OLD_FORM, OldFormRefused, PartyFault
+from keys.sessions.rooms import Room
 from mpc.forms import CORRECTED, OLD
 from mpc.identity import encode_keygen_id
 from mpc.sign import Offered, sign
@@ -20,9 +21,11 @@ from node import doctor
 from peers.models import Activity, PeerParty
 from peers.signing.initiator import _suspects
 from peers.signing.invited import _is_abandoned
+from reshare.services import start_reshare
 from tests.mpc import cheats
 from tests.peers.made import new_peer
 from tests.reshare.attempts import public
+from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
 
@@ -57,6 +60,34 @@ def test_setting_refuses_an_old_signer_without_a_ban_until_it_upgrades(vertex, s
     settings.VERTEX_CORRECTED_ONLY = True
     assert {each.state for each in vertex.sign(parties)} == {"done"}
     assert PartyOffer.objects.get(party=old.identity).corrected
+
+
+def test_room_with_a_further_old_party_is_refused_before_its_session(vertex, settings):
+    a, b = vertex.keygen("ab", 2)
+    new, old = vertex.party("new"), vertex.party("old")
+    PartyOffer.objects.create(party=b.identity, corrected=False)
+    PeerParty.objects.create(party=old.identity, peer=new_peer("beta"))
+    Activity.objects.update(corrected=False)
+    settings.VERTEX_CORRECTED_ONLY, sessions = True, ProtocolSession.objects.count()
+
+    def reshare(request, party, *others):
+        call = vertex.operation(party)
+        quorum = {"keygen_ids": [each.keygen_id for each in others], "new_threshold": 2}
+        room = Room(vertex.room(3), None, call.deadline)
+        return request(user=party.user, operation=call, key_id=party.key_id, scheme="ecdsa", room=room, **quorum)
+
+    for named, ask in (
+        (old, lambda: vertex.ask_keygen(new, [new, old], 2, vertex.room(2))),
+        (old, lambda: vertex.import_key([new, old], 2, bytes(range(32)), bytes(32))),
+        (old, lambda: reshare(start_reshare.existing_request, a, b, old)),
+        (b, lambda: reshare(start_reshare.joining_request, new, a, b)),
+    ):
+        with pytest.raises(ApiError, match=rf"refuses: {named.keygen_id}\. .* VERTEX_CORRECTED_ONLY=0"):
+            ask()
+    assert ProtocolSession.objects.count() == sessions
+    reshare(start_reshare.existing_request, a, b, new)
+    reshare(start_reshare.departing_request, b, a, old)
+    assert ProtocolSession.objects.count() == sessions + 2
 
 
 def test_theta_of_another_extension_stores_a_ban_and_no_release(vertex):
@@ -105,7 +136,7 @@ READY = "set VERTEX_CORRECTED_ONLY=1"
         ({"d": CORRECTED, "e": OLD}, None, False, f"needed it: {GAMMA} (Gamma).\n"),
         ({"d": CORRECTED, "e": CORRECTED}, None, False, READY),
         ({"e": CORRECTED}, True, False, READY),
-        ({"d": OLD, "e": CORRECTED}, True, False, "needed it: beta.\n"),
+        ({"d": OLD, "e": CORRECTED}, True, False, "went back to the old one: beta\n"),
         ({}, False, True, "WRONG. this vertex refuses to sign with parties that need the old form: beta\n"),
         ({"e": CORRECTED}, True, True, "ok\n    The old form is refused.\n"),
         ({"e": CORRECTED}, None, True, "whether they have upgraded: beta."),
@@ -129,6 +160,14 @@ def test_doctor_names_the_parties_that_need_the_old_form(share, settings, offers
     settings.VERTEX_CORRECTED_ONLY = is_on
     report = doctors_report(settings)
     assert (printed in report, READY in report) == (True, printed == READY), report
+
+
+def test_doctor_does_not_advise_to_allow_a_downgrade(share, settings):
+    for form in (CORRECTED, OLD):
+        sign_handler.check_offers(Offered({public("e"): form}))
+    settings.VERTEX_CORRECTED_ONLY = True
+    report = doctors_report(settings)
+    assert (f"went back to the old one: {GAMMA}" in report, "need" in report) == (True, False), report
 
 
 def test_doctor_ignores_keys_without_a_multiplication(share, settings):
