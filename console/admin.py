@@ -4,9 +4,11 @@ from django.contrib import admin
 from django.contrib.auth.models import Group
 
 from console.pages.addresses import NamedAddressAdmin
+from console.pages.backups import BackupPage
 from console.pages.custodians import CustodianAdmin
-from console.pages.decisions import DecisionAdmin
+from console.pages.decisions import PAGES, DecisionAdmin
 from console.pages.deletions import DeletionAdmin
+from console.pages.kit_decision import KitPage
 from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
 from console.pages.moves import MoveAdmin
 from console.pages.peers import PeerAdmin
@@ -19,9 +21,12 @@ from console.pages.rules import RuleAdmin
 from console.pages.sessions import ProtocolSessionAdmin
 from console.pages.shares import KeyShareAdmin
 from console.pages.stopping import StopAdmin
-from console.pages.terms import register_pages
+from console.pages.terms import TermsPage
 from console.pages.webhooks import WebhookDeliveryAdmin, WebhookEndpointAdmin
 from console.summaries import register_summarisers
+from keys.services.backup_decision import ShareBackup
+from peers.kits.decision import MakeKit
+from peers.plans.decisions import NewKey, PlannedMove
 
 __all__ = [
     "ApiKeyAdmin",
@@ -49,7 +54,7 @@ __all__ = [
 ]
 
 register_summarisers()
-register_pages()
+PAGES.update({NewKey.name: TermsPage, PlannedMove.name: TermsPage, MakeKit.name: KitPage, ShareBackup.name: BackupPage})
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

@@ -32,6 +32,14 @@ State = Decision.State
 KIT_RISK = "keys_whose_kit_needs_less_than_the_quorum"  # each operator must accept this entry of a statement
 
 
+class ConfirmedCustodian(NamedTuple):
+    """A kit's custodian as an operator knows it. `owner` is a vertex's name, or None for a custodian outside."""
+
+    name: str
+    fingerprint: str
+    owner: str | None
+
+
 @dataclass(frozen=True, slots=True)
 class OperatorAnswer:
     """An operator's approval or rejection of a change.
@@ -50,6 +58,7 @@ class OperatorAnswer:
     proof: Proof | None = None
     accepts_kit_risk: bool = False
     exports_destroyed: bool = False
+    custodians: tuple[ConfirmedCustodian, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +108,9 @@ class DecisionKind(ABC):
     @abstractmethod
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         """Lock the rows to decide about, and return the current facts. Raise ApiError if there is nothing to decide."""
+
+    def check_answer(self, question: Question, answer: OperatorAnswer) -> None:
+        """Raise ApiError if an approval lacks something that only this kind needs. By default it needs nothing."""
 
     def carry_out(self, decision: Decision) -> None:
         """Make the approved change. By default do nothing, because some changes are made by a later API call."""
@@ -161,6 +173,7 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
     if KIT_RISK in question.statement and not answer.accepts_kit_risk:
         text = "with a recovery kit, former parties or fewer companies than the new threshold could recover a key"
         raise ApiError("bad_request_params", f"{text}. Accept that (accept_kit_risk), or reject the move")
+    decision_kind.check_answer(question, answer)
     decision = _open_locked(kind, subject, current) or _new(kind, subject, named, question, asked_by=answer.actor)
     agreement = Agreement(decision_kind.people, question.involved, decision)
     keeps_exports = question.has_exports and not answer.exports_destroyed

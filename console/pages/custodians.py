@@ -28,7 +28,7 @@ _SHOWN = 50  # requests whose kits the page lists
 
 @admin.register(Custodian)
 class CustodianAdmin(ReadOnlyAdmin):
-    empty_text = "A kit needs custodians, who keep their keys offline. Enrol one for each company, at every vertex."
+    empty_text = "A kit needs custodians, who keep their keys offline. Name them when you ask for a key's kit."
     who_adds = "Only operators and approvers can enrol or remove custodians, and download kits."
     change_list_template = "console/custodians.html"
     list_after_template = "console/parts/kit_files.html"

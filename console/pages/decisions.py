@@ -22,6 +22,7 @@ from audit.services.agreement import Agreement, Step
 from audit.services.decisions import (
     DECISION_KINDS,
     DecisionKind,
+    OperatorAnswer,
     Question,
     decide,
     open_proposal,
@@ -118,8 +119,12 @@ class DecisionPage:
             return None
         return HttpResponseRedirect(self.request.path)  # reload this page with the current facts
 
+    def answer(self) -> OperatorAnswer:
+        """Return the operator's answer from the confirmed form."""
+        return self.form.answer()
+
     def _decided(self) -> str:
-        answer, kind = self.form.answer(), self.decision_kind.name
+        answer, kind = self.answer(), self.decision_kind.name
         if self.form.cleaned_data["decision"] == "reject":
             reject(kind=kind, subject=self.subject, answer=answer)
             return "Rejected."

@@ -8,12 +8,12 @@ from django.contrib import messages
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
-from console.pages.decisions import PAGES, DecisionPage
+from console.pages.decisions import DecisionPage
 from console.toolkit.decision_form import actor_of
 from console.toolkit.plan_words import only_asks_itself
 from console.toolkit.terms_form import TermsForm
 from peers.models import Plan
-from peers.plans.decisions import NewKey, PlannedMove, terms_of, terms_set
+from peers.plans.decisions import PlannedMove, terms_of, terms_set
 from peers.plans.state import read
 from vertex.errors import ApiError
 
@@ -92,8 +92,3 @@ class TermsPage(DecisionPage):
         if self.terms_form is not None:
             context |= {"question": None, "may_reject": False}
         return context
-
-
-def register_pages() -> None:
-    """Give the decisions about new keys and moves this page."""
-    PAGES.update(dict.fromkeys((NewKey.name, PlannedMove.name), TermsPage))

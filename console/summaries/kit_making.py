@@ -12,6 +12,7 @@ from console.toolkit.parties import quorum_text
 from console.toolkit.plan_words import kit_text, known
 from console.toolkit.summaries import Case, Summary
 from keys.models import Scheme
+from peers.kits.decision import new_custodians
 
 
 def custodian_summary(case: Case) -> Summary:
@@ -37,7 +38,10 @@ def kit_summary(case: Case) -> Summary:
         about["cost"],
         warnings,
         _facts(about),
-        ids=[(f"digits of {name}", digits) for name, digits in about["vertices"].items()],
+        ids=[
+            *((f"digits of {name}", digits) for name, digits in about["vertices"].items()),
+            *((f"public key of {new['name']}", whole(new["public_key"])) for new in new_custodians(about)),
+        ],
         replaces=about.keys() - {"digest"},
         asked_by=about["asked_by"],
         until=datetime.fromisoformat(about["until"]),
@@ -45,9 +49,10 @@ def kit_summary(case: Case) -> Summary:
 
 
 def _facts(about: Mapping[str, Any]) -> Iterator[Fact]:
-    for number, each in enumerate(about["custodians"], 1):
-        shown = bold(each["name"]), owner_text(each["owner"]), whole(each["fingerprint"])
-        yield f"custodian {number}", format_html("{}, {}<br>{}", *shown)
+    for number, custodian in enumerate(about["custodians"], 1):
+        note = "new at this vertex" if custodian.get("new") else whole(custodian["fingerprint"])
+        owner = owner_text(custodian["owner"])
+        yield f"custodian {number}", format_html("{}, {}<br>{}", bold(custodian["name"]), owner, note)
     owners = counted(about["fewest_owners"], "owner")
     yield "can recover", f"any {about['threshold']} of them, so at least {owners}. All outside count as one owner."
     yield "must sign", quorum_text(about["key_threshold"], known(sorted(about["vertices"])))

@@ -1,20 +1,26 @@
 """The forms that enrol a custodian, and that ask all vertices for recovery kits."""
 
+import re
 from collections.abc import Sequence
 from typing import Any
 
 from django import forms
 
+from audit.services.decisions import ConfirmedCustodian
 from console.toolkit.request_forms import Asked
 from console.toolkit.terms_form import RequestForm, vertices_field
-from console.toolkit.typed_fields import Text, Tick, whole_number
+from console.toolkit.typed_fields import Lines, Text, Tick, as_sentence, whole_number
+from keys.kits.custodians import PREFIX
 from keys.models import KeyShare
 from peers.kits.custodians import all_custodians, described
-from peers.kits.requests import kit_request
+from peers.kits.decision import check_confirmed, fingerprint_of
+from peers.kits.requests import NewCustodian, kit_request
 from peers.plans.members import Members
 from peers.plans.requests import Caller
+from vertex.errors import ApiError
 
 _OUTSIDE = "(outside)"  # no peer can have this name
+_NEW_CUSTODIAN = re.compile(rf"([^\s,;:]+)[\s,;:]++(.+?)[\s,;:]++(?:Public key:\s*)?({PREFIX}.*)", re.IGNORECASE)
 
 
 def owner_text(owner: str | None) -> str:
@@ -50,6 +56,37 @@ class EnrolForm(ChallengeForm):
         return None if self.cleaned_data["owner"] == _OUTSIDE else str(self.cleaned_data["owner"])
 
 
+class ConfirmCustodianForm(forms.Form):
+    """A new custodian of a kit's statement. Its fingerprint is shown only after an operator has typed it."""
+
+    def __init__(self, data: Any, custodian: dict[str, Any], *, was_typed: bool) -> None:
+        name, self._custodian = custodian["name"], custodian
+        super().__init__(data, prefix=name)
+        self.fields = {
+            "fingerprint": Text(
+                label=f"Fingerprint of {name}",
+                initial=fingerprint_of(custodian) if was_typed else "",
+                disabled=was_typed,
+                error_messages={"required": f"Let {name} read you the fingerprint, and type it."},
+            ),
+            "owner": forms.BooleanField(
+                label=f"{name} has read me this fingerprint, and the key is {owner_text(custodian['owner'])}",
+                error_messages={"required": "Confirm this, or reject the kit."},
+            ),
+        }
+
+    def clean_fingerprint(self) -> str:
+        try:
+            check_confirmed(confirmed := self.confirmed(), [self._custodian])
+        except ApiError as error:
+            raise forms.ValidationError(as_sentence(error.message.removeprefix("custodians: "))) from error
+        return confirmed.fingerprint
+
+    def confirmed(self) -> ConfirmedCustodian:
+        """Return the answer of a valid form."""
+        return ConfirmedCustodian(self._custodian["name"], self.cleaned_data["fingerprint"], self._custodian["owner"])
+
+
 class KitForm(RequestForm):
     """The custodians of the kits of `shares`."""
 
@@ -59,10 +96,16 @@ class KitForm(RequestForm):
         labels = {x["name"]: f"{x['name']}, {owner_text(x['owner'])}: {x['fingerprint']}" for x in enrolled}
         self.fields = {
             "custodians": vertices_field(
-                "Custodians",
+                "Enrolled custodians",
                 labels,
-                "If you tick none, each of a key's companies has its one custodian. "
-                "Enrol them under “Keys”, “Recovery kits”.",
+                "If you tick none and bring none, each of a key's companies has its one enrolled custodian.",
+            ),
+            "new_custodians": Lines(
+                label="New custodians",
+                max_length=2000,
+                required=False,
+                help_text="One on each line: a name, the vertex of their company or - for none, and the public key "
+                f"from “vertex kit new”. For example: ann {self.own} vertex-custodian-a361…",
             ),
             "threshold": Text(
                 label="Threshold",
@@ -74,6 +117,15 @@ class KitForm(RequestForm):
                 "The operators of each vertex must then confirm that too.",
             ),
         }
+
+    def clean_new_custodians(self) -> list[NewCustodian]:
+        brought = []
+        for number, line in enumerate(self.cleaned_data["new_custodians"], 1):
+            if not (found := _NEW_CUSTODIAN.fullmatch(line)):
+                raise forms.ValidationError(f"Line {number} is incomplete. Write a name, a vertex and a public key.")
+            name, owner, public_key = found.groups()
+            brought.append(NewCustodian(name=name, owner=None if owner == "-" else owner, public_key=public_key))
+        return brought
 
     def clean_threshold(self) -> int | None:
         return whole_number(text) if (text := self.cleaned_data["threshold"]) else None

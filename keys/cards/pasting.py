@@ -9,9 +9,9 @@ _LABELS = re.compile(r"\A(name: .* )?card: ")
 
 
 def without_mail_marks(text: str) -> str:
-    """Return the text without invisible characters and the `>` of quoted lines. All white space becomes one space."""
+    """Return the text without invisible characters and the marks of quoted lines. White space becomes one space."""
     lines = "".join(each for each in text if category(each) != "Cf").splitlines()
-    return " ".join(word for line in lines for word in re.sub(r"\A[\s>]+", "", line).split())
+    return " ".join(word for line in lines for word in re.sub(r"\A[\s>|]+", "", line).split())
 
 
 def card_and_digits(text: str) -> tuple[str, list[str]]:

@@ -54,17 +54,17 @@ def _parser(prog: str) -> ArgumentParser:
     each.add_argument("challenge", type=Path, nargs="?", default=STANDARD_INPUT, help="file (default: standard input)")
 
     each = add("verify", verifying.verify, "Check that the expected custodians can recover the expected keys.", _kits)
-    each.add_argument("--custodian", **_REPEATED, required=True, help="fingerprint or public key; repeat it for each")
-    each.add_argument("--threshold", type=int, required=True, help="number of custodians that can recover")
+    _expected(each, required=True)
 
-    each = add("drill", pieces.drill, "Prove that a custodian can open kits. This reveals nothing.", _kits, _own_key)
+    each = add("drill", pieces.drill, "Verify kits, and prove that a custodian can open them.", _kits, _own_key)
+    _expected(each, required=False)
     each.add_argument("--out", **_FILE, help="new file for the proofs, which an operator adds at a vertex")
     each.add_argument("--undated", action="store_true", help="write proofs without a date, for a vertex of 0.3.0")
 
     each = add("open", pieces.open_pieces, "Seal a custodian's pieces to the recovering machine.", _kits, _own_key, _to)
     each.add_argument("--out", **_FILE, help="new file for the sealed pieces")
     each.add_argument("--drill", action="store_true", help="do what the command `drill` does")
-    each.set_defaults(undated=False)
+    each.set_defaults(undated=False, custodian=[], threshold=None)
 
     each = add("recover", pieces.recover, "Combine custodians' pieces, and write the keys.", _kits, _own_key, _output)
     each.add_argument("--piece", **_FILE, **_REPEATED, required=True, help="result of `open`; repeat it for each")
@@ -101,6 +101,11 @@ def _kits(parser: ArgumentParser) -> None:
     parser.add_argument("kits", type=Path, nargs="+", help="files with kits")
     parser.add_argument("--public-key", **_REPEATED, metavar="HEX", help="only this key; can be repeated")
     parser.add_argument("--public-keys", **_FILE, help="only these keys, one on each line")
+
+
+def _expected(parser: ArgumentParser, *, required: bool) -> None:
+    parser.add_argument("--custodian", **_REPEATED, required=required, help="fingerprint or public key; one for each")
+    parser.add_argument("--threshold", type=int, required=required, help="number of custodians that can recover")
 
 
 def _to(parser: ArgumentParser) -> None:

@@ -30,6 +30,7 @@ _WIDTH = 76
 _REMEDY = "Use another copy. To use only the other blocks, delete this one in a copy of the file"
 _BEGIN, _END = "-----BEGIN VERTEX {}-----", "-----END VERTEX {}-----"
 _QUOTES, _INVISIBLE = re.compile(r"(?:[\s>|]|\\[rn])+"), re.compile("[\u00ad\u200b-\u200f\u2060\ufeff]")
+_LONG_DASHES = re.compile("-{0,3}[\u2013\u2014][-\u2013\u2014]*")  # what a word processor makes of five hyphens
 _LONGEST_MARK, _LONGEST_NOTES = 128, 1 << 16  # characters, with line breaks
 
 
@@ -134,7 +135,9 @@ def _split_at_marks(lines: Iterable[tuple[int, str]]) -> Iterator[tuple[int, str
     """Yield the text in parts, without a mail's quotation marks. Each has a line's number and the mark after it."""
     kinds, held = {kind.replace(" ", ""): kind for kind in MAX_BYTES}, ""
     for number, line in lines:
-        if line := _QUOTES.sub(" ", _INVISIBLE.sub("", line)).strip():
+        if not line.isascii():
+            line = _LONG_DASHES.sub("-----", _INVISIBLE.sub("", line))
+        if line := _QUOTES.sub(" ", line).strip():
             held, start = f"{held}{line}\n", 0
             has_mark = _BARE_MARK.search(held.replace(" ", "").replace("\n", ""))  # much faster
             for found in _MARK.finditer(held) if has_mark else ():

@@ -2,7 +2,7 @@
 
 from argparse import Namespace
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import UTC, date, datetime
 
 from keys.kits.custodians import fingerprint
@@ -10,7 +10,7 @@ from keys.kits.days import days_at
 from keys.kits.files import DRILL, PIECE, block, blocks_or_faults_at
 from keys.kits.key_files import confirmed_machine, read_key, unsealed
 from keys.kits.outputs import Output, left_out
-from keys.kits.verifying import checksum, faults_of, saved_kits
+from keys.kits.verifying import SavedKit, checksum, expected_kits, faults_of, saved_kits
 from keys.kits.whole_key import WholeKey
 from keys.kits.writing import check_new, write_new
 from mpc.errors import Malformed
@@ -28,8 +28,13 @@ _MISFIT = (
 
 
 def drill(options: Namespace) -> Iterator[str]:
-    """Open a custodian's pieces, and write only the proofs of that."""
-    yield from _open(options, None)
+    """Verify kits, open a custodian's pieces, and write only the proofs of that."""
+    if options.custodian or options.threshold is not None:
+        yield from _open(options, expected_kits(options), None)
+        yield "The keys, the custodians and the threshold are those that you named."
+    else:
+        yield from _open(options, saved_kits(options), None)
+        yield "To check who else can open these kits, give `drill` --public-key, --threshold and each --custodian."
     if options.out:
         yield f"The drill has passed. Give {options.out} to an operator. It contains no secret."
         if not options.undated:
@@ -48,7 +53,7 @@ def open_pieces(options: Namespace) -> Iterator[str]:
     machine = confirmed_machine(options)
     if not options.out:
         raise InputError("--out is needed: name a new file for the sealed pieces")
-    yield from _open(options, machine)
+    yield from _open(options, saved_kits(options), machine)
     yield f"Take {options.out} to the machine {fingerprint(machine)}. Only that machine can read it."
 
 
@@ -117,13 +122,13 @@ def _fits(kit: Kit, piece: recovery.Piece) -> bool:
     return True
 
 
-def _open(options: Namespace, machine: bytes | None) -> Iterator[str]:
+def _open(options: Namespace, kits: Iterable[SavedKit], machine: bytes | None) -> Iterator[str]:
     """Write pieces for a machine, or drills if there is none."""
     key, blocks = read_key(options.key, options.passphrase_file), []
     own = fingerprint(key.public_key().public_bytes_raw())
     if options.out:
         check_new(options.out)
-    for saved in saved_kits(options):
+    for saved in kits:
         if not saved.wanted:
             continue
         kit = saved.verified()

@@ -42,9 +42,21 @@ class SavedKit:
 
 def verify(options: Namespace) -> Iterator[str]:
     """Check that the files have kits of exactly the expected keys, custodians and threshold. Yield a line for each."""
+    count = 0
+    for saved in expected_kits(options):
+        needed = f"any {saved.header.threshold} of the {len(saved.header.custodians)} custodians"
+        yield f"{saved.title}: {needed} can recover it ({checksum(saved.verified())})"
+        count += 1
+    yield f"Kits verified: {count}"
+
+
+def expected_kits(options: Namespace) -> Iterator[SavedKit]:
+    """Yield each kit of the files. Raises InputError unless they have the named keys, custodians and threshold."""
     if not (options.public_key or options.public_keys):
         raise InputError("--public-key or --public-keys is needed. Take the keys from your own records")
-    expected, count = {_fingerprint(each) for each in options.custodian}, 0
+    if not options.custodian or options.threshold is None:
+        raise InputError("--threshold and a --custodian for each custodian are needed, also one for yourself")
+    expected = {_fingerprint(given) for given in options.custodian}
     for saved in saved_kits(options):
         header = saved.header
         found = {fingerprint(each.key) for each in header.custodians}
@@ -56,10 +68,7 @@ def verify(options: Namespace) -> Iterator[str]:
             raise InputError(f"{saved.place} lacks the custodian {min(expected - found)}")
         if header.threshold != options.threshold:
             raise InputError(f"{saved.place} has the threshold {header.threshold}, not {options.threshold}")
-        kit = saved.verified()
-        count += 1
-        yield f"{saved.title}: any {header.threshold} of the {len(found)} custodians can recover it ({checksum(kit)})"
-    yield f"Kits verified: {count}"
+        yield saved
 
 
 def saved_kits(options: Namespace) -> Iterator[SavedKit]:

@@ -16,6 +16,7 @@ from rest_framework.response import Response
 from rest_framework.serializers import Serializer
 
 from audit.services import OperatorAnswer
+from audit.services.decisions import ConfirmedCustodian
 from keys.calls import answers, operations, performing
 from keys.calls.answers import Answer, Pending, Unfinished
 from keys.calls.call import NO_WAIT, Call, Preference, call_digest
@@ -223,6 +224,7 @@ def operator_answer(request: Request, fields: Mapping[str, Any], *, acknowledged
         acknowledged=acknowledged,
         accepts_kit_risk=fields.get("accept_kit_risk", False),
         exports_destroyed=fields.get("exports_destroyed", False),
+        custodians=tuple(ConfirmedCustodian(**custodian) for custodian in fields.get("custodians", ())),
     )
 
 

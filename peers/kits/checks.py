@@ -13,7 +13,7 @@ from keystore import keystore
 from mpc.hashing import TH
 from mpc.kit.header import MAX_NAMED_BYTES, Header
 from mpc.wire import encode
-from peers.models import Custodian
+from peers.kits.custodians import conflict_of
 from peers.plans.causes import Refusal
 from peers.plans.state import KeyState, PlanState
 from peers.plans.storing import conflicts_of, open_moves_of
@@ -23,18 +23,11 @@ _CONSENTS = "kit-consent/"  # in the journal; then a hash of the public key
 State = KeyShare.State
 
 
-def enrolled_of(state: PlanState) -> dict[str, Custodian]:
-    """Return those of a plan's custodians that this vertex has enrolled, by key."""
-    rows = Custodian.objects.filter(key__in=[bytes.fromhex(each.key) for each in state.content.custodians])
-    return {bytes(row.key).hex(): row for row in rows}
-
-
 def custodian_refusal(state: PlanState) -> Refusal | None:
-    """Return a refusal unless this vertex has enrolled each of a plan's custodians with the owner that it states."""
-    enrolled = enrolled_of(state)
-    for each in state.content.custodians:
-        if each.key not in enrolled or enrolled[each.key].owner != each.owner:
-            return state.own_refusal("custodian_owner" if each.key in enrolled else "custodian", about=each.key)
+    """Return a refusal unless each of a plan's custodians is enrolled with the stated owner, or can still be."""
+    for custodian in state.content.custodians:
+        if code := conflict_of(custodian, may_enrol=state.plan.approved_at is None):
+            return state.own_refusal(code, about=custodian.key)
     return None
 
 

@@ -1,21 +1,25 @@
-"""The enrolment of a custodian, which two operators decide after a test decryption, and its removal by one."""
+"""The enrolment of a custodian, which two operators decide, and its removal by one.
+
+A custodian is enrolled after a test decryption, or by the decision about a kit whose request brings it.
+"""
 
 import hmac
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from datetime import timedelta
 from typing import Any
 
-from django.db import transaction
+from django.db import IntegrityError, transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Lower, Now
 
 from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
+from audit.services.decisions import FactsChanged
 from audit.services.people import PROPOSE, check_permission
 from keys.kits import custodians as offline
-from peers.models import Custodian, CustodianChallenge, OwnCard, Plan
-from peers.plans.content import parse
+from peers.models import Custodian, CustodianChallenge, OwnCard, Plan, RemovedCustodian
+from peers.plans.content import KitCustodian, parse
 from peers.plans.members import Members
 from peers.plans.state import changing
 from peers.plans.waking import wake
@@ -45,6 +49,16 @@ def described(custodian: Custodian, members: Members) -> dict[str, Any]:
     return {"name": custodian.name, "fingerprint": offline.fingerprint(bytes(custodian.key)), "owner": owner}
 
 
+def conflict_of(custodian: KitCustodian, *, may_enrol: bool) -> str | None:
+    """Return the code of the cause why this vertex can't make a kit for a plan's custodian, or None if it can."""
+    key = bytes.fromhex(custodian.key)
+    if (enrolled := Custodian.objects.filter(key=key).first()) is not None:
+        return None if enrolled.owner == custodian.owner else "custodian_owner"
+    if not (may_enrol and custodian.name) or RemovedCustodian.objects.filter(pk=offline.fingerprint(key)).exists():
+        return "custodian"
+    return "custodian_name" if find_custodian(custodian.name) else None
+
+
 def subject_names(ids: Collection[str]) -> dict[str, str]:
     """Return the name for each subject of an event or decision that is about a custodian."""
     return {each: each.removeprefix(SUBJECT) for each in ids if each.startswith(SUBJECT)}
@@ -53,7 +67,7 @@ def subject_names(ids: Collection[str]) -> dict[str, str]:
 def challenge_for(*, public_key: str, actor: str) -> str:
     """Return the text that a custodian decrypts. A repeated call has the same code, so that a sent file stays valid."""
     check_permission(actor, PROPOSE)
-    key = _parsed(public_key)
+    key = parse_key(public_key)
     CustodianChallenge.objects.filter(created_at__lte=Now() - CHALLENGE_LIFE).delete()
     row, _ = CustodianChallenge.objects.get_or_create(key=key, defaults={"code": offline.new_code()})
     return offline.challenge(key, row.code)
@@ -78,7 +92,7 @@ def _checked(
 ) -> dict[str, Any]:
     """Return the decision's arguments. Raise ApiError unless the fingerprint and the code belong to the key."""
     check_permission(actor, PROPOSE)
-    key = _parsed(public_key)
+    key = parse_key(public_key)
     _lock_and_check(name, key)
     if not _is_same(fingerprint, offline.fingerprint(key)):
         raise ApiError(_BAD, "fingerprint: this public key has another one. Ask the custodian for both again")
@@ -90,7 +104,8 @@ def _checked(
     return {"key": key.hex(), "owner": None if owner is None else Members.read().named(owner, "owner")}
 
 
-def _parsed(public_key: str) -> bytes:
+def parse_key(public_key: str) -> bytes:
+    """Return the key in a request's text. Raise ApiError if it has none."""
     try:
         return offline.parse_public(public_key)
     except InputError as error:
@@ -101,11 +116,16 @@ def _is_same(typed: str, expected: str) -> bool:
     return hmac.compare_digest(offline.digits(typed).encode(), offline.digits(expected).encode())
 
 
-def _lock_and_check(name: str, key: bytes) -> None:
+def check_name(name: str) -> None:
+    """Raise ApiError unless a custodian can have this name."""
     if not NAME.fullmatch(name):
         raise ApiError(
             _BAD, "name: use 1 to 64 ASCII letters, digits, `_`, `.` or `-`, and begin with a letter or digit"
         )
+
+
+def _lock_and_check(name: str, key: bytes) -> None:
+    check_name(name)
     OwnCard.objects.select_for_update().first()  # changes take turns here, because a new custodian has no row to lock
     if (other := Custodian.objects.filter(key=key).first()) is not None:
         raise ApiError(_BAD, f"public_key: it is enrolled already, as {other.name}. To change that, remove it first")
@@ -129,15 +149,27 @@ class EnrolCustodian(DecisionKind):
             raise ApiError("already_voted", "no custodian waits under this name: see the page Recovery kits")
         custodian = _row(subject, arguments)
         _lock_and_check(custodian.name, bytes(custodian.key))
-        facts = described(custodian, Members.read()) | {"public_key": offline.public_text(bytes(custodian.key))}
-        return Question({"custodian": facts}, condition=COMPARED)
+        return Question({"custodian": _facts(custodian, Members.read())}, condition=COMPARED)
 
     def carry_out(self, decision: Decision) -> None:
-        custodian, actor = _row(decision.subject, decision.arguments), decision.decided_by or ""
-        custodian.save(force_insert=True)
-        CustodianChallenge.objects.filter(key=custodian.key).delete()
-        data = decision.statement["custodian"]
-        audit.record(action="custodian.enrolled", actor=actor, subject=decision.subject, data=data)
+        store([_row(decision.subject, decision.arguments)], actor=decision.decided_by or "")
+
+
+def store(custodians: Sequence[Custodian], *, actor: str) -> None:
+    """Store the custodians that a decision enrols. Raise FactsChanged if another one has just taken a name or key."""
+    try:
+        Custodian.objects.bulk_create(sorted(custodians, key=lambda custodian: bytes(custodian.key)))
+    except IntegrityError as error:
+        raise FactsChanged from error
+    CustodianChallenge.objects.filter(key__in=[custodian.key for custodian in custodians]).delete()
+    members = Members.read()
+    for custodian in custodians:
+        data = _facts(custodian, members)
+        audit.record(action="custodian.enrolled", actor=actor, subject=SUBJECT + custodian.name, data=data)
+
+
+def _facts(custodian: Custodian, members: Members) -> dict[str, Any]:
+    return described(custodian, members) | {"public_key": offline.public_text(bytes(custodian.key))}
 
 
 def _row(subject: str, arguments: Mapping[str, Any]) -> Custodian:
@@ -160,5 +192,6 @@ def custodian_remove(*, name: str, actor: str) -> None:
                     state.plan.due_at = state.now
                     wake(plan_id)
     custodian.delete()
+    RemovedCustodian.objects.get_or_create(fingerprint=offline.fingerprint(key))
     data = {"fingerprint": offline.fingerprint(key)}
     audit.record(action="custodian.removed", actor=actor, subject=SUBJECT + custodian.name, data=data)

@@ -9,15 +9,18 @@ from django.db.models import Q
 
 from audit import services as audit
 from audit.models import Decision
-from audit.services import Question
-from keys.kits.custodians import fingerprint
+from audit.services import OperatorAnswer, Question
+from audit.services.decisions import ConfirmedCustodian
+from keys.kits.custodians import digits, fingerprint, parse_public, public_text
 from keys.models import KeyShare
 from keys.shares.kits import read_kits
-from peers.kits.checks import enrolled_of
-from peers.kits.custodians import described
-from peers.models import Plan
+from peers.kits.checks import custodian_refusal
+from peers.kits.custodians import described, store
+from peers.models import Custodian, Plan
 from peers.plans import facts
+from peers.plans.content import KitCustodian, parse
 from peers.plans.decisions import PlanDecision, check_open, locked
+from peers.plans.members import Members
 from peers.plans.waking import wake
 from vertex.errors import ApiError
 
@@ -29,7 +32,7 @@ FEW_OWNERS = "confirm that fewer companies can recover these keys than must sign
 
 
 class MakeKit(PlanDecision):
-    """The decision to release this vertex's part of each kit of a plan."""
+    """The decision to release this vertex's part of each kit of a plan, and to enrol the custodians that it brings."""
 
     name = "kit"
     title = "Make this recovery kit"
@@ -43,9 +46,9 @@ class MakeKit(PlanDecision):
         if state.plan.approved_at is not None:
             raise ApiError("already_voted", "this kit is approved already")
         check_open(state)
-        plan, idle, enrolled = state.content, state.in_stage("idle"), enrolled_of(state)
-        if len(enrolled) < len(plan.custodians):
-            raise ApiError("already_voted", "this request ends, because one of its custodians was removed")
+        if (refusal := custodian_refusal(state)) is not None:
+            raise ApiError("already_voted", f"this request ends, because {refusal.text}")
+        plan, idle = state.content, state.in_stage("idle")
         shares = (
             KeyShare.objects.select_related("user__owner").defer("sealed_share").in_bulk([x.share_id for x in idle])
         )
@@ -59,7 +62,7 @@ class MakeKit(PlanDecision):
         statement = {
             "cost": COST,
             "threshold": plan.kit_threshold,
-            "custodians": [described(enrolled[each.key], state.members) for each in plan.custodians],
+            "custodians": [_stated(custodian, state.members) for custodian in plan.custodians],
             "fewest_owners": plan.fewest_owners,
             "few_owners": plan.few_owners,
             "keys": keys,
@@ -71,12 +74,63 @@ class MakeKit(PlanDecision):
         }
         users = {share.user for share in shares.values()}
         involved = frozenset[str]().union(*(audit.owner_actors(user.owner_name) for user in users))
-        return Question(statement, users.pop().id if len(users) == 1 else None, involved, FEW_OWNERS * plan.few_owners)
+        condition = FEW_OWNERS if plan.few_owners else ""
+        return Question(statement, users.pop().id if len(users) == 1 else None, involved, condition)
+
+    def check_answer(self, question: Question, answer: OperatorAnswer) -> None:
+        for confirmed in answer.custodians:
+            check_confirmed(confirmed, question.statement["custodians"])
+        named = {confirmed.name.lower() for confirmed in answer.custodians}
+        if missing := [new["name"] for new in new_custodians(question.statement) if new["name"].lower() not in named]:
+            text = f"custodians: this kit enrols {', '.join(missing)}"
+            advice = "Let each read you their fingerprint by phone, and give it with name and owner (--custodian)"
+            raise ApiError("bad_request_params", f"{text}. {advice}")
 
     def carry_out(self, decision: Decision) -> None:
-        plan_id = UUID(decision.subject)
-        Plan.objects.filter(id=plan_id).update(approved_at=decision.decided_at, due_at=decision.decided_at)
-        wake(plan_id)
+        plans = Plan.objects.filter(id=UUID(decision.subject))
+        plans.update(approved_at=decision.decided_at, due_at=decision.decided_at)
+        names = {new["name"] for new in new_custodians(decision.statement)}
+        brought = [custodian for custodian in parse(plans.get().text).custodians if custodian.name in names]
+        store([_row(custodian) for custodian in brought], actor=decision.decided_by or "")
+        wake(UUID(decision.subject))
+
+
+def new_custodians(statement: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return those custodians of a kit's statement that its approval enrols."""
+    return [custodian for custodian in statement["custodians"] if custodian.get("new")]
+
+
+def fingerprint_of(stated: Mapping[str, Any]) -> str:
+    """Return the fingerprint of a statement's custodian, also of a new one."""
+    return stated["fingerprint"] or fingerprint(parse_public(stated["public_key"]))
+
+
+def _row(custodian: KitCustodian) -> Custodian:
+    return Custodian(name=custodian.name, key=bytes.fromhex(custodian.key), owner=custodian.owner)
+
+
+def _stated(custodian: KitCustodian, members: Members) -> dict[str, Any]:
+    """Return a custodian for the statement. A new one has no fingerprint there, or operators would copy it."""
+    key = bytes.fromhex(custodian.key)
+    if (enrolled := Custodian.objects.filter(key=key).first()) is not None:
+        return described(enrolled, members)
+    return described(_row(custodian), members) | {"fingerprint": "", "public_key": public_text(key), "new": True}
+
+
+def check_confirmed(confirmed: ConfirmedCustodian, custodians: list[dict[str, Any]]) -> None:
+    """Raise ApiError unless the kit has this custodian. An enrolled one can have another name at this vertex."""
+    named = [stated for stated in custodians if stated["name"].lower() == confirmed.name.lower()]
+    matching = [
+        stated for stated in named or custodians if digits(fingerprint_of(stated)) == digits(confirmed.fingerprint)
+    ]
+    if not matching:
+        text = f"custodians: the kit has no {confirmed.name} with this fingerprint"
+        advice = "Have it read to you again. If it still differs, the key was replaced on its way: reject the kit"
+        raise ApiError("bad_request_params", f"{text}. {advice}")
+    owner = matching[0]["owner"]
+    if (owner or "").lower() != (confirmed.owner or "").lower():
+        text = f"custodians: by this request, {confirmed.name} belongs to {owner or 'none of the companies'}"
+        raise ApiError("bad_request_params", f"{text}. If that is wrong, reject the kit")
 
 
 def _kits_by_key(public_keys: list[bytes]) -> defaultdict[bytes, list[dict[str, Any]]]:

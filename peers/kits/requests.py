@@ -1,14 +1,15 @@
 """The request for recovery kits. What can't work is refused here, before any operator is asked."""
 
 from collections.abc import Sequence
-from typing import Any
+from itertools import combinations
+from typing import Any, TypedDict
 
 from django.db import transaction
 
 from audit import services as audit
 from keys.models import KeyShare
 from mpc.kit.header import MAX_CUSTODIANS, fewest_owners
-from peers.kits.custodians import all_custodians, find_custodian
+from peers.kits.custodians import all_custodians, check_name, conflict_of, find_custodian, parse_key
 from peers.models import Custodian, Plan
 from peers.plans.content import Key, KitCustodian
 from peers.plans.members import Members
@@ -18,6 +19,19 @@ from peers.plans.storing import key_in_plan
 from vertex.errors import ApiError
 
 _BAD = "bad_request_params"
+_CONFLICTS = {
+    "custodian": "operators have removed this key. If it is still safe, they must enrol it again with a challenge",
+    "custodian_owner": "this key is enrolled here with another owner. State that one",
+    "custodian_name": "another custodian here has this name. Choose another one",
+}
+
+
+class NewCustodian(TypedDict):
+    """A custodian that a request brings. `owner` is a vertex's name, or None for a custodian outside."""
+
+    name: str
+    public_key: str
+    owner: str | None
 
 
 def kit_request(
@@ -25,19 +39,20 @@ def kit_request(
     *,
     shares: Sequence[KeyShare],
     custodians: Sequence[str] | None = None,
+    new_custodians: Sequence[NewCustodian] = (),
     threshold: int | None = None,
     accept_kit_risk: bool = False,
     every: bool = False,
 ) -> tuple[list[Plan], dict[str, str]]:
     """Ask for one kit of each key. Return the plans, and why keys were left out, by public key.
 
-    By default a kit has its key's threshold, and the one custodian of each of the key's vertices. With `every`, a key
-    that can't get a kit stops no other.
+    A kit has the `custodians` and the `new_custodians`, or else the one custodian of each of the key's vertices. By
+    default it has its key's threshold. With `every`, a key that can't get a kit stops no other.
     """
     if not shares:
         raise ApiError(_BAD, "no key is in use, so there is nothing to make a kit of")
     members, enrolled = Members.read(), list(all_custodians())
-    holders, named = Holders(members, shares), None if custodians is None else _named(custodians)
+    holders, named = Holders(members, shares), _named(custodians, _brought(new_custodians, members))
     with transaction.atomic(), audit.recorded_last():
         errors, groups, kits = obstacles(shares, every_move=True), dict[Quorums, list[Key]](), dict[Quorums, Any]()
         for share in (each for each in shares if each.id not in errors):
@@ -64,16 +79,38 @@ def _quorum(holders: Holders, share: KeyShare) -> Quorums:
     return holders.change(share, vertices, share.threshold or 0, (), keeps_all=True)
 
 
-def _named(names: Sequence[str]) -> list[Custodian]:
-    found: list[Custodian] = []
-    for name in names:
+def _brought(new_custodians: Sequence[NewCustodian], members: Members) -> list[Custodian]:
+    """Return the custodians that a request brings, unsaved. They may be enrolled already, with the same owner."""
+    brought = []
+    for new in new_custodians:
+        try:
+            check_name(new["name"])
+            key = parse_key(new["public_key"])
+            owner = None if new["owner"] is None else members.named(new["owner"], "owner")
+            if code := conflict_of(KitCustodian(key.hex(), owner, new["name"]), may_enrol=True):
+                raise ApiError(_BAD, _CONFLICTS[code])
+        except ApiError as error:
+            raise ApiError(_BAD, f"new_custodians: {new['name']}: {error.message}") from error
+        brought.append(Custodian(name=new["name"], key=key, owner=owner))
+    return brought
+
+
+def _named(names: Sequence[str] | None, brought: Sequence[Custodian]) -> list[Custodian]:
+    """Return the brought custodians, and the enrolled ones with these names."""
+    found, brought_names = list(brought), {custodian.name.lower() for custodian in brought}
+    for name in names or ():
+        if name.lower() in brought_names:
+            continue
         if (custodian := find_custodian(name)) is None:
-            known = ", ".join(each.name for each in all_custodians()[:20]) or "none"
+            known = ", ".join(enrolled.name for enrolled in all_custodians()[:20]) or "none"
             raise ApiError(_BAD, f'custodians: "{name}" is not enrolled here. Enrol it, or choose from: {known}')
-        if custodian in found:
-            raise ApiError(_BAD, f"custodians: {custodian.name} is named twice")
         found.append(custodian)
-    if not found:
+    for first, second in combinations(found, 2):
+        if first.name.lower() == second.name.lower():
+            raise ApiError(_BAD, f"custodians: {first.name} is named twice")
+        if bytes(first.key) == bytes(second.key):
+            raise ApiError(_BAD, f"custodians: {first.name} and {second.name} have the same key. Each needs its own")
+    if names is not None and not found:
         raise ApiError(_BAD, "custodians: name at least one, or leave this out for one of each company")
     return found
 
@@ -81,7 +118,7 @@ def _named(names: Sequence[str]) -> list[Custodian]:
 def _only_one_of(vertex: str, enrolled: Sequence[Custodian], members: Members) -> Custodian:
     owned, owner = [each for each in enrolled if each.owner == vertex], members.name(vertex)
     if not owned:
-        raise ApiError(_BAD, f"custodians: no custodian of {owner} is enrolled here. Enrol one, or name others")
+        raise ApiError(_BAD, f"custodians: no custodian of {owner} is enrolled here. Bring new ones, or name others")
     if len(owned) > 1:
         raise ApiError(_BAD, f"custodians: {owner} has several custodians here. Name those of the kit")
     return owned[0]
@@ -108,5 +145,8 @@ def _kit(
         )
         advice = "Raise the threshold, choose other custodians, or set accept_kit_risk"
         raise ApiError(_BAD, f"{text}. All custodians outside count as one owner. {advice}")
-    listed = [KitCustodian(bytes(each.key).hex(), each.owner) for each in chosen]
+    listed = [
+        KitCustodian(bytes(custodian.key).hex(), custodian.owner, custodian.name if custodian._state.adding else "")
+        for custodian in chosen
+    ]
     return {"custodians": listed, "kit_threshold": needed, "few_owners": fewest < quorum.old_threshold}

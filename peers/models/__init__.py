@@ -1,6 +1,6 @@
 """The models of the app `peers`."""
 
-from peers.models.kits import Custodian, CustodianChallenge, KitFile
+from peers.models.kits import Custodian, CustodianChallenge, KitFile, RemovedCustodian
 from peers.models.peers import Activity, CallersChange, FormerCard, OwnCard, Peer, PeerParty
 from peers.models.plans import Plan, PlannedKey, StandingApproval
 from peers.models.requests import AwaitedDecision, SigningRequest
@@ -20,6 +20,7 @@ __all__ = [
     "Plan",
     "PlannedKey",
     "RefreshTry",
+    "RemovedCustodian",
     "SigningRequest",
     "StandingApproval",
 ]

@@ -23,6 +23,15 @@ class Custodian(models.Model):
         return self.name
 
 
+class RemovedCustodian(models.Model):
+    """A key that an operator has removed. It may be stolen, so no request for a kit can bring it again."""
+
+    fingerprint = models.CharField(primary_key=True, max_length=39)
+
+    class Meta:
+        default_permissions = ()
+
+
 class CustodianChallenge(models.Model):
     """The code that the holder of a key must decrypt before the key can be enrolled."""
 

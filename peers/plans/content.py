@@ -15,8 +15,10 @@ from mpc.hashing import TH
 from mpc.kit.header import MAX_CUSTODIANS, fewest_owners
 from mpc.quorums import deletions_range
 from mpc.schemes import scheme_of
+from mpc.sealing import is_public_key
 from peers.letters.fields import Hex32, Time
 from peers.letters.plan_kinds import MAX_KEYS, Vertices
+from peers.selectors import NAME
 from vertex_input.characters import is_printable
 
 LIFE = timedelta(days=7)  # the longest time in which operators can decide and attempts can begin
@@ -34,11 +36,15 @@ class Key(Struct, frozen=True, omit_defaults=True):
     parties: Vertices = []  # the identities of the old quorum, sorted
 
 
-class KitCustodian(Struct, frozen=True):
-    """A custodian's public key, and the vertex whose company has the private one. None stands for outside."""
+class KitCustodian(Struct, frozen=True, omit_defaults=True):
+    """A custodian's public key, and the vertex whose company has the private one. None stands for outside.
+
+    With a `name`, the plan brings the custodian: a vertex that lacks it enrols it by the plan's decision.
+    """
 
     key: Hex32
     owner: Hex32 | None
+    name: str = ""
 
 
 class Content(Struct, frozen=True, omit_defaults=True):
@@ -151,9 +157,12 @@ def is_sound(plan: Content) -> bool:
 
 
 def _is_sound_kit(plan: Content) -> bool:
+    brought = [custodian for custodian in plan.custodians if custodian.name]
     return (
         1 <= plan.kit_threshold <= len({each.key for each in plan.custodians}) == len(plan.custodians)
         and all(each.owner in (None, *plan.old) for each in plan.custodians)
+        and len({custodian.name.lower() for custodian in brought}) == len(brought)
+        and all(NAME.fullmatch(custodian.name) and is_public_key(bytes.fromhex(custodian.key)) for custodian in brought)
         and plan.few_owners == (plan.fewest_owners < plan.old_threshold)
     )
 

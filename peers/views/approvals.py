@@ -3,13 +3,12 @@
 from uuid import UUID
 
 from django.db import transaction
-from drf_spectacular.utils import extend_schema
+from drf_spectacular.utils import extend_schema, extend_schema_serializer
 from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit import services as audit
 from audit.services.decisions import renewing
-from keys.serializers.people import ConfirmationSerializer
 from keys.views import decisions
 from keys.views.authentication import principal_in
 from keys.views.base import OperatorDecision, ReaderView, valid
@@ -18,9 +17,15 @@ from peers.plans import standing
 from peers.plans.decisions import NewKey, PlannedMove, terms_set
 from peers.plans.members import Members
 from peers.plans.terms import Terms
+from peers.views.kit_serializers import ApproveKitSerializer
 from peers.views.plan_serializers import ApproveSerializer, StandingApprovalListAnswer
 from vertex.errors import ApiError
 from vertex.openapi import Empty, refuses
+
+
+@extend_schema_serializer(component_name="Approve")
+class AnyApprovalSerializer(ApproveSerializer, ApproveKitSerializer):
+    """An operator's approval. The fields from `user_id` to `keys_a_day` are the terms of a share of a peer's keys."""
 
 
 class Approve(decisions.Approve):
@@ -34,16 +39,17 @@ class Approve(decisions.Approve):
         "user_id_not_exists",
         "share_erased",
     )
-    @extend_schema(request=ApproveSerializer, responses={200: decisions.ApprovedAnswer})
+    @extend_schema(request=AnyApprovalSerializer, responses={200: decisions.ApprovedAnswer})
     def post(self, request: Request, decision_id: str) -> Response:
         """Approve a request or a proposal. If two operators must decide, the second one does it at the console. Other
         terms make a new decision, whose id the answer has. `statement_hash` is that of the facts before."""
         decision = decisions.open_decision(request, decision_id)
         if decision.kind == MakeKit.name:
-            fields = valid(ConfirmationSerializer, request.data)
+            fields = valid(ApproveKitSerializer, request.data)
             if decision.statement["few_owners"] and not fields["accept_kit_risk"]:
                 raise ApiError("bad_request_params", f"{FEW_OWNERS}: send accept_kit_risk")
-            return self.approve(request, decision, fields)
+            with renewing(kind=decision.kind, subject=decision.subject):
+                return self.approve(request, decision, fields)
         if decision.kind not in (NewKey.name, PlannedMove.name):
             return super().post(request, decision_id)
         fields = valid(ApproveSerializer, request.data)

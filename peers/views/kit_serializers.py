@@ -18,6 +18,7 @@ from keys.request_fields import (
 from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers.answer_fields import Hex
 from keys.serializers.decisions import ReasonSerializer
+from keys.serializers.people import ConfirmationSerializer
 from mpc.kit.header import MAX_CUSTODIANS
 from peers.views.plan_serializers import MAX_NAMED_KEYS
 from vertex.openapi import AcceptedAnswer
@@ -31,11 +32,30 @@ class ChallengeSerializer(RequestSerializer):
     )
 
 
-class EnrolSerializer(ChallengeSerializer, ReasonSerializer):
+class NamedCustodianSerializer(RequestSerializer):
     name = StrictCharField(help_text="1 to 64 ASCII letters, digits, `_`, `.` or `-`.")
     owner = NameField(max_length=MAX_NAME, allow_null=True, help_text=_OWNER)
+
+
+class NewCustodianSerializer(ChallengeSerializer, NamedCustodianSerializer):
+    """A custodian that the kit's decision enrols at each vertex that lacks it."""
+
+
+class ConfirmedCustodianSerializer(NamedCustodianSerializer):
     fingerprint = StrictCharField(max_length=200, help_text="As the custodian has read it to you over another channel.")
+
+
+class EnrolSerializer(ChallengeSerializer, ReasonSerializer, ConfirmedCustodianSerializer):
     code = StrictCharField(max_length=200, help_text="The output of `vertex kit answer` for this vertex's challenge.")
+
+
+class ApproveKitSerializer(ConfirmationSerializer):
+    custodians = StrictListField(
+        child=ConfirmedCustodianSerializer(),
+        required=False,
+        max_length=MAX_CUSTODIANS,
+        help_text="Only for a kit: each custodian that is `new` in its statement.",
+    )
 
 
 class CustodianAnswer(serializers.Serializer[Any]):
@@ -64,8 +84,9 @@ class MakeKitsSerializer(RequestSerializer):
         required=False,
         min_length=1,
         max_length=MAX_CUSTODIANS,
-        help_text="Their names. By default the one custodian of each of a key's vertices.",
+        help_text="Their names. Without these or new ones, a kit has the one custodian of each of its key's vertices.",
     )
+    new_custodians = StrictListField(child=NewCustodianSerializer(), required=False, max_length=MAX_CUSTODIANS)
     threshold = StrictIntegerField(
         required=False, min_value=1, max_value=MAX_CUSTODIANS, help_text="Of custodians. By default that of the key."
     )

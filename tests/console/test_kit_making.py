@@ -11,7 +11,7 @@ from peers.plans.content import parse
 from tests.audit.console import PASSWORD, client_of
 from tests.console.at_a import confirm, decision_page, error_at, filled, operator, progress_text
 from tests.console.pages import visible
-from tests.peers.kits.made import Run, content, enrol, enrolment, public, real_key
+from tests.peers.kits.made import Run, content, enrol, enrolment, public, real_key, with_new_custodians
 from tests.peers.plans.scene import scene
 
 __all__ = ["operator", "scene"]
@@ -38,6 +38,40 @@ def test_two_operators_enrol_a_custodian_and_one_removes_it(operator, settings):
     assert viewer.post(page, {"change": "remove"}).status_code == 403
     operator.post(page, {"change": "remove"})
     assert not Custodian.objects.exists()
+
+
+def test_first_operator_types_new_fingerprints_and_both_confirm_the_owners(operator, scene, settings):
+    settings.VERTEX_TWO_PERSON = True
+    url, names = decision_page(scene.asked(with_new_custodians(scene))), ("ann", "bob", "eve")
+    typed = {f"{name}-fingerprint": fingerprint(public(number)) for number, name in enumerate(names, 1)}
+    ticked, shown = {f"{name}-owner": "on" for name in names}, operator.get(url)
+    assert typed["bob-fingerprint"] not in shown.content.decode()
+    answer = filled(shown) | {"decision": "confirm", "reason": "called", "password": PASSWORD}
+    for field, value, error in [
+        ("bob-fingerprint", "", "Let bob read you"),
+        ("bob-fingerprint", typed["ann-fingerprint"], "no bob with this fingerprint"),
+        ("bob-owner", "", "Confirm this"),
+    ]:
+        refused = operator.post(url, answer | typed | ticked | {field: value})
+        assert error in visible(refused)
+        assert typed["eve-fingerprint"] in refused.content.decode()
+    operator.post(url, answer | typed | ticked)
+    approver = client_of("approver")
+    assert typed["bob-fingerprint"] in approver.post(url, answer).content.decode()
+    assert not Custodian.objects.exists()
+    approver.post(url, answer | ticked)
+    assert Custodian.objects.count() == 3
+
+
+def test_form_brings_custodians(operator, scene):
+    scene.key()
+    url, keys = reverse("admin:keys_keyshare_kit"), [public_text(public(number)) for number in (1, 2)]
+    form = filled(operator.get(url))
+    for line, error in ((f"ann {keys[0]}", "Line 1 is incomplete"), (f"ann z {keys[0]}", "there is no peer")):
+        assert error in error_at(operator.post(url, form | {"new_custodians": line}), "new_custodians")
+    operator.post(url, form | {"new_custodians": f"ann, B, Public key:  {keys[0]}\r\n\r\nnotary - {keys[1]}"})
+    stated = parse(Plan.objects.get().text).custodians
+    assert [(custodian.name, custodian.owner) for custodian in stated] == [("ann", scene.ids["b"]), ("notary", None)]
 
 
 def test_form_asks_for_the_keys_that_the_list_has_found(operator, scene):

@@ -47,6 +47,7 @@ PASTED = {
     "quotes": f'"{CARD}"',
     "typographic quotes and a full stop": f"“{CARD}”.",
     "angle brackets": f"<{CARD}>",
+    "mail quoted with bars": f"| {CARD[:60]}\n| {CARD[60:]}",
     "quoted mail": f"> > {CARD[:60]}\r\n> > {CARD[60:]}\r\n>",
     "zero-width characters": f"\ufeff{CARD[:5]}\u200b{CARD[5:60]}\u00ad{CARD[60:]}",
     "output of the client": f"{CARD}\ndigits {DIGITS}\n",

@@ -124,6 +124,7 @@ def test_notes_and_text_around_a_block_are_not_data():
 
 SEALED = next(blocks_at(CORPUS / "pieces-1.txt", PIECE))
 VERIFY_BAD, OPEN = f"verify bad {EXPECTED}", "open ecdsa.txt --key custodian-1.txt"
+DRILL_IT = "drill ecdsa.txt --key custodian-1.txt --out out"
 ECDSA_EXPORT = json.dumps({"private_key": "77" * 32, "chain_code": "00" * 32})
 # The command, the cause, and the text of the file `bad`.
 REFUSED = {
@@ -147,6 +148,9 @@ REFUSED = {
     "unexpected custodian": (VERIFY_BAD.replace(TWO, ONE), f"did not name: {TWO}", TEXT),
     "missing custodian": (f"{VERIFY_BAD} --custodian {to()[1]}", f"lacks the custodian {THIRD}", TEXT),
     "other threshold": (VERIFY_BAD[:-1] + "1", "threshold 2, not 1", TEXT),
+    "drill with another threshold": (f"{DRILL_IT} {EXPECTED[:-1]}1", "threshold 2, not 1", ""),
+    "drill with a stranger": (f"{DRILL_IT} {EXPECTED.replace(TWO, THIRD)}", f"did not name: {TWO}", ""),
+    "drill with half the facts": (f"{DRILL_IT} {EXPECTED.rpartition(' --')[0]}", "--threshold and a --custodian", ""),
     "no custodian": ("drill all --key machine.txt --out out", "belongs to no custodian", ""),
     "late fault": ("drill ecdsa.txt bad --key custodian-1.txt --out out", "cut off", TEXT[:999]),
     "damaged key": ("show --key bad", "is damaged", block(SECRET_KEY, changed(*blocks_at(MACHINE, SECRET_KEY), 5))),

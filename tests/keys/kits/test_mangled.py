@@ -61,6 +61,12 @@ def test_mangled_block_is_read_unless_a_character_is_wrong(sample):
             list(blocks_in(mangled(damaged, Random(seed)), kind, "mail"))
 
 
+@pytest.mark.parametrize("dashes", ["\u2014\u2014-", "\u2014\u2013", "\u2013\u2013-", "---\u2014"])
+def test_block_is_read_after_a_word_processor_has_joined_its_hyphens(dashes):
+    for kind, text in SAMPLES.values():
+        assert list(blocks_in(text.replace("-----", dashes), kind, "letter")) == data_of(text)
+
+
 def test_word_after_a_note_is_no_data_even_if_it_is_base64():
     text = MACHINE.read_text()
     assert list(blocks_in(text.replace(FINGERPRINT, f"{FINGERPRINT} mine"), SECRET_KEY, "key")) == data_of(text)

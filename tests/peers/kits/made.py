@@ -67,6 +67,18 @@ def content(scene: Scene, made: MadeKey | None = None, **changes: Any) -> Conten
     return replace(scene.content("kit", "abc", "abc", [made or real_key(scene)]), **fields)
 
 
+def brought(scene: Scene) -> list[KitCustodian]:
+    """Return ann of a, bob of b and eve of c, as a plan brings them."""
+    rows = zip((1, 2, 3), "abc", ("ann", "bob", "eve"), strict=True)
+    return [KitCustodian(public(number).hex(), scene.ids[owner], name) for number, owner, name in rows]
+
+
+def with_new_custodians(scene: Scene, made: MadeKey | None = None, **changes: Any) -> Content:
+    """Return b's plan of a 2-of-3 kit that brings its custodians."""
+    fields = {"custodians": brought(scene), "kit_threshold": 2} | changes
+    return replace(scene.content("kit", "abc", "abc", [made or real_key(scene)]), **fields)
+
+
 def approved(scene: Scene) -> Plan:
     """Return b's plan, which this vertex has approved."""
     scene.approve(plan := scene.asked(content(scene)))

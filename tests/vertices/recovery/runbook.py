@@ -23,9 +23,9 @@ COPIED |= {"MACHINE": r"Public key: +(.*)", "FINGERPRINT": r"Fingerprint: (.*)"}
 COPIED |= {"DECISION": r"([0-9a-f-]{36}) +backups_destroyed"}
 
 
-def section(title: str) -> str:
+def section(title: str, page: str = "recovery") -> str:
     """Return the text between a heading and the next one."""
-    return (CHECKOUT / "docs/recovery.md").read_text().split(f"# {title}\n")[1].partition("\n#")[0]
+    return (CHECKOUT / f"docs/{page}.md").read_text().split(f"# {title}\n")[1].partition("\n#")[0]
 
 
 class Reader:
@@ -43,10 +43,10 @@ class Reader:
             (folder / name).chmod(0o700)
 
     @contextmanager
-    def part(self, title: str) -> Iterator[None]:
+    def part(self, title: str, page: str = "recovery") -> Iterator[None]:
         """Follow a part of the page, perhaps while a command of another one waits. The block must type all commands."""
         outer = self._steps
-        self._steps = [step for block in BLOCK.findall(section(title)) for step in STEP.findall(block)]
+        self._steps = [step for block in BLOCK.findall(section(title, page)) for step in STEP.findall(block)]
         yield
         assert self._steps == []
         self._steps = outer

@@ -1,6 +1,7 @@
 """The commands that enrol custodians, and that make and download recovery kits."""
 
 import os
+import re
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -25,11 +26,13 @@ from vertex_client.cli.session import (
 )
 from vertex_client.cli.show import as_json, text_table, utc
 from vertex_client.cli.through import chosen_keys, vertex_at
+from vertex_client.routes.custodians import ConfirmedCustodian, NewCustodian
 from vertex_client.vertex import Vertex
+from vertex_input.files import read_text
 from vertex_input.values import items
 
 app = typer.Typer(help="List, enrol and remove the custodians of recovery kits.", no_args_is_help=True)
-kits = typer.Typer(help="Make and download recovery kits.", no_args_is_help=True)
+kits = typer.Typer(help="Make and download recovery kits, and add their drills.", no_args_is_help=True)
 
 Name = Annotated[str, typer.Argument(help="The custodian's name at this vertex")]
 PublicKey = Annotated[str, typer.Argument(help="The custodian's public key, which `vertex kit show` prints")]
@@ -98,7 +101,15 @@ def make(
     *,
     all: Annotated[bool, typer.Option("--all", help="All your keys")] = False,
     custodians: Annotated[
-        str | None, typer.Option(help="Their names: x y, or x,y. By default one for each company", metavar=NAMES)
+        str | None, typer.Option(help="Enrolled ones: x y, or x,y. By default one for each company", metavar=NAMES)
+    ] = None,
+    new_custodian: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="A custodian that the kit's decision enrols; one for each. OWNER is a vertex, or - for outside. "
+            "KEY is the public key, or a file with it",
+            metavar="NAME:OWNER:KEY",
+        ),
     ] = None,
     threshold: Annotated[
         int | None, typer.Option("--threshold", "-t", help="How many custodians can recover. By default as for the key")
@@ -122,6 +133,7 @@ def make(
             chosen.key_ids,
             all_keys=all or None,
             custodians=None if custodians is None else list(items(custodians)),
+            new_custodians=[_new_custodian(typed) for typed in new_custodian or ()],
             threshold=threshold,
             accept_kit_risk=accept_kit_risk or None,
         )
@@ -161,3 +173,54 @@ def download(
         undo.pop_all()
         advice = "give it to each custodian, and let them drill their own copies"
         session.line(as_json({"file": str(file)}) if session.json else f"wrote {printable(str(file))}: {advice}")
+
+
+@kits.command(cls=NameLists)
+def add_drills(
+    context: typer.Context,
+    files: Annotated[list[Path], typer.Argument(help="The files that `vertex kit drill --out` has written")],
+    at: AtOne = None,
+) -> None:
+    """Add the custodians' drills (admin). The vertex passes them on to its peers."""
+    session: Session = context.obj
+    with vertex_at(session, at, STEPS) as vertex:
+        added = vertex.add_drills("\n".join(_drills_in(file) for file in files))
+        session.line(as_json(added) if session.json else f"new drills: {added.new}")
+
+
+def _drills_in(file: Path) -> str:
+    """Return the text of a file of drills. Any other file may be secret, and must not be sent."""
+    text = read_text(file)
+    if "VERTEXDRILL" not in _unwrapped(text) or "VERTEXSECRETKEY" in _unwrapped(text):
+        raise ValueError(f"{file} is no file of drills, so nothing was sent: `vertex kit drill --out` writes one")
+    return text
+
+
+def _new_custodian(typed: str) -> NewCustodian:
+    """Return the value of --new-custodian. Of a file, only the public key is sent."""
+    name, owner, given = _split(typed, "--new-custodian NAME:OWNER:KEY")
+    file = os.path.expanduser(given)
+    text = read_text(Path(file)) if os.path.exists(file) else given
+    if len(found := set(re.findall("vertex-custodian-[0-9a-f]{0,72}", _unwrapped(text).lower()))) != 1:
+        advice = "give the one that `vertex kit show` prints, or a file with it. The secret key must stay offline"
+        raise ValueError(f"{name} needs exactly one public key: {advice}")
+    return {"name": name, "owner": owner, "public_key": found.pop()}
+
+
+def confirmed_custodian(typed: str) -> ConfirmedCustodian:
+    """Return the value of --custodian in `decisions approve`. Raises ValueError."""
+    name, owner, fingerprint = _split(typed, "--custodian NAME:OWNER:FINGERPRINT")
+    return {"name": name, "owner": owner, "fingerprint": fingerprint}
+
+
+def _split(typed: str, form: str) -> tuple[str, str | None, str]:
+    parts = [part.strip() for part in typed.split(":", 2)]
+    if len(parts) < 3 or not all(parts):
+        raise ValueError(f"a part is missing in {form}. OWNER is the vertex of the custodian's company, or - for none")
+    name, owner, last = parts
+    return name, None if owner == "-" else owner, last
+
+
+def _unwrapped(text: str) -> str:
+    """Return a text without the line breaks and quotation marks that a mail adds."""
+    return re.sub(r"[\s>|]", "", text)

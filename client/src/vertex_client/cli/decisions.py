@@ -11,6 +11,7 @@ from rich.table import Table
 
 from vertex_client.answers import Decision, StandingApproval
 from vertex_client.arguments import printable
+from vertex_client.cli.custodians import confirmed_custodian
 from vertex_client.cli.failures import NEXT_STEPS
 from vertex_client.cli.plans import names
 from vertex_client.cli.session import NAMES, AtOne, NameLists, Reason, Session, Yes, typed_id
@@ -90,6 +91,13 @@ def approve(
     accept_kit_risk: Annotated[
         bool, typer.Option("--accept-kit-risk", help="Accept that a recovery kit needs less than the new quorum")
     ] = False,
+    custodian: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="A kit's new custodian, who has read you the fingerprint; one for each. OWNER is - for outside",
+            metavar="NAME:OWNER:FINGERPRINT",
+        ),
+    ] = None,
     statement_hash: Annotated[
         str | None, typer.Option(help="Approve only the statement with this hash, which `decisions show` prints")
     ] = None,
@@ -114,6 +122,7 @@ def approve(
             keys_a_day=keys_a_day,
             exports_destroyed=exports_destroyed or None,
             accept_kit_risk=accept_kit_risk or None,
+            custodians=[confirmed_custodian(typed) for typed in custodian or ()] or None,
         )
         if not yes:  # the vertex then approves only the statement that was shown
             shown = _ask(vertex, decision, "Approve it?")

@@ -1,7 +1,7 @@
 """Routes that enrol custodians, and that make and download recovery kits."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, TypedDict
 
 from vertex_client import arguments
 from vertex_client.answers import Challenge, Custodian, Custodians, Enrolment, KitFile, MadeKits, Page
@@ -9,6 +9,22 @@ from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read, read_nothing
 from vertex_client.errors import BadAnswer
 from vertex_input.errors import InputError
+
+
+class NewCustodian(TypedDict):
+    """A custodian that a request for kits brings. `owner` is a vertex's name, or None for a custodian outside."""
+
+    name: str
+    owner: str | None
+    public_key: str
+
+
+class ConfirmedCustodian(TypedDict):
+    """A new custodian of a kit, with the fingerprint that the approving operator has got over another channel."""
+
+    name: str
+    owner: str | None
+    fingerprint: str
 
 
 def _enrolment(data: Any) -> Enrolment:
@@ -61,17 +77,23 @@ class CustodianRoutes:
         *,
         all_keys: bool | None = None,
         custodians: Sequence[str] | None = None,
+        new_custodians: Sequence[NewCustodian] | None = None,
         threshold: int | None = None,
         accept_kit_risk: bool | None = None,
         idempotency_key: str | None = None,
     ) -> Call[MadeKits]:
         """Ask for a kit of each of these keys, or of `all_keys`. Returns at once, so use `wait_for`, and read `failed`.
 
-        By default a kit has its key's threshold, and one custodian for each company. `accept_kit_risk` allows a kit
-        that fewer companies can open than must sign."""
+        A kit has the `custodians` and the `new_custodians`, or else one custodian for each company. By default it has
+        its key's threshold. `accept_kit_risk` allows a kit that fewer companies can open than must sign."""
         body = without_none(all_keys=all_keys, threshold=threshold, accept_kit_risk=accept_kit_risk)
         for name, given in without_none(key_ids=key_ids, custodians=custodians).items():
             body[name] = arguments.listed(name, given)
+        if new_custodians:
+            body["new_custodians"] = list(new_custodians)
+            # With these names, a vertex that ignores the field refuses the call, and doesn't choose other custodians.
+            body["custodians"] = [*body.get("custodians", ()), *(new["name"] for new in new_custodians)]
+            body["custodians"] = list(dict.fromkeys(body["custodians"]))
         key = arguments.idempotency_key("idempotency_key", idempotency_key)
         return Call("POST", "/kits", read(MadeKits), body, creates=True, idempotency_key=key)
 

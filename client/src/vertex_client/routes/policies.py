@@ -18,6 +18,7 @@ from vertex_client.answers import (
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.compat.approvals import read_approved
 from vertex_client.decoding import read, read_nothing
+from vertex_client.routes.custodians import ConfirmedCustodian
 
 T = TypeVar("T")
 
@@ -228,15 +229,17 @@ class PolicyRoutes:
         approval_id: str | None = None,
         exports_destroyed: bool | None = None,
         accept_kit_risk: bool | None = None,
+        custodians: Sequence[ConfirmedCustodian] | None = None,
         **terms: Unpack[Terms],
     ) -> Call[Decision]:
         """Approve a decision (admin). If the vertex requires two people, another operator must approve it too.
 
         `terms` are for a decision by which this vertex gets a share. Other terms make a new decision, with a new id.
+        `custodians` are for a kit that brings new ones.
         With `approval_id` instead of `decision_id`, approve a call from `approvals`. The answer is then a plain dict.
         """
         body = without_none(reason=reason, statement_hash=statement_hash, exports_destroyed=exports_destroyed)
-        body |= _terms(terms) | without_none(accept_kit_risk=accept_kit_risk)
+        body |= _terms(terms) | without_none(accept_kit_risk=accept_kit_risk, custodians=custodians)
         if decision_id is not None and approval_id is None:
             return Call("POST", path("decisions", decision_id, "approve"), read_approved, body, as_admin=True)
         if approval_id is not None and decision_id is None:
