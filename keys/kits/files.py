@@ -134,10 +134,9 @@ def _blocks(lines: Iterable[tuple[int, str]], kind: str, name: str) -> Iterator[
 def _split_at_marks(lines: Iterable[tuple[int, str]]) -> Iterator[tuple[int, str, _Mark | None]]:
     """Yield the text in parts, without a mail's quotation marks. Each has a line's number and the mark after it."""
     kinds, held = {kind.replace(" ", ""): kind for kind in MAX_BYTES}, ""
-    for number, line in lines:
-        if not line.isascii():
-            line = _LONG_DASHES.sub("-----", _INVISIBLE.sub("", line))
-        if line := _QUOTES.sub(" ", line).strip():
+    for number, typed in lines:
+        plain = typed if typed.isascii() else _LONG_DASHES.sub("-----", _INVISIBLE.sub("", typed))
+        if line := _QUOTES.sub(" ", plain).strip():
             held, start = f"{held}{line}\n", 0
             has_mark = _BARE_MARK.search(held.replace(" ", "").replace("\n", ""))  # much faster
             for found in _MARK.finditer(held) if has_mark else ():
