@@ -20,6 +20,7 @@ class KeysConfig(AppConfig):
         from keys.policies.call_decisions import CALLS
         from keys.policies.editing import RemoveRule
         from keys.policies.schedules import ChangeSchedule
+        from keys.services.backup_decision import ShareBackup
         from keys.services.key_export import ExportHandler
         from keys.services.key_import import ImportHandler
         from keys.services.keygen import KeygenHandler
@@ -38,6 +39,7 @@ class KeysConfig(AppConfig):
         for decision_kind in (
             LiftBans(),
             LetAct(),
+            ShareBackup(),
             Start(),
             NewApiKey(),
             OperatorGroups(),

@@ -43,6 +43,7 @@ urlpatterns = [
     path("keys/<str:key_id>", keys.Key.as_view()),
     path("keys/<str:key_id>/name", keys.KeyName.as_view()),
     path("keys/<str:key_id>/receipts", keys.KeygenReceipts.as_view()),
+    path("keys/<str:key_id>/backup", exports.OperatorBackup.as_view()),
     path("keys/<str:key_id>/lift-bans", keys.LiftBans.as_view()),
     path("api-keys", api_keys.ApiKeys.as_view()),
     path("api-keys/<str:api_key>", api_keys.OwnApiKey.as_view()),

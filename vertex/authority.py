@@ -110,6 +110,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /custodians": "custodian",
         "POST /peers/{name}/resume": "resume_peer",
         "POST /keys/{key_id}/agree": "let_act",
+        "POST /keys/{key_id}/backup": "share_backup",
         "POST /keys/{key_id}/lift-bans": "lift_bans",
         "POST /ledger/{holding_id}/destroyed": "copies_destroyed",
         "POST /ledger/{holding_id}/lost": "vertex_lost",

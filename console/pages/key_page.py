@@ -19,6 +19,7 @@ from console.pages.decisions import decision_url, links
 from console.pages.ledger import card_of
 from console.pages.plans import lines_of
 from console.toolkit import skipped
+from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import ring
 from console.toolkit.labels import plain_name
 from console.toolkit.parties import quorum_text
@@ -28,6 +29,7 @@ from keys.models import KeyShare, ShareExport
 from keys.names import verified_names
 from keys.selectors import public_key_hex
 from keys.services import reactivation
+from keys.services.backup_decision import ShareBackup, may_download
 from keys.shares import bans
 from keys.shares.generations import generations_of, share_standing_for
 from mpc.identity import decode_keygen_id, encode_keygen_id
@@ -135,6 +137,8 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
             Plan.objects.filter(keys__share__identity=share.identity_id, ended_at=None).order_by("created_at")
         ),
         "outdated": skipped.warnings_of(share=share),
+        "backup_url": decision_url(ShareBackup.name, str(share.id)),
+        "backup_is_approved": may_download(share, actor_of(request)),
         "bans": banned,
         "restored": reactivation.pending_reactivation(share),
         "choices": links({bans.KIND: str(share.id), reactivation.KIND: str(share.id)}),

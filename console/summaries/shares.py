@@ -1,13 +1,25 @@
-"""Summaries of the decisions about a share that is restored, or that has banned a party."""
+"""Summaries of the decisions about a share that is backed up or restored, or that has banned a party."""
 
 from collections.abc import Iterator
 
 from django.utils.html import format_html
 
 from console.summaries.words import key_text, policies_text
-from console.toolkit.labels import Fact, joined
+from console.toolkit.labels import Fact, joined, whole
 from console.toolkit.parties import parties_text, party_ids, party_label
 from console.toolkit.summaries import Case, Summary
+
+
+def backup_summary(case: Case) -> Summary:
+    """Return the summary of the decision that operators get a backup of a share."""
+    wish = format_html("make an encrypted backup of this vertex's share of {}", key_text(case))
+    final = "The download can't be undone: erasing the share does not erase the file."
+    return Summary(wish, final, facts=_backup_facts(case), replaces=["backup_key", "policies"])
+
+
+def _backup_facts(case: Case) -> Iterator[Fact]:
+    yield "backup key", whole(case.statement["backup_key"])
+    yield "policies", policies_text(case.statement["policies"])
 
 
 def let_act_summary(case: Case) -> Summary:

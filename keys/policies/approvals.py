@@ -29,6 +29,7 @@ from vertex.errors import ApiError
 State = Decision.State
 MAX_OPEN = 100  # maximum number of calls of one user or peer that wait for operators
 WITHDRAWN_COUNT = timedelta(minutes=10)
+SHARE_BACKUP = "share_backup"  # the kind of decision about an operator's backup. Its subject is the share's id
 
 
 class NotApproved(Exception):
@@ -88,7 +89,7 @@ def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of:
     try:
         find_approval(call, rule)
     except NotApproved as missing:
-        if missing.decision is not None:
+        if missing.decision is not None or call.is_operators_backup:  # operators propose that themselves
             raise
     else:
         return
@@ -173,6 +174,8 @@ def _kind(call: GuardedCall, rule: Rule | None) -> str:
 
 
 def _last(call: GuardedCall, rule: Rule | None) -> Decision | None:
+    if call.is_operators_backup:
+        return audit.last_decision(kind=SHARE_BACKUP, subject=str(call.key.id))
     in_force = 2 * audit.PROPOSAL_LIFE + timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
     shares = recent_share_ids(call.key, in_force) if call.action == "sign" else []
     aliases = [_subject_with_nonce(call, rule), *(subject_of(call, rule, share_id) for share_id in shares)]

@@ -194,7 +194,7 @@ def use_permits(permits: Sequence[Permit]) -> list[tuple[GuardedCall, Decision]]
     """Check calls about one key for the last time, and use up the counts and approvals that they need.
 
     Call this in the transaction in which the calls take effect. If this raises Denied, roll the transaction back.
-    `check_dealing` counts the calls that have an `asker`. Return the used approvals with their calls.
+    `check_dealing` counts the reshares that have an `asker`. Return the used approvals with their calls.
     """
     bindings = _bindings(permits[0].call.key, lock=True)
     _check_peers((permit.call for permit in permits), bindings)
@@ -239,7 +239,7 @@ def check_dealing(permit: Permit, session_id: UUID) -> None:
 
 
 def _counts_when_dealing(usage: Usage) -> bool:
-    return bool(usage.call.asker) and not isinstance(usage.claim, Approval)
+    return usage.call.counts_apart and not isinstance(usage.claim, Approval)
 
 
 def explain(*, key: KeyShare, action: Action, fields: Mapping[str, Any]) -> list[tuple[Policy, Rule, str | None]]:
@@ -248,9 +248,9 @@ def explain(*, key: KeyShare, action: Action, fields: Mapping[str, Any]) -> list
     return [(each.policy, each.rule, _reason_now(call, each)) for each in _bindings(key)]
 
 
-def refusal_now(key: KeyShare, action: Action, fields: Mapping[str, Any]) -> str:
+def refusal_now(key: KeyShare, action: Action, fields: Mapping[str, Any], *, asker: str = "") -> str:
     """Return the reason why a built-in rule would refuse this call because of its fields or the time, or empty text."""
-    call = GuardedCall.from_fields(key, action, fields)
+    call = GuardedCall.from_fields(key, action, fields, asker=asker)
     refused = ((each, _refusal(call, each)) for each in _bindings(key))
     return next((f"rule {each.rule.name}: {reason}" for each, reason in refused if reason is not None), "")
 
@@ -299,7 +299,7 @@ def _refusal(call: GuardedCall, binding: Binding) -> str | None:
     policy, rule, now = binding
     if rule.kind == Rule.EXTERNAL:
         return None
-    if call.action != "reshare" and _escapes_rule(call, binding):
+    if call.action != "reshare" and not call.is_operators_backup and _escapes_rule(call, binding):
         fault = f"{call.action} could bypass this rule, and policy {policy.name} doesn't allow {call.action}"
         return f"{fault}. Operators can replace it by a policy with {call.action} in its grant `allows`"
     return KINDS[rule.kind].refusal(call, rule.parameters, now)

@@ -67,7 +67,7 @@ class Usage:
 
     def count_id(self, claim: Count) -> CountId:
         subject = claim.subject or self.call.subject
-        if self.call.asker:  # or a peer could use up the limit that the owner's signatures need
+        if self.call.counts_apart:  # or a peer could use up the limit that the owner's signatures need
             subject = TH("counted asker", subject.encode(), self.call.asker.encode()).hex()
         return self.rule.id, subject, self.now // claim.seconds * claim.seconds
 

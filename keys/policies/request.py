@@ -44,6 +44,7 @@ class GuardedCall:
     name of the peer that asks for a signature, or empty. ``not_after``: the time until which the call stays open
     for approvals, in Unix seconds by the database's clock. ``asker``: the actor that has asked all vertices for a
     refresh or a move, or empty if that is the key's user. It needs no grant, and has counts and approvals of its own.
+    For a backup, it is the operator who downloads it.
     """
 
     key: KeyShare
@@ -76,6 +77,16 @@ class GuardedCall:
     def actor(self) -> str:
         """The caller's name in the event log, such as `peer:<name>` or `user:<id>`."""
         return self.asker or (f"peer:{self.peer}" if self.peer else f"user:{self.key.user_id}")
+
+    @property
+    def is_operators_backup(self) -> bool:
+        """True for a backup whose decision replaces the grant `allows`. It shares the counts of the user's calls."""
+        return self.action == "backup" and bool(self.asker)
+
+    @property
+    def counts_apart(self) -> bool:
+        """True for a refresh or a move that has counts of its own."""
+        return bool(self.asker) and not self.is_operators_backup
 
     @property
     def origin(self) -> dict[str, str]:

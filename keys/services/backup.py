@@ -19,6 +19,7 @@ from keys.calls import answers, operations, worker_calls
 from keys.models import ApiUser, KeyShare, Operation, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.selectors import key_of
+from keys.services.backup_decision import ShareBackup, check_download, may_download
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares import bans
 from keys.shares.copies import declare_copy
@@ -51,8 +52,31 @@ def backup_request(*, user: ApiUser, operation: Operation, key_id: UUID, scheme:
     key = key_of(user=user, key_id=key_id, scheme=scheme)
     require(key, "backup")
     backup_mode()
-    fields, asks = {"key_id": key.id}, operation.token
-    permit = ask_rule_servers(policy_check(key=key, action="backup", fields=fields, operators=True, api_key=asks))
+    _start(operation, key, answer_to, api_key=operation.token)
+
+
+def propose_backup(*, key: KeyShare, answer: audit.OperatorAnswer) -> None:
+    """Propose a backup, unless this operator has an approval. Raise ApiError if another operator must approve it."""
+    if may_download(key, answer.actor):
+        return
+    decision = audit.decide(kind=ShareBackup.name, subject=str(key.id), answer=answer)
+    if decision.decided_by is None:
+        text = f"another operator must approve decision {decision.id} in the console: then repeat this call"
+        raise ApiError("policy_validation_failed", text, decision_id=decision.id)
+
+
+def download_request(*, operation: Operation, key: KeyShare, answer_to: bytes) -> None:
+    """Do what `backup_request` does, for an operator who has agreed to the decision `ShareBackup`."""
+    if not may_download(key, operation.caller):
+        text = "you have no approval, or it is used, has expired, or is about other facts: propose the backup again"
+        raise ApiError("policy_validation_failed", text)
+    _start(operation, key, answer_to, asker=operation.caller)
+
+
+def _start(operation: Operation, key: KeyShare, answer_to: bytes, *, api_key: str = "", asker: str = "") -> None:
+    permit = ask_rule_servers(
+        policy_check(key=key, action="backup", fields={"key_id": key.id}, operators=True, api_key=api_key, asker=asker)
+    )
     arguments = {"key_id": str(key.id), "answer_to": answer_to.hex(), "permit": permit.to_data()}
     worker_calls.send_to_worker(operation, task="keys.backup_export", arguments=arguments)
 
@@ -77,7 +101,9 @@ def backup_export(operation_id: str) -> None:
             mode = backup_mode()
             check_caller(operation)
             with audit.recorded_last():
-                use_permits([Permit.from_data(key, operation.arguments["permit"])])
+                for call, decision in use_permits([Permit.from_data(key, operation.arguments["permit"])]):
+                    if call.is_operators_backup:
+                        check_download(decision, key, operation.caller)
                 secret = {"key_share": _container(key, mode).text()}
                 check_running()  # the journal would keep the declaration of a backup that is refused below
                 declare_copy(key, "backup")

@@ -8,7 +8,7 @@ from rest_framework.response import Response
 
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation
-from keys.selectors import share_id_of
+from keys.selectors import key_seen_by, share_id_of
 from keys.serializers.exports import (
     BackupAnswer,
     ExportAnswer,
@@ -16,13 +16,14 @@ from keys.serializers.exports import (
     ImporterSerializer,
     RecipientSerializer,
 )
-from keys.services.backup import backup_request
+from keys.serializers.people import DecisionSerializer
+from keys.services.backup import backup_request, download_request, propose_backup
 from keys.services.expected_key import after_comparison
 from keys.services.key_export import export_request
 from keys.services.key_import import import_request, importer_request
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ProtocolCall, UserView, parse_key_id, perform_call, valid
+from keys.views.base import OperatorDecision, ProtocolCall, UserView, operator_answer, parse_key_id, perform_call, valid
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, protocol_call, refuses
 
 _IMPORT_REFUSALS = (
@@ -109,3 +110,31 @@ class BackupExport(UserView):
             )
 
         return perform_call(request, action=f"{self.scheme}.backup", start=start, answer_key=answer_key)
+
+
+class OperatorBackup(OperatorDecision):
+    """POST /keys/{key_id}/backup"""
+
+    @refuses(
+        "key_id_not_exists",
+        "executor_result",
+        "policy_validation_failed",
+        "server_share_backup_setting_disabled",
+        *possible_errors("backup"),
+    )
+    @extend_schema(request=DecisionSerializer, parameters=[IDEMPOTENCY_KEY], responses={200: BackupAnswer})
+    def post(self, request: Request, key_id: str) -> Response:
+        """Back up any user's share as an operator. If two operators must decide, the first call proposes it, and is
+        refused with a `decision_id`. Repeat it after the approval.
+
+        It needs `VERTEX_BACKUP=encrypted`, but no grant `allows`. The call is never asynchronous, and a retry with its
+        `Idempotency-Key` is answered without the backup.
+        """
+        fields, answer_key = valid(DecisionSerializer, request.data), AnswerKey()
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            key = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+            propose_backup(key=key, answer=operator_answer(request, fields))
+            download_request(operation=operation, key=key, answer_to=answer_key.public)
+
+        return perform_call(request, action="share.backup", start=start, answer_key=answer_key)

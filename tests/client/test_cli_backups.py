@@ -17,6 +17,8 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
         f"/keys/{KEY_ID}": key_share(scheme="ed25519"),
         f"/ed25519/backup/export-key-share/{KEY_ID}": {"key_share": "secret", "export_type": "plaintext"},
         "/ed25519/backup/import-key-share": {"key_id": KEY_ID, "bans_known_until": "2026-01-02T03:04:05Z"},
+        "/keys": {"results": [], "next": None},
+        f"/keys/{KEY_ID}/backup": {"key_share": "sealed", "export_type": "encrypted"},
         f"/keys/{KEY_ID}/agree": {"agreed": False},
     }
     return Cluster(a=answers)
@@ -27,6 +29,14 @@ def test_backup_goes_only_to_a_private_file_and_is_restored_under_its_scheme(clu
     assert (saved.exit_code, "secret" in saved.output, Path("file").stat().st_mode & 0o777) == (0, False, 0o600)
     assert f"backup agree {KEY_ID}" in run(cluster, "backup", "restore", "file").stdout
     assert cluster.memories["a"].bodies == [{"key_share": "secret"}]
+
+
+def test_operator_saves_a_share_that_the_api_key_does_not_find(cluster: Cluster, run: Any) -> None:
+    assert "needs --admin" in run(cluster, "backup", "save", "02b4fd", "file").stderr
+    assert run(cluster, "backup", "save", KEY_ID, "file", "--admin").exit_code == 0
+    user, finds, saves = (each.headers["Authorization"] for each in cluster.memories["a"].requests)
+    assert user != finds == saves
+    assert "sealed" in Path("file").read_text()
 
 
 def test_bare_backup_may_have_a_byte_order_mark_and_crlf(cluster: Cluster, run: Any) -> None:

@@ -198,6 +198,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
         "POST /ecdsa/import/import-key-share-recipient",
         MADE | {"key_id": "K", "expected_pubkey": "02"},
     ),
+    "backup_share_as_operator": (Vertex.backup_share_as_operator("K"), "POST /keys/K/backup", {}),
     "backup_share": (Vertex.backup_share("ecdsa", "K"), "GET /ecdsa/backup/export-key-share/K", None),
     "restore_share": (
         Vertex.restore_share("ecdsa", key_share="s", export_type="encrypted"),

@@ -5,6 +5,7 @@ from datetime import timedelta
 from typing import Any
 from unittest.mock import patch
 
+from django.test import override_settings
 from django.utils import timezone
 
 from audit import services as audit
@@ -41,6 +42,7 @@ IDS = {name: encode_keygen_id(party) for name, party in PARTIES.items()}
 PUBLIC_KEY, RID, GID = b"\2" + b"\xab" * 32, b"\x11" * 32, b"\x22" * 32
 PAYEE = "0x" + "11" * 20
 OPERATOR = "operator:operator"
+BACKUPS = {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": "5c" * 32}
 
 
 def hexes(names: str) -> list[str]:
@@ -216,6 +218,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "token_decimals": _token_decimals,
     "remove_rule": _remove_rule,
     "refresh_schedule": _schedule,
+    "share_backup": override_settings(**BACKUPS)(lambda key: asked("share_backup", key.id)),
     "let_act": lambda key: asked("let_act", changed(key, suspended=KeyShare.RESTORED, policy=policy("Limits")).id),
     "speed_up_payment": lambda key: asked("speed_up_payment", payment(key).id),
     "cancel_payment": lambda key: asked("cancel_payment", payment(key).id),

@@ -85,6 +85,11 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         "stays signed",
         [LIMIT],
     ),
+    "share_backup": (
+        f"{OPERATOR} make an encrypted backup of this vertex's share of {KEY}.",
+        "can't be undone",
+        ["5c" * 32],
+    ),
     "let_act": (f"{OPERATOR} let this vertex's restored share of {KEY} sign again.", "can't be taken back", [LIMIT]),
     "copies_destroyed": (
         f"{OPERATOR} state the destruction of all backups of one share of {KEY}.",
@@ -120,6 +125,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
 @pytest.fixture
 def key(operators: None, vertex: Any, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> KeyShare:
     settings.VERTEX_NAME = "alpha"
+    settings.VERTEX_BACKUP, settings.VERTEX_BACKUP_PUBLIC_KEY = cases.BACKUPS.values()
     monkeypatch.setattr(health.readiness, "failing", list)
     cases.learn_peers()
     return cases.new_key()

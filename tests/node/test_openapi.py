@@ -45,7 +45,7 @@ CREATING = (
 RETURNING_SECRETS = {
     route.replace("{s}", scheme)
     for scheme in ("ecdsa", "ed25519", "bip340")
-    for route in ("post /{s}/export/full", "get /{s}/backup/export-key-share/{key_id}")
+    for route in ("post /{s}/export/full", "get /{s}/backup/export-key-share/{key_id}", "post /keys/{key_id}/backup")
 }
 CREATING_IMMEDIATELY = {
     "post /admin/policies/add-built-in-rule",

@@ -67,7 +67,7 @@ VOTES = ("confirm-deletion", "abort", "supersede", "carry", "agree", "discard", 
 
 def needs_admin(route: Route) -> bool:
     first, last = route.path.split("/")[1], route.path.rpartition("/")[2]
-    return first in ("admin", "audit", "metrics") or last in VOTES
+    return first in ("admin", "audit", "metrics") or last in (*VOTES, "backup")
 
 
 def test_admin_routes_refuse_users(unused: list[Party]) -> None:

@@ -22,6 +22,7 @@ def test_offline_commands_of_the_runbook_give_the_key(vertex, settings, tmp_path
     with reader.part("All vertices are lost"):
         reader.type()
     for title, share in {"With a kit": key, "With backups of shares": parties[0].share}.items():
+        reader.variables["KEY"] = share.public_key.hex()
         with reader.part(title):
             reader.type(3)
         written = tmp_path / "recovered" / share.public_key.hex() / "key.json"

@@ -3,6 +3,7 @@
 import os
 import re
 from functools import cached_property
+from pathlib import Path
 from typing import Any
 
 import httpx
@@ -22,7 +23,7 @@ class People:
 
     def __init__(self, vertex: Vertex) -> None:
         self.vertex, self.approver = vertex, Operator(vertex, approver=True)
-        console = Operator(vertex)
+        self.proposer = console = Operator(vertex)
         form = _Page(console._get("/console/account/")).forms[""]
         wanted = {"csrfmiddlewaretoken": form["csrfmiddlewaretoken"], "scope": "act", "days": "1"}
         shown = console._client.post("/console/account/", data=wanted).text
@@ -70,22 +71,29 @@ class People:
             entered = {"decision": "confirm", "reason": "recovery", "password": self.vertex.approver_password}
             self.approver._client.post(shown.url, data=form | entered | {"acknowledged": "on"}).raise_for_status()
 
-    def new_policy(self, allows: tuple[str, ...]) -> str:
+    def back_up(self, key: str, file: Path) -> None:
+        """Follow the button on the key's page, take its one decision, and download the backup."""
+        share_id = self.call(f"GET /keys/{key}")["key_id"]
+        [page] = re.findall(r'href="([^"]*)">Back up this share<', self.proposer.key_page(share_id))
+        for operator in (self.proposer, self.approver):
+            operator.decide(page, reason="a new generation")
+        form = _Page(self.proposer._get(page)).forms["download"]
+        file.write_bytes(self.proposer._client.post(page, data=form).content)
+
+    def new_policy(self) -> str:
         """Return a policy that signs messages that begin with "hello", also for a and b."""
         name = os.urandom(4).hex()
         rule = {"name": name, "kind": "message_prefix", "parameters": {"prefixes": [b"hello".hex()]}}
         rules = [self.call(f"{POLICIES}/add-built-in-rule", rule)["rule_id"]]
-        policy = {"name": name, "rules": rules, "allows": allows, "callers": sorted({"a", "b"} - {self.vertex.name})}
+        policy = {"name": name, "rules": rules, "callers": sorted({"a", "b"} - {self.vertex.name})}
         return str(self.call(f"{POLICIES}/create-policy", policy)["policy_id"])
 
     def set_default_policy(self) -> None:
         assert self.api_key
-        self.call(
-            f"{POLICIES}/set-default-user-policy", {"user_id": self.user_id, "policy_id": self.new_policy(("backup",))}
-        )
+        self.call(f"{POLICIES}/set-default-user-policy", {"user_id": self.user_id, "policy_id": self.new_policy()})
 
-    def attach_policy(self, key: str, allows: tuple[str, ...] = ("backup",)) -> None:
-        self.call(f"{POLICIES}/attach-policy-to-key", {"key_id": key, "policy_id": self.new_policy(allows)})
+    def attach_policy(self, key: str) -> None:
+        self.call(f"{POLICIES}/attach-policy-to-key", {"key_id": key, "policy_id": self.new_policy()})
 
 
 class Companies(Cluster):

@@ -23,10 +23,8 @@ def reader(tmp_path: Path) -> Iterator[Reader]:
             reader.cluster = stack.enter_context(Companies(3, tmp_path / "run", servers=servers, settings=settings))
             reader.cluster.accept_cards("ab", "ac", "ba", "bc", "ca", "cb")
             reader.cluster.people("a").set_default_policy()
-            key = reader.new_key()
-            reader.cluster.people("b").attach_policy(key)
-            reader.type(fails=True)
-            reader.type(2)
+            reader.cluster.people("b").back_up(reader.new_key(), tmp_path / "b.backup")
+            reader.type()
         with reader.part("Keep your card"):
             reader.type()
         yield reader

@@ -125,9 +125,10 @@ def test_key_outlives_two_reshares_and_the_loss_of_all_vertices(reader: Reader) 
     (reader.folder / "b.backup").unlink()
     for quorum in ("a b", "a b c"):
         reader.run("a", f"vertex-client reshare $KEY --to {quorum} -t 2")
-    for at in "ab":
-        reader.run(at, save := f"vertex-client backup save $KEY {at}.backup", fails=True)
-        reader.run(at, save)
+    cluster.people("a").back_up(key, reader.folder / "a.backup")
+    with reader.part("Back up with the client"):
+        reader.type(fails=True)
+        reader.type()
     for vertex in (lost := list(cluster.vertices)):
         cluster.destroy_vertex(vertex.name)
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, cast
 
@@ -14,6 +15,7 @@ from vertex_client.cli.session import AtOne, NameLists, PublicKey, Reason, Sessi
 from vertex_client.cli.show import as_json, utc
 from vertex_client.cli.through import key_at, vertex_at
 from vertex_client.config import write_private
+from vertex_client.quorum.finding import NoSuchKey
 from vertex_input.errors import InputError
 from vertex_input.files import read_text
 from vertex_input.inputs import parse_json
@@ -31,6 +33,7 @@ def save(
     public_key: PublicKey,
     file: Annotated[Path, typer.Argument(help="A new file for the backup")],
     at: AtOne = None,
+    admin: Annotated[bool, typer.Option("--admin", help="Ask as an operator. The default without an API key")] = False,
 ) -> None:
     """Write a backup of this vertex's share. The ledger lists it until operators state its destruction."""
     session: Session = context.obj
@@ -40,8 +43,16 @@ def save(
             raise InputError(f"{file} exists: name a new file")
         if not (file.parent.is_dir() and os.access(file.parent, os.W_OK | os.X_OK)):
             raise InputError(f"{file.parent} is not a writable folder: name another file")
-        key = key_at(vertex, public_key)
-        backup = vertex.backup_share(key.scheme, key.key_id)
+        if admin:
+            if not vertex.access.admin_token:
+                raise InputError("--admin needs an operator's token: set it as the admin token")
+            vertex.access = replace(vertex.access, api_key=None)
+        as_user = bool(vertex.access.api_key)
+        try:
+            key = key_at(vertex, public_key)
+        except NoSuchKey as error:
+            raise NoSuchKey(f"{error}. Another user's share needs --admin" if as_user else str(error)) from error
+        backup = vertex.backup_share(key.scheme, key.key_id) if as_user else vertex.backup_share_as_operator(key.key_id)
         about = {"scheme": key.scheme, "export_type": backup.export_type}
         write_private(file, json.dumps(about | {"key_share": backup.key_share}))
         text = f"{file} has the {backup.export_type} backup. The next reshare or refresh outdates it"

@@ -104,6 +104,14 @@ class MovingRoutes:
         return Call("GET", path(scheme, "backup", "export-key-share", key_id), read(Backup))
 
     @Route
+    def backup_share_as_operator(
+        self, key_id: str, *, reason: str | None = None, statement_hash: str | None = None
+    ) -> Call[Backup]:
+        """Propose an encrypted backup of any user's share. Repeat the call after the approval to get it (admin)."""
+        body = without_none(reason=reason, statement_hash=statement_hash)
+        return Call("POST", path("keys", key_id, "backup"), read(Backup), body, as_admin=True)
+
+    @Route
     def restore_share(
         self, scheme: Scheme, *, key_share: str, export_type: Literal["plaintext", "encrypted"] | None = None
     ) -> Call[Restored]:

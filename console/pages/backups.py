@@ -1,0 +1,67 @@
+"""The page on which operators decide about a share's backup, and download it."""
+
+from datetime import datetime
+from http import HTTPStatus
+from typing import Any, cast
+
+from django.conf import settings
+from django.contrib import messages
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
+
+from audit.names import uuids_in
+from console.pages.decisions import DecisionPage
+from console.toolkit.decision_form import actor_of
+from keys import clock
+from keys.calls.answers import Answer
+from keys.calls.call import Call, Preference
+from keys.calls.performing import perform
+from keys.calls.sealed_secrets import AnswerKey
+from keys.models import KeyShare, Operation
+from keys.services.backup import download_request
+from keys.services.backup_decision import may_download
+from vertex.errors import ApiError
+
+
+class BackupPage(DecisionPage):
+    """The decision's page. For an operator with an unused approval, the download replaces the form."""
+
+    above_form = "console/parts/backup.html"
+
+    def __init__(self, request: HttpRequest, *, kind: str, subject: str) -> None:
+        self.share = KeyShare.objects.defer("sealed_share").get(id__in=uuids_in([subject]))
+        super().__init__(request, kind=kind, subject=subject)
+
+    def context(self) -> dict[str, Any]:
+        if self.question is not None and may_download(self.share, actor_of(self.request)):
+            return super().context() | {"file_name": self._file_name, "question": None}
+        return super().context()
+
+    def handle_post(self) -> HttpResponse | None:
+        if "download" not in self.request.POST:
+            return super().handle_post()
+        if not self.may_decide:
+            raise PermissionDenied
+        try:
+            return self._download()
+        except ApiError as error:
+            messages.error(self.request, f"Nothing was downloaded: {self.closed or error}.")
+            return HttpResponseRedirect(self.request.path)
+
+    @property
+    def _file_name(self) -> str:
+        return f"{self.share.id}.backup"
+
+    def _download(self) -> HttpResponse:
+        """Wait for a worker's backup, and return the file that `vertex-client backup save` would write."""
+        answer_key, wait = AnswerKey(), Preference(respond_async=False, seconds=settings.VERTEX_SYNC_TIMEOUT)
+        call = Call(caller=actor_of(self.request), action="share.backup", time=clock.now(), preference=wait)
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            download_request(operation=operation, key=self.share, answer_to=answer_key.public)
+
+        answer = cast("Answer", perform(call, start=start, answer_key=answer_key))
+        if answer.status != HTTPStatus.OK:
+            raise ApiError.from_body(answer.body)
+        saved = {"Content-Disposition": f'attachment; filename="{self._file_name}"'}
+        return JsonResponse({"scheme": self.share.scheme, **answer.body}, headers=saved)
