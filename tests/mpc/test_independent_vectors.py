@@ -1,24 +1,39 @@
-"""Tests of the old form of the multiplication with vectors of a second implementation (tests/mpc/independent)."""
+"""Tests of the transfers and the multiplication with vectors of a second implementation (tests/mpc/independent)."""
 
+import ast
 import hashlib
 import json
-from pathlib import Path
+import sys
 from typing import Any
 
 import numpy as np
 import pytest
 
 from mpc.errors import CheckFailed, Malformed
-from mpc.forms import OLD
+from mpc.forms import CORRECTED, OLD
 from mpc.mul import MulReceiver, verify_extension
+from mpc.ot import base, pprf
 from mpc.ot.bits import unpack
 from mpc.ot.extension import extend, verify
 from mpc.ot.state import AliceState, BobState
-from tests.mpc.independent.__main__ import vectors_json
+from tests.mpc.independent.__main__ import FILES, FOLDER, text_of
 
-FILE = Path(__file__).parent / "independent" / "vectors.json"
-DOCUMENT: dict[str, Any] = json.loads(FILE.read_text())
-HONEST = {vector["name"]: vector for vector in DOCUMENT["honest"]}
+
+def load(name: str) -> dict[str, Any]:
+    return json.loads((FOLDER / f"{name}.json").read_bytes())
+
+
+def patched(message: bytes, case: dict[str, Any]) -> bytes:
+    length = case.get("length", len(message))
+    changed = bytearray(message[:length].ljust(length, b"\0"))
+    for offset, data in case["patches"]:
+        changed[offset : offset + len(data) // 2] = bytes.fromhex(data)
+    return bytes(changed)
+
+
+FORMS = {"corrected": CORRECTED, "old": OLD}
+HONEST = {(form, each["name"]): each for form in FORMS for each in load(f"multiplication-{form}")["honest"]}
+CHEATS = [each | {"form": form} for form in FORMS for each in load(f"multiplication-{form}")["cheats"]]
 ANSWERS = {"extension": "extension check fails", "mu": "mu check fails"}
 
 
@@ -33,8 +48,9 @@ def number(vector: dict[str, str], name: str) -> int:
 class Pair:
     """Alice and Bob of a test vector, with their oblivious-transfer states as objects of the product."""
 
-    def __init__(self, vector: dict[str, str]) -> None:
-        self.vector = vector
+    def __init__(self, form: str, name: str) -> None:
+        vector = HONEST[form, name]
+        self.vector, self.form = vector, FORMS[form]
         self.psid, self.choices, delta = (bytes.fromhex(vector[name]) for name in ("psid", "choices", "delta"))
         data = hashlib.shake_128(bytes.fromhex(vector["leaves_seed"])).digest(64 * 4 * 16)
         leaves = np.frombuffer(data, np.uint8).reshape(64, 4, 16)
@@ -44,20 +60,20 @@ class Pair:
         self.bob, self.alice = BobState(leaves), AliceState(delta, known)
 
     def receiver(self) -> tuple[MulReceiver, bytes]:
-        return MulReceiver.start(self.bob, self.psid, lambda label, size: self.choices, OLD)
+        return MulReceiver.start(self.bob, self.psid, lambda label, size: self.choices, self.form)
 
     def product(self) -> tuple[tuple[int, int], bytes]:
-        sender = verify_extension(self.alice, self.psid, self.receiver()[1], OLD)
+        sender = verify_extension(self.alice, self.psid, self.receiver()[1], self.form)
         wide = bytes.fromhex(self.vector["a_hat"]).rjust(48, b"\0")
         return sender.multiply(number(self.vector, "a_1"), number(self.vector, "a_2"), lambda label, size: wide)
 
 
-@pytest.mark.parametrize("name", HONEST)
-def test_honest_run_gives_the_same_bytes_as_the_vector(name: str) -> None:
-    vector, pair = HONEST[name], Pair(HONEST[name])
-    rows, first = extend(pair.bob, pair.psid, pair.choices, OLD)
+@pytest.mark.parametrize(("form", "name"), HONEST)
+def test_honest_run_gives_the_same_bytes_as_the_vector(form: str, name: str) -> None:
+    vector, pair = HONEST[form, name], Pair(form, name)
+    rows, first = extend(pair.bob, pair.psid, pair.choices, pair.form)
     assert (sha(first), sha(rows.tobytes())) == (vector["message_1_sha256"], vector["rows_t_sha256"])
-    assert sha(verify(pair.alice, pair.psid, first, OLD).tobytes()) == vector["rows_w_sha256"]
+    assert sha(verify(pair.alice, pair.psid, first, pair.form).tobytes()) == vector["rows_w_sha256"]
     receiver, _ = pair.receiver()
     shares, second = pair.product()
     assert sha(second) == vector["message_2_sha256"]
@@ -66,21 +82,19 @@ def test_honest_run_gives_the_same_bytes_as_the_vector(name: str) -> None:
     )
 
 
-@pytest.mark.parametrize("cheat", DOCUMENT["cheats"], ids=lambda cheat: f"{cheat['base']}: {cheat['how']}")
+@pytest.mark.parametrize("cheat", CHEATS, ids=lambda cheat: f"{cheat['form']}, {cheat['base']}: {cheat['how']}")
 def test_cheating_message_gets_the_same_answer_as_in_the_vector(cheat: dict[str, Any]) -> None:
     """A cheater that guesses right must pass the check, because a stricter check could reveal secrets."""
-    pair = Pair(HONEST[cheat["base"]])
+    pair = Pair(cheat["form"], cheat["base"])
     receiver, first = pair.receiver()
-    message = bytearray(first if cheat["message"] == 1 else pair.product()[1])
-    for offset, data in cheat["patches"]:
-        message[offset : offset + len(data) // 2] = bytes.fromhex(data)
+    message = patched(first if cheat["message"] == 1 else pair.product()[1], cheat)
     assert sha(message) == cheat["message_sha256"]
     output: dict[str, str] = {}
     try:
         if cheat["message"] == 1:
-            output = {"rows_w_sha256": sha(verify(pair.alice, pair.psid, bytes(message), OLD).tobytes())}
+            output = {"rows_w_sha256": sha(verify(pair.alice, pair.psid, message, pair.form).tobytes())}
         else:
-            d_1, d_2 = receiver.finish(bytes(message))
+            d_1, d_2 = receiver.finish(message)
             output = {"d_1": f"{d_1:064x}", "d_2": f"{d_2:064x}"}
         answer = "passes"
     except CheckFailed as error:
@@ -90,5 +104,40 @@ def test_cheating_message_gets_the_same_answer_as_in_the_vector(cheat: dict[str,
     assert (answer, output) == (cheat["answer"], cheat["output"])
 
 
-def test_vector_file_is_the_output_of_the_reference() -> None:
-    assert vectors_json() == FILE.read_text()
+def test_base_transfers_and_trees_agree_with_the_vector() -> None:
+    vector = load("base-ot")
+    pair, key, choices = (bytes.fromhex(vector[name]) for name in ("pair", "A", "choices"))
+
+    def draw(label: str, size: int) -> bytes:
+        name = label.removeprefix(f"ot/{pair.hex()}/")
+        return choices if name == "choices" else hashlib.shake_128(name.encode()).digest(size)
+
+    bits, answer, chosen = base.answer(pair, key, draw)
+    pads = base.pads(pair, number(vector, "a"), answer)
+    leaves, tree = pprf.expand(pair, pads)
+    whole = {"answer": answer, "pads": pads.tobytes(), "tree": tree, "leaves": leaves.tobytes()}
+    assert {name: sha(data) for name, data in whole.items()} == vector["sha256"]
+    assert pprf.puncture(pair, bits, chosen, tree)[0].hex() == vector["delta"]
+    receivers = {
+        "answer": lambda message: base.pads(pair, number(vector, "a"), message),
+        "tree": lambda message: pprf.puncture(pair, bits, chosen, message),
+    }
+    for case in vector["refused"]:
+        with pytest.raises(Malformed if case["error"] == "malformed" else CheckFailed):
+            receivers[case["message"]](patched(whole[case["message"]], case))
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_vector_file_is_the_output_of_the_reference(name: str) -> None:
+    assert text_of(name).splitlines() == (FOLDER / name).read_text("utf-8").splitlines()
+
+
+@pytest.mark.parametrize("name", sorted(path.name for path in FOLDER.parent.glob("*.py")))
+def test_second_implementation_imports_nothing_of_vertex(name: str) -> None:
+    nodes = list(ast.walk(ast.parse(FOLDER.with_name(name).read_bytes())))
+    modules = {each.name for node in nodes if isinstance(node, ast.Import) for each in node.names}
+    modules |= {node.module or "." for node in nodes if isinstance(node, ast.ImportFrom)}
+    if name != "kit_reader.py":  # which must work alone
+        modules = {each for each in modules if not each.startswith("tests.mpc.independent")}
+    libraries = {each.partition(".")[0] for each in modules} - sys.stdlib_module_names
+    assert libraries <= {"coincurve", "cryptography", "msgspec", "nacl"}

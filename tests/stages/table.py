@@ -68,7 +68,7 @@ STAGES = (
     Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ docs/bitcoin docs/solana", real=True),
     Stage("rest", "test", "", "*"),
     Stage("cluster", "test", "cluster", "cluster/demo/ cluster/example peers/ reshare/ console/", real=True),
-    Stage("mpc", "test", "mpc", "mpc/ docs/cryptography"),
+    Stage("mpc", "test", "mpc", "mpc/ keys/kits/ docs/cryptography docs/kit-format"),
     Stage("bench", "long", "bench", "cluster/bench/ relay/bench", real=True),
     Stage("fuzz", "long", "fuzz", "*views *serializers docs/openapi", real=True),
 )

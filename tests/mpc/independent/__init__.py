@@ -1,4 +1,4 @@
-"""A second implementation of OT extension and multiplication, written from docs/cryptography.md and the papers.
+"""A second implementation of the transfers, the multiplication and kits, and the vectors that it writes (README.md).
 
-Change it without reading the product's code, so that it does not repeat errors of `mpc/ot` and `mpc/mul.py`.
+Change it only from docs/cryptography.md and docs/kit-format.md, so that it does not repeat errors of the product.
 """
