@@ -128,7 +128,7 @@ def _bypasses(kind: str, checked: dict[str, Any] | None) -> set[str]:
 def _bypass_sentences(actions: Collection[str], rules: str, *, grants_known: bool) -> Iterator[str]:
     unless = "" if grants_known else ", unless the policy allows them"
     if refused := set(actions) - {"reshare"}:
-        yield f"{actions_text(refused).capitalize()} could bypass {rules}, so they are refused{unless}."
+        yield f"{actions_text(refused).capitalize()} could bypass {rules}, so they are refused to API users{unless}."
     if "reshare" in actions:
         yield f"Reshares could bypass {rules}, so operators must approve them{unless}."
 

@@ -301,7 +301,8 @@ def _refusal(call: GuardedCall, binding: Binding) -> str | None:
         return None
     if call.action != "reshare" and not call.is_operators_backup and _escapes_rule(call, binding):
         fault = f"{call.action} could bypass this rule, and policy {policy.name} doesn't allow {call.action}"
-        return f"{fault}. Operators can replace it by a policy with {call.action} in its grant `allows`"
+        other_way = ", or back up the share on the key's page" if call.action == "backup" else ""
+        return f"{fault}. Operators can replace it by a policy with {call.action} in its grant `allows`{other_way}"
     return KINDS[rule.kind].refusal(call, rule.parameters, now)
 
 

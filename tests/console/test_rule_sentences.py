@@ -199,8 +199,12 @@ RATE = {"name": "r", "kind": "rate", "parameters": {"calls": 1, "seconds": 1}}
 PREFIX = {"name": "r", "kind": "message_prefix", "parameters": {"prefixes": ["00"]}}
 # A policy without its name, a part of its text, and what must not be in it.
 POLICIES: dict[str, tuple[dict[str, Any], str, str]] = {
-    "no grants": ({"rules": [RATE], "allows": []}, f"{BYPASS} these rules, so they are refused.", "unless"),
-    "received": ({"rules": [RATE]}, "so they are refused, unless the policy allows them.", "old share"),
+    "no grants": (
+        {"rules": [RATE], "allows": []},
+        f"{BYPASS} these rules, so they are refused to API users.",
+        "unless",
+    ),
+    "received": ({"rules": [RATE]}, "so they are refused to API users, unless the policy allows them.", "old share"),
     "grants": ({"rules": [RATE], "allows": ["export", "reshare"]}, "Reshares and exports may bypass", "Reshares could"),
     "deletion": ({"rules": [], "allows": [], "confirms_deletion": True}, "deleted without an operator", "confirm"),
     "empty": ({"rules": [], "allows": []}, "refuses nothing", "bypass"),
