@@ -25,6 +25,11 @@ def digits(typed: str) -> str:
     return re.sub(r"[\s\ufeff:\u2010-\u2015-]", "", unquoted(typed)).lower()
 
 
+def parse_fingerprint(typed: str) -> str | None:
+    """Return a typed fingerprint in its usual form, or None if the text is none."""
+    return bytes.fromhex(digits(typed)).hex("-", 2) if re.fullmatch("[0-9a-f]{32}", digits(typed)) else None
+
+
 def public_text(key: bytes) -> str:
     """Return a public key as one word with a checksum. Its prefix keeps it apart from secrets and other keys."""
     return PREFIX + (key + _hash(key)[:4]).hex()

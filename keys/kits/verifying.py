@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from keys.kits.custodians import PREFIX, digits, fingerprint
+from keys.kits.custodians import PREFIX, fingerprint, parse_fingerprint
 from keys.kits.files import KIT, blocks_at
 from keys.kits.key_files import read_public
 from mpc.errors import Malformed
@@ -123,8 +123,8 @@ def _named_keys(options: Namespace) -> Iterator[tuple[bytes, str]]:
 
 
 def _fingerprint(given: str) -> str:
-    if re.fullmatch("[0-9a-f]{32}", digits(given)):
-        return bytes.fromhex(digits(given)).hex("-", 2)
+    if typed := parse_fingerprint(given):
+        return typed
     if PREFIX not in given.lower() and not os.path.exists(given):
         raise InputError("each --custodian must be a fingerprint of 32 hex digits, a public key, or a file with one")
     return fingerprint(read_public(given, "--custodian"))

@@ -11,7 +11,7 @@ from django.conf import settings
 
 from audit import services as audit
 from audit.models import Decision
-from audit.services import DecisionKind, Question
+from audit.services import DecisionKind, OperatorAnswer, Question
 from audit.services.people import PROPOSE, check_may
 from keys.models import KeyShare
 from keys.policies.approvals import SHARE_BACKUP, NotApproved, find_approval
@@ -43,6 +43,15 @@ class ShareBackup(DecisionKind):
         if refusal := refusal_now(share, "backup", {"key_id": share.id}, asker="operators"):
             raise ApiError("policy_validation_failed", refusal)
         return Question(statement, user_id=share.user_id, involved=audit.owner_actors(share.user.owner_name))
+
+    def check_answer(self, question: Question, answer: OperatorAnswer) -> None:
+        """Refuse a further proposal, because it would replace an approval that an operator can still use."""
+        subject = question.statement["key_id"]
+        if (last := audit.last_decision(kind=self.name, subject=subject)) is None:
+            return
+        share = lock_share(subject)
+        if able := [actor for actor in (last.proposed_by, last.decided_by) if actor and may_download(share, actor)]:
+            raise ApiError("already_voted", f"this backup is approved already: {' or '.join(able)} can download it")
 
 
 def check_download(decision: Decision, share: KeyShare, actor: str) -> None:

@@ -116,6 +116,7 @@ class OperatorBackup(OperatorDecision):
     """POST /keys/{key_id}/backup"""
 
     @refuses(
+        "already_voted",
         "key_id_not_exists",
         "executor_result",
         "policy_validation_failed",

@@ -178,20 +178,32 @@ def _row(subject: str, arguments: Mapping[str, Any]) -> Custodian:
 
 @transaction.atomic
 def custodian_remove(*, name: str, actor: str) -> None:
-    """Remove a custodian, and stop the open plans that name it. Its key still opens the kits that exist."""
+    """Remove a custodian, and stop the open plans that name it. Its key still opens the kits that exist.
+
+    `name` can be a fingerprint, also of a key that is not enrolled, because a restore can lose the enrolment too.
+    """
     check_permission(actor, PROPOSE)
     OwnCard.objects.select_for_update().first()
-    if (custodian := find_custodian(name)) is None:
+    named = find_custodian(name)
+    fingerprint = offline.fingerprint(bytes(named.key)) if named else offline.parse_fingerprint(name)
+    if fingerprint is None:
         raise ApiError("not_found", "there is no custodian with this name")
-    key = bytes(custodian.key)
+    _halt_plans(fingerprint)
+    subject = SUBJECT + fingerprint
+    for custodian in all_custodians():
+        if offline.fingerprint(bytes(custodian.key)) == fingerprint:
+            subject = SUBJECT + custodian.name
+            custodian.delete()
+    RemovedCustodian.objects.get_or_create(fingerprint=fingerprint)
+    audit.record(action="custodian.removed", actor=actor, subject=subject, data={"fingerprint": fingerprint})
+
+
+def _halt_plans(fingerprint: str) -> None:
     for plan_id, text in Plan.objects.filter(kind="kit", ended_at=None).order_by("id").values_list("id", "text"):
-        if any(each.key == key.hex() for each in parse(text).custodians):
+        keys = {offline.fingerprint(bytes.fromhex(listed.key)): listed.key for listed in parse(text).custodians}
+        if fingerprint in keys:
             with changing(plan_id) as state:  # a release holds this lock too
                 if state is not None:
-                    state.halt(state.own_refusal("custodian", about=key.hex()))
+                    state.halt(state.own_refusal("custodian", about=keys[fingerprint]))
                     state.plan.due_at = state.now
                     wake(plan_id)
-    custodian.delete()
-    RemovedCustodian.objects.get_or_create(fingerprint=offline.fingerprint(key))
-    data = {"fingerprint": offline.fingerprint(key)}
-    audit.record(action="custodian.removed", actor=actor, subject=SUBJECT + custodian.name, data=data)

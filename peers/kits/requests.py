@@ -11,7 +11,7 @@ from keys.models import KeyShare
 from mpc.kit.header import MAX_CUSTODIANS, fewest_owners
 from peers.kits.custodians import all_custodians, check_name, conflict_of, find_custodian, parse_key
 from peers.models import Custodian, Plan
-from peers.plans.content import Key, KitCustodian
+from peers.plans.content import MAX_BROUGHT_NAME, Key, KitCustodian
 from peers.plans.members import Members
 from peers.plans.quorums import Holders, Quorums
 from peers.plans.requests import Caller, in_parts, obstacles, raise_first, store_plans
@@ -84,6 +84,8 @@ def _brought(new_custodians: Sequence[NewCustodian], members: Members) -> list[C
     brought = []
     for new in new_custodians:
         try:
+            if len(new["name"]) > MAX_BROUGHT_NAME:
+                raise ApiError(_BAD, f"name: it is too long. Use at most {MAX_BROUGHT_NAME} characters")
             check_name(new["name"])
             key = parse_key(new["public_key"])
             owner = None if new["owner"] is None else members.named(new["owner"], "owner")

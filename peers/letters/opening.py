@@ -60,15 +60,19 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> Received | None:
     if not received.is_timely:
         count_refusal(letterbox, "clock")
     elif last_contact is None or last_contact < now - CONTACT_EVERY or corrected != claims.corrected:
-        _record_contact(peer, was_corrected=corrected, corrected=claims.corrected)
+        _record_contact(peer, sent=claims.iat, was_corrected=corrected, corrected=claims.corrected)
     return received
 
 
-def _record_contact(peer: Peer, *, was_corrected: bool | None, corrected: bool) -> None:
+def _record_contact(peer: Peer, *, sent: int, was_corrected: bool | None, corrected: bool) -> None:
     """Record a letter's arrival, and the form of the multiplication that it states."""
     activity = Activity.objects.filter(peer=peer)
     offers = PartyOffer.objects.filter(party__in=peer.parties.values("party"))
-    if not corrected:
+    if corrected and not was_corrected:
+        activity.update(corrected_since=sent)
+    elif not corrected:
+        if activity.filter(corrected_since__gt=sent).exists():  # a relay has delayed it until after the peer's upgrade
+            return
         knew = offers.filter(corrected=True).exists() if was_corrected is None else was_corrected
         if knew or activity.exclude(downgraded_at=None).exists():
             record_downgrade(activity, peer.actor)

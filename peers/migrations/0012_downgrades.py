@@ -10,6 +10,11 @@ class Migration(migrations.Migration):
     operations = [
         migrations.AddField(
             model_name='activity',
+            name='corrected_since',
+            field=models.BigIntegerField(null=True),
+        ),
+        migrations.AddField(
+            model_name='activity',
             name='downgraded_at',
             field=models.DateTimeField(null=True),
         ),

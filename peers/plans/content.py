@@ -23,6 +23,7 @@ from vertex_input.characters import is_printable
 
 LIFE = timedelta(days=7)  # the longest time in which operators can decide and attempts can begin
 MAX_SEATS = 1_000  # keys times vertices of one plan, so that all seats fit into a letter
+MAX_BROUGHT_NAME = 31  # characters. A longer name could show operators the fingerprint that they must type
 Kind = Literal["key", "move", "refresh", "kit"]
 
 
@@ -162,7 +163,8 @@ def _is_sound_kit(plan: Content) -> bool:
         1 <= plan.kit_threshold <= len({each.key for each in plan.custodians}) == len(plan.custodians)
         and all(each.owner in (None, *plan.old) for each in plan.custodians)
         and len({custodian.name.lower() for custodian in brought}) == len(brought)
-        and all(NAME.fullmatch(custodian.name) and is_public_key(bytes.fromhex(custodian.key)) for custodian in brought)
+        and all(NAME.fullmatch(custodian.name) and len(custodian.name) <= MAX_BROUGHT_NAME for custodian in brought)
+        and all(is_public_key(bytes.fromhex(custodian.key)) for custodian in brought)
         and plan.few_owners == (plan.fewest_owners < plan.old_threshold)
     )
 

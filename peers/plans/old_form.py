@@ -3,10 +3,11 @@
 Present holders pass, so that a key can be refreshed, and moved away from them one by one.
 """
 
-from keys.services.offers import refuses_old_form
+from keys.models import PartyOffer
+from keys.services.offers import ALARM_LASTS, refuses_old_form
 from peers.letters.kinds import WhichParties
 from peers.letters.opening import CONTACT_EVERY
-from peers.models import Activity
+from peers.models import Activity, PeerParty
 from peers.plans.state import PlanState
 
 
@@ -22,7 +23,9 @@ def check_partners(state: PlanState) -> bool:
     further = content.new if state.joins else content.joining
     partners = {peer.id: vertex for vertex, peer in state.members.peers.items() if vertex in further}
     doubtful = Activity.objects.filter(peer__in=partners).exclude(corrected=True)
-    old = doubtful.filter(corrected=False).exclude(last_contact__lt=state.plan.created_at - CONTACT_EVERY).first()
+    stated = doubtful.filter(corrected=False).exclude(last_contact__lt=state.plan.created_at - CONTACT_EVERY)
+    downgraded = PartyOffer.objects.filter(corrected=False, downgraded_at__gt=state.now - ALARM_LASTS)
+    old = stated.first() or PeerParty.objects.filter(peer__in=partners, party__in=downgraded.values("party")).first()
     if old is not None:
         for key in keys:
             state.leave_out(key, state.own_refusal("old_form", about=partners[old.peer_id]))

@@ -38,7 +38,7 @@ class NamedCustodianSerializer(RequestSerializer):
 
 
 class NewCustodianSerializer(ChallengeSerializer, NamedCustodianSerializer):
-    """A custodian that the kit's decision enrols at each vertex that lacks it."""
+    """A custodian that the kit's decision enrols at each vertex that lacks it. Its name has at most 31 characters."""
 
 
 class ConfirmedCustodianSerializer(NamedCustodianSerializer):

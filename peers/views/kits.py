@@ -71,7 +71,7 @@ class CustodianView(OperatorDecision):
     @refuses("not_found", "policy_validation_failed")
     @extend_schema(responses={200: Empty})
     def delete(self, request: Request, name: str) -> Response:
-        """Remove a custodian. Open requests that name it end. Its key still opens the kits that exist."""
+        """Remove a custodian by name or fingerprint. Open requests that name it end. Its key still opens its kits."""
         custodians.custodian_remove(name=name, actor=principal_in(request).actor)
         return Response({})
 

@@ -66,6 +66,8 @@ def test_one_decision_gives_one_encrypted_backup_to_one_of_its_operators(share, 
     for name in ("operator", "approver"):
         assert "you have no approval" in download(share).text
         shown = client_of(name).post(page(share), answer | {"password": PASSWORD}, follow=True)
+    repeated = client_of("approver").post(page(share), answer | {"password": PASSWORD}, follow=True)
+    assert "approved already" in visible(repeated)
     assert ("Download the backup" in visible(shown), buttons(shown)) == (True, set())
     assert "Download the backup" in visible(client_of("operator").get(key_page))
     third = Operator.objects.create_user(username="third", password=PASSWORD, is_staff=True)

@@ -6,6 +6,7 @@ from unittest.mock import patch
 import pytest
 from django.db.models import F
 from django.utils import timezone
+from msgspec.structs import replace
 from prometheus_client import REGISTRY
 
 from audit.models import Event
@@ -69,6 +70,14 @@ def test_downgrade_is_one_event_and_an_alarm_for_a_day(beta, history, events, al
     play(beta, history)
     assert Event.objects.filter(action="party.downgraded").count() == events
     assert REGISTRY.get_sample_value("vertex_downgraded_signers") == alarms
+
+
+def test_delayed_letter_from_before_an_upgrade_is_no_downgrade(beta):
+    with patch.object(envelope, "Claims", lambda *fields, **_: replace(made := Claims(*fields), iat=made.iat - 60)):
+        delayed = written(beta)
+    play(beta, "OLD NEW")
+    assert opened(beta, delayed).is_timely
+    assert Activity.objects.values_list("corrected", "downgraded_at").get(peer=beta.peer) == (True, None)
 
 
 def test_refused_downgrade_reaches_log_overview_and_mail(beta, operators, settings):

@@ -88,6 +88,7 @@ def test_peers_custodians_are_refused_before_operators_are_asked(scene):
         ("custodian_name", replace(ann, key=public(4).hex(), name="SAFE1")),
         ("invalid", replace(ann, name="EVE")),
         ("invalid", replace(ann, name="<b>")),
+        ("invalid", replace(ann, name=ANN["fingerprint"].replace("-", ""))),
         ("invalid", replace(ann, key="00" * 32)),
     ]:
         [(_, position)] = scene.deliver("b", scene.question(with_new_custodians(scene, made, custodians=[eve, other])))
@@ -107,6 +108,7 @@ def test_request_brings_only_custodians_that_this_vertex_could_enrol(scene, alic
         ("eve is named twice", new(4, "EVE", "b")),
         ("eve and dan have the same key", new(3, "dan", "b")),
         ("ann and safe1 have the same key", new(1, "ann", "a")),
+        ("at most 31 characters", new(4, "n" * 32, "b")),
         ("name: use 1 to 64", new(4, "a b", "b")),
         ('there is no peer "z"', new(4, "dan", "z")),
         ("belongs to d, which holds no share", new(4, "dan", "d")),
@@ -118,6 +120,16 @@ def test_request_brings_only_custodians_that_this_vertex_could_enrol(scene, alic
     stated = [(custodian.name, custodian.owner) for custodian in parse(Plan.objects.get().text).custodians]
     assert stated == [("eve", scene.ids["c"]), ("notary", None), ("", scene.ids["a"])]
     assert Custodian.objects.count() == 1
+
+
+def test_removal_by_fingerprint_needs_no_enrolment(scene, admin):
+    enrol(scene, "a")
+    for custodian in (BOB, ANN):
+        assert admin.call(f"DELETE /custodians/{custodian['fingerprint'].upper()}").json() == {}
+        [(_, position)] = scene.deliver("b", scene.question(with_new_custodians(scene, scene.key())))
+        assert fingerprint(bytes.fromhex(position.cause.about)) == custodian["fingerprint"]
+    assert not Custodian.objects.exists()
+    assert admin.call("DELETE /custodians/abcd").status_code == 404
 
 
 @pytest.mark.check

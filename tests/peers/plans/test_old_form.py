@@ -6,8 +6,9 @@ import pytest
 from django.utils import timezone
 from msgspec.structs import replace
 
+from keys.models import PartyOffer
 from peers.letters.kinds import WhichParties
-from peers.models import Activity
+from peers.models import Activity, Peer
 from peers.plans import requests
 
 pytestmark = pytest.mark.check
@@ -45,6 +46,14 @@ def test_old_holder_passes_with_another_scheme_or_without_the_setting(scene, set
     settings.VERTEX_CORRECTED_ONLY = is_on
     content = scene.content("key", "", "abc")
     assert scene.asked(replace(content, keys=[replace(content.keys[0], scheme=scheme)])).decision
+
+
+def test_peer_that_signs_in_the_old_form_is_refused_whatever_its_letters_state(scene):
+    Activity.objects.update(corrected=True)
+    Peer.objects.get(name="c").parties.create(party=bytes(32))
+    PartyOffer.objects.create(party=bytes(32), corrected=False, downgraded_at=timezone.now())
+    scene.asked(scene.content("key", "", "abc"))
+    assert [cause.code for cause in scene.sent[-1][1].left_out.values()] == ["old_form"]
 
 
 def test_caller_reads_how_to_allow_the_old_holder(scene):

@@ -87,7 +87,7 @@ def enrol(
 
 @app.command(cls=NameLists)
 def remove(context: typer.Context, name: Name, at: AtOne = None) -> None:
-    """Remove a custodian, and stop the open requests that name it (admin)."""
+    """Remove a custodian by name or fingerprint, and stop the open requests that name it (admin)."""
     session: Session = context.obj
     with vertex_at(session, at, STEPS) as vertex:
         vertex.remove_custodian(name)
