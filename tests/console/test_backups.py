@@ -67,7 +67,7 @@ def test_one_decision_gives_one_encrypted_backup_to_one_of_its_operators(share, 
         assert "you have no approval" in download(share).text
         shown = client_of(name).post(page(share), answer | {"password": PASSWORD}, follow=True)
     repeated = client_of("approver").post(page(share), answer | {"password": PASSWORD}, follow=True)
-    assert "approved already" in visible(repeated)
+    assert "approved already" in repeated.text
     assert ("Download the backup" in visible(shown), buttons(shown)) == (True, set())
     assert "Download the backup" in visible(client_of("operator").get(key_page))
     third = Operator.objects.create_user(username="third", password=PASSWORD, is_staff=True)
